@@ -51,7 +51,11 @@ fn bench(c: &mut Criterion) {
         flavor: Flavor::default(),
     };
     let mut cache = PlanCache::new(1 << 20);
-    cache.put(&lexed.key, Rc::new(PlannedStatement::of(ctx, text, &lexed)), 1000);
+    cache.put(
+        &lexed.key,
+        Rc::new(PlannedStatement::of(ctx, text, &lexed)),
+        1000,
+    );
     c.bench_function("digest + plan cache hit + route", |b| {
         b.iter(|| {
             lexed

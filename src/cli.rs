@@ -44,8 +44,10 @@ pub(crate) enum Command {
     Proxy(ProxyArgs),
     /// Run a resharding worker: a proxy that accepts no clients and takes over resharding jobs from the
     /// others.
-    #[command(after_help = "Example, with the configuration file of a proxy:\n  shardwright reshard-worker \
-        --config shardwright.toml")]
+    #[command(
+        after_help = "Example, with the configuration file of a proxy:\n  shardwright reshard-worker \
+        --config shardwright.toml"
+    )]
     ReshardWorker(ProxyArgs),
     /// Run a node of the metadata service.
     #[command(

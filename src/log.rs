@@ -98,7 +98,11 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
     };
     started.map_err(|e| e.to_string())?;
     let (initial, current) = (text.to_string(), Mutex::new(text.to_string()));
-    let state = FilterState { initial, current, reload };
+    let state = FilterState {
+        initial,
+        current,
+        reload,
+    };
     FILTER_STATE
         .set(state)
         .map_err(|_| "logging is already initialized".to_string())

@@ -40,7 +40,9 @@ fn run(cli: &cli::Cli) -> Result<(), String> {
     };
     match &cli.command {
         cli::Command::Proxy(args) => role::proxy::run(load_config(cli, args)?, args),
-        cli::Command::ReshardWorker(args) => role::reshard_worker::run(load_config(cli, args)?, args),
+        cli::Command::ReshardWorker(args) => {
+            role::reshard_worker::run(load_config(cli, args)?, args)
+        }
         cli::Command::Quickstart(args) => {
             log::start(&log_config)?;
             quickstart::run(args)

@@ -2,8 +2,8 @@
 
 mod certificate;
 mod demo;
-mod scale_out;
 mod meta_nodes;
+mod scale_out;
 pub(crate) mod servers;
 mod time_zones;
 

@@ -1,8 +1,8 @@
 //! The roles of the binary. Each assembles its components from the configuration and runs until shutdown.
 
 pub(crate) mod meta;
-pub(crate) mod reshard_worker;
 pub(crate) mod proxy;
+pub(crate) mod reshard_worker;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 

@@ -2,11 +2,11 @@
 //! the rest of the system only through [`Status`] and [`Controller`].
 
 mod api;
+mod auth_failures;
 mod dashboard;
 mod host_check;
 mod openapi;
 mod role;
-mod auth_failures;
 
 pub use api::ApiAccess;
 pub use role::{AccessRole, Tokens};
@@ -62,7 +62,13 @@ pub async fn serve(
         head: port.head_time,
     };
     let pages = dashboard::routes(controller.clone(), port.access.clone(), port.tls.is_some());
-    let routes = routes(status, controller, port.access, Hosts::new(port.hosts), pages);
+    let routes = routes(
+        status,
+        controller,
+        port.access,
+        Hosts::new(port.hosts),
+        pages,
+    );
     http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
 }
 

@@ -98,7 +98,9 @@ fn post_operation(summary: &str, body: Value, kind: &str) -> Value {
 
 fn paths() -> Map<String, Value> {
     let endpoints = RESOURCES.iter().flat_map(|r| r.endpoints);
-    let mut paths: Map<String, Value> = endpoints.map(|r| (r.path.to_string(), get_operation(r))).collect();
+    let mut paths: Map<String, Value> = endpoints
+        .map(|r| (r.path.to_string(), get_operation(r)))
+        .collect();
     let commands = RESOURCES.iter().flat_map(|r| r.commands);
     let commands: Vec<_> = commands.map(variant).collect();
     let request = json!({
@@ -158,7 +160,9 @@ mod tests {
             "boolean" | "boolean?" => json!(true),
             "ReshardOperation" => json!({ "drain": { "shards": ["s1"] } }),
             "ReshardLimits" => json!({ "paused": true }),
-            "ExternalServerOptions?" => json!({ "collations": { "a_ci": "a_bin" }, "to_external": true }),
+            "ExternalServerOptions?" => {
+                json!({ "collations": { "a_ci": "a_bin" }, "to_external": true })
+            }
             // Privileges are parsed from their names, so the sample must be one.
             "string" | "string?" => json!("read"),
             other => panic!("no command has a field of type {other}"),

@@ -41,7 +41,9 @@ impl AccessRole {
     /// Returns the role required for a page or API path. Admin commands are checked individually afterwards.
     pub(crate) fn required_for_request(method: &Method, path: &str) -> AccessRole {
         match (method, path) {
-            (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => AccessRole::Viewer,
+            (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => {
+                AccessRole::Viewer
+            }
             (
                 _,
                 "/v1/log" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs" | "/alerts"

@@ -132,7 +132,11 @@ async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Re
     respond(app.node.poll_catalog(s.epoch, wait).await)
 }
 
-async fn renew(State(app): State<App>, Query(h): Query<Forwarding>, Json(r): Json<Renew>) -> Response {
+async fn renew(
+    State(app): State<App>,
+    Query(h): Query<Forwarding>,
+    Json(r): Json<Renew>,
+) -> Response {
     respond(app.node.renew(r, h.may_forward()).await)
 }
 

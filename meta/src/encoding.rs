@@ -22,8 +22,10 @@ pub enum DecodeError {
     )]
     Damaged(String),
     /// The value has another format version.
-    #[error("the data has format version {0}, but this release reads only version {FORMAT}; run the release \
-        that wrote it")]
+    #[error(
+        "the data has format version {0}, but this release reads only version {FORMAT}; run the release \
+        that wrote it"
+    )]
     OtherFormat(u32),
 }
 
@@ -83,7 +85,10 @@ mod tests {
             sealed[8..12].copy_from_slice(&format.to_le_bytes());
             let crc = crc32fast::hash(&sealed[4..]).to_le_bytes();
             sealed[..4].copy_from_slice(&crc);
-            assert_eq!(unseal::<u32>(&sealed), Err(DecodeError::OtherFormat(format)));
+            assert_eq!(
+                unseal::<u32>(&sealed),
+                Err(DecodeError::OtherFormat(format))
+            );
         }
     }
 }

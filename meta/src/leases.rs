@@ -24,7 +24,8 @@ impl Leases {
     pub(crate) fn renew(&mut self, incarnation: u64, epoch: u64, now: Instant) {
         // A proxy that has just started has not reached any epoch yet.
         let epoch = Some(epoch).filter(|e| *e > 0);
-        self.heartbeats.insert(incarnation, Heartbeat { at: now, epoch });
+        self.heartbeats
+            .insert(incarnation, Heartbeat { at: now, epoch });
     }
 
     /// Clears all heartbeats when this node is not the leader, because they would become stale.

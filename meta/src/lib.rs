@@ -5,11 +5,11 @@
 
 mod api;
 pub mod disk;
+pub mod encoding;
 mod leases;
 mod node;
 pub mod raft;
 pub mod run;
-pub mod encoding;
 pub mod serve;
 mod service;
 

@@ -5,10 +5,10 @@ mod members;
 use crate::disk::{Disk, DiskError, RedbDisk};
 use crate::leases::Leases;
 use crate::raft::log_store::LogStore;
-use crate::raft::state_machine::{StateMachine, CatalogUpdate};
 use crate::raft::network::{Network, Transport};
+use crate::raft::state_machine::{CatalogUpdate, StateMachine};
 use crate::raft::{self, Raft};
-use catalog::{ChangeResult, Catalog, Change, Fence, Proposal, State};
+use catalog::{Catalog, Change, ChangeResult, Fence, Proposal, State};
 use meta_client::http::{Http, HttpError};
 use meta_client::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use meta_client::request::{accepted, proposal};
@@ -78,7 +78,8 @@ pub struct MetaNode(Arc<Inner>);
 impl MetaNode {
     /// Starts a node in a data directory. The node stays idle unless it is already a member of a service.
     pub async fn start(id: u64, dir: &Path, http: Option<Http>) -> Result<Self, NodeStartError> {
-        std::fs::create_dir_all(dir).map_err(|e| NodeStartError::Directory(dir.to_path_buf(), e))?;
+        std::fs::create_dir_all(dir)
+            .map_err(|e| NodeStartError::Directory(dir.to_path_buf(), e))?;
         let disk: Arc<dyn Disk> = Arc::new(RedbDisk::open(&dir.join(FILE))?);
         Self::start_on(id, disk, http).await
     }
@@ -226,7 +227,11 @@ impl MetaNode {
 
     /// Commits a proposal, forwarding it to the leader if `forward` is true. Retrying the same proposal is
     /// safe.
-    pub async fn commit_proposal(&self, p: Proposal, forward: bool) -> Result<ChangeResult, MetaError> {
+    pub async fn commit_proposal(
+        &self,
+        p: Proposal,
+        forward: bool,
+    ) -> Result<ChangeResult, MetaError> {
         let until = Instant::now() + SUBMIT_TIMEOUT;
         let mut maybe_done = false;
         let mut why = "there is no leader: a majority of the nodes is not responding".to_string();
@@ -248,9 +253,9 @@ impl MetaNode {
                     why = "this node is not the leader".to_string();
                     break;
                 }
-                let sent = self
-                    .http()?
-                    .post(&address, "/v1/submit?forwarded=1", &p, ATTEMPT_TIMEOUT);
+                let sent =
+                    self.http()?
+                        .post(&address, "/v1/submit?forwarded=1", &p, ATTEMPT_TIMEOUT);
                 match sent.await {
                     Ok(result) => return Ok(result),
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
@@ -272,7 +277,11 @@ impl MetaNode {
 
     /// Records that a message from a leader has arrived.
     pub fn record_leader_contact(&self) {
-        *self.0.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self
+            .0
+            .last_leader_contact
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
     /// Returns true if this node receives changes: it is in contact with a leader, or is a leader with a
@@ -283,14 +292,19 @@ impl MetaNode {
             None => false,
             // A removed node receives no more messages, not even about its removal.
             Some(id) if id != self.0.id => {
-                let last_leader_contact = *self.0.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner);
+                let last_leader_contact = *self
+                    .0
+                    .last_leader_contact
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner);
                 last_leader_contact.elapsed() < LEADER_CONTACT_TIMEOUT
             }
             // A partitioned leader still considers itself the leader.
             Some(_) => {
                 let alone = m.membership_config.voter_ids().count() == 1;
                 let silence = m.millis_since_quorum_ack;
-                alone || silence.is_some_and(|ms| u128::from(ms) < LEADER_CONTACT_TIMEOUT.as_millis())
+                alone
+                    || silence.is_some_and(|ms| u128::from(ms) < LEADER_CONTACT_TIMEOUT.as_millis())
             }
         }
     }
@@ -298,7 +312,9 @@ impl MetaNode {
     /// Returns the leader's address without confirming it with a quorum, or `None` if this node is a leader
     /// with a quorum.
     fn last_known_leader(&self) -> Result<Option<String>, MetaError> {
-        let lost = || MetaError::Unavailable("this node has lost contact with the other nodes".to_string());
+        let lost = || {
+            MetaError::Unavailable("this node has lost contact with the other nodes".to_string())
+        };
         if !self.is_current() {
             return Err(lost());
         }
@@ -309,7 +325,11 @@ impl MetaNode {
     }
 
     /// Waits up to `wait` for catalog updates after `epoch`.
-    pub async fn poll_catalog(&self, epoch: u64, wait: Duration) -> Result<CatalogUpdateResponse, MetaError> {
+    pub async fn poll_catalog(
+        &self,
+        epoch: u64,
+        wait: Duration,
+    ) -> Result<CatalogUpdateResponse, MetaError> {
         let until = Instant::now() + wait;
         let mut watch = self.0.machine.watch();
         loop {
@@ -352,12 +372,14 @@ impl MetaNode {
         // A renewal needs no consensus. Only fencing does, and that goes through the log.
         match self.last_known_leader()? {
             Some(address) if forward => {
-                let sent = self
-                    .http()?
-                    .post(&address, "/v1/renew?forwarded=1", &r, ATTEMPT_TIMEOUT);
+                let sent =
+                    self.http()?
+                        .post(&address, "/v1/renew?forwarded=1", &r, ATTEMPT_TIMEOUT);
                 Ok(sent.await?)
             }
-            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
+            Some(_) => Err(MetaError::Unavailable(
+                "this node is not the leader".to_string(),
+            )),
             None => {
                 let known = self.0.machine.with_state(|s| {
                     let found = s.incarnations.get(&r.incarnation);
@@ -448,7 +470,9 @@ impl MetaNode {
                 let path = "/v1/state?forwarded=1";
                 Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
+            Some(_) => Err(MetaError::Unavailable(
+                "this node is not the leader".to_string(),
+            )),
         }
     }
 
@@ -464,7 +488,9 @@ impl MetaNode {
                 let path = "/v1/proxies?forwarded=1";
                 Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
+            Some(_) => Err(MetaError::Unavailable(
+                "this node is not the leader".to_string(),
+            )),
         }
     }
 }

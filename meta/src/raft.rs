@@ -1,8 +1,8 @@
 //! The openraft types and configuration. No other crate depends on the Raft implementation.
 
 pub mod log_store;
-pub mod state_machine;
 pub mod network;
+pub mod state_machine;
 
 use catalog::{ChangeResult, Proposal};
 use std::io::Cursor;

@@ -110,7 +110,8 @@ async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), Strin
         MemberChange::Promote { id },
     ] {
         loop {
-            let sent = http.post::<_, serde_json::Value>(at, "/v1/members", &step, JOIN_ATTEMPT_TIMEOUT);
+            let sent =
+                http.post::<_, serde_json::Value>(at, "/v1/members", &step, JOIN_ATTEMPT_TIMEOUT);
             let Err(e) = sent.await else { break };
             let e = MetaError::from(e);
             if matches!(e, MetaError::Rejected(_) | MetaError::Unauthorized)

@@ -1,7 +1,7 @@
 //! A proxy's connection to the metadata service, which is either an embedded node or remote nodes.
 
 use crate::MetaNode;
-use catalog::{ChangeResult, Change, Fence, PeerPort, Registration};
+use catalog::{Change, ChangeResult, Fence, PeerPort, Registration};
 use meta_client::protocol::{Renew, RenewReply};
 use meta_client::{MetaService, Registered, RemoteConfig, RemoteMeta, token};
 use serde::Deserialize;
@@ -57,7 +57,9 @@ impl MetaConfig {
 
     fn token(&self) -> Result<String, String> {
         let file = self.token_file.as_ref();
-        token::read(file.ok_or("meta.endpoints needs meta.token_file, the file with the cluster token")?)
+        token::read(
+            file.ok_or("meta.endpoints needs meta.token_file, the file with the cluster token")?,
+        )
     }
 }
 
@@ -83,7 +85,11 @@ impl Service {
             let node = node.map_err(|e| e.to_string())?;
             return Ok(Service::Embedded(node, Cell::new(0)));
         }
-        let tls = config.tls_ca.as_deref().map(tls::client_config).transpose()?;
+        let tls = config
+            .tls_ca
+            .as_deref()
+            .map(tls::client_config)
+            .transpose()?;
         let dir = &config.dir;
         std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
         let remote = RemoteMeta::start(RemoteConfig {

@@ -110,7 +110,10 @@ mod tests {
         assert!(large.grow_to(UNCOUNTED_BYTES) && budget.used() == 0);
         assert!(large.grow_to(4 << 20) && !larger.grow_to(6 << 20));
         assert!(larger.grow_to(2 << 20) && small.grow_to(1 << 20));
-        assert!(!large.grow_to(9 << 20), "a refused buffer keeps its reservation");
+        assert!(
+            !large.grow_to(9 << 20),
+            "a refused buffer keeps its reservation"
+        );
         assert!(budget.used() <= 10 << 20 && budget.used() >= 7 << 20);
         large.release();
         drop((larger, small));

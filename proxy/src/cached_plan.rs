@@ -1,16 +1,19 @@
 //! Plan cache entries: a planned statement, and what was learned from executing it.
 
 use crate::pipeline_eligibility::Eligibility;
-use crate::resharded_tables::{ReshardState, ReshardedTables};
 use crate::reader_accounts::Readers;
+use crate::resharded_tables::{ReshardState, ReshardedTables};
 use catalog::TableName;
 use router::args::text_keys::TextKeyCache;
 use router::stored_function::StoredCalls;
-use router::{Local, IdentifierSet, Offset, Plan, PlanContext, PlannedStatement, ReadDependencies, is_commutative_update};
-use sql::status_counter::status_counter_name;
+use router::{
+    IdentifierSet, Local, Offset, Plan, PlanContext, PlannedStatement, ReadDependencies,
+    is_commutative_update,
+};
 use sql::cursor::Cursor;
 use sql::digest::digest_text;
 use sql::statement::has_no_condition;
+use sql::status_counter::status_counter_name;
 use sql::{Lexed, Statement};
 use stats::Digest;
 use std::cell::{Cell, OnceCell};
@@ -46,7 +49,9 @@ impl WriteSet {
     pub(crate) fn of(planned: &PlannedStatement, text: &[u8], lexed: &Lexed) -> Self {
         let all = planned.tables.iter();
         let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
-            _ if planned.view_base_table.is_some() => planned.view_base_table.iter().cloned().collect(),
+            _ if planned.view_base_table.is_some() => {
+                planned.view_base_table.iter().cloned().collect()
+            }
             (Plan::Insert(i), _) => Rc::from([i.table.name.clone()]),
             (_, Statement::Query | Statement::Do | Statement::Handler) => Rc::default(),
             (_, Statement::Explain(_)) if !planned.flags.analyzes_dml => Rc::default(),
@@ -66,7 +71,8 @@ impl WriteSet {
             tables,
             has_unknown_tables: planned.flags.stored_code || runs_prepared,
             // A view may expose one column under two names.
-            is_relative: planned.view_base_table.is_none() && is_commutative_update(text, &lexed.tokens),
+            is_relative: planned.view_base_table.is_none()
+                && is_commutative_update(text, &lexed.tokens),
             lacks_where: (planned.flags.analyzes_dml
                 || matches!(planned.statement, Statement::Update | Statement::Delete))
                 && has_no_condition(text, &lexed.tokens),

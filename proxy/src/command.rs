@@ -2,6 +2,7 @@
 
 mod bulk_execute;
 mod change_user;
+mod command_loop;
 mod execute;
 mod fetch;
 mod field_list;
@@ -12,13 +13,12 @@ mod prepare;
 mod query;
 mod reset_connection;
 mod send_long_data;
-mod command_loop;
 mod set_option;
 mod statistics;
 mod stmt_close;
 mod stmt_reset;
 
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{AdminError, ProtocolError};
 use wire::command::ClientCommand;
 use wire::reply::OkPacket;

@@ -1,8 +1,8 @@
 //! DDL statements. Each schema change runs as a resumable job on the affected shards.
 
+pub(crate) mod admin;
 mod alter;
 pub(crate) mod dispatch;
-pub(crate) mod admin;
 pub(crate) mod job;
 pub(crate) mod lock;
 pub(crate) mod stored_object;
@@ -14,7 +14,7 @@ use crate::session::branches::Branches;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{Outcome, Session, ExecError};
+use crate::session::{ExecError, Outcome, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, Table, TableName};
 use errors::{ClientError, NameError};

@@ -11,15 +11,17 @@ use crate::worker::Worker;
 use crate::worker::lock_waits::address;
 use catalog::ShardId;
 use errors::AvailabilityError;
-use peers::call::{Contender, ContendersRequest, AbortVictim};
+use peers::call::{AbortVictim, Contender, ContendersRequest};
 use shard::commands::lock_waits::{LockBlocker, RowLockWait};
-use shard::{HealthStatus, ConnClass, Login, ServerConn, ShardError};
+use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use txn::deadlock::{DistributedStatement, LockHolder, LockWait, WaitSnapshot, StatementId, Thread};
+use txn::deadlock::{
+    DistributedStatement, LockHolder, LockWait, StatementId, Thread, WaitSnapshot,
+};
 
 /// Delay before the poll that confirms a cycle. A server may cache its lock waits for 100 ms.
 const CONFIRM_DELAY: Duration = Duration::from_millis(120);
@@ -47,7 +49,8 @@ pub(crate) async fn watch(worker: Rc<Worker>) {
             supervisor::succeeded();
             tokio::time::sleep(CONFIRM_DELAY.min(pause)).await;
             // A statement that has just become slow may have closed a cycle.
-            let _ = tokio::time::timeout(pause.saturating_sub(CONFIRM_DELAY), slow.notified()).await;
+            let _ =
+                tokio::time::timeout(pause.saturating_sub(CONFIRM_DELAY), slow.notified()).await;
         }
     }
 }
@@ -111,7 +114,10 @@ impl Detector {
 
     /// Queries the lock waits of these shards concurrently; `None` if the set is empty. A shard that does not
     /// respond contributes no waits.
-    async fn collect_lock_waits(&mut self, shards: BTreeSet<(ShardId, String)>) -> Option<Vec<LockWait>> {
+    async fn collect_lock_waits(
+        &mut self,
+        shards: BTreeSet<(ShardId, String)>,
+    ) -> Option<Vec<LockWait>> {
         if shards.is_empty() {
             return None;
         }
@@ -180,7 +186,12 @@ fn shared_shards(proxies: &BTreeMap<u64, (u16, Vec<Contender>)>) -> BTreeSet<(Sh
 }
 
 /// Queries one shard's lock waits, reusing `conn` if there is one.
-async fn query_shard(shard: ShardId, server: String, login: Login, conn: Option<ServerConn>) -> ShardReply {
+async fn query_shard(
+    shard: ShardId,
+    server: String,
+    login: Login,
+    conn: Option<ServerConn>,
+) -> ShardReply {
     let pending = async {
         let mut conn = match conn {
             Some(conn) => conn,

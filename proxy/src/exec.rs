@@ -1,12 +1,12 @@
 //! Statement execution: the operators that run a plan, and the per-statement context (`Run`) that they share.
 
-pub(crate) mod set;
 pub(crate) mod backend;
 pub(crate) mod dispatch;
 pub(crate) mod dml;
 pub(crate) mod lock;
 pub(crate) mod read;
 pub(crate) mod session_state;
+pub(crate) mod set;
 pub(crate) mod system;
 pub(crate) mod transaction;
 
@@ -14,7 +14,7 @@ use self::backend::bound_statement::BoundStatement;
 use self::backend::request::Request;
 use crate::cached_plan::CachedPlan;
 use crate::session::client_state::ClientState;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId};
@@ -213,7 +213,12 @@ fn or_any_available(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
 }
 
 /// Returns the shard for a statement without tables that the planner routed to `planned`.
-fn shard_without_tables(s: &Session, catalog: &Catalog, f: &QueryPlan, planned: ShardId) -> ShardId {
+fn shard_without_tables(
+    s: &Session,
+    catalog: &Catalog,
+    f: &QueryPlan,
+    planned: ShardId,
+) -> ShardId {
     let flags = f.flags;
     if flags.named_locks || catalog.default_shard(s.client.database.name()) != Some(planned) {
         return planned;

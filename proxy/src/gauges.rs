@@ -38,8 +38,7 @@ impl Default for ProxyGauges {
         let sessions = gauge("sessions", "Client sessions");
         let help = "Catalog epoch that all workers have reached";
         let epoch = gauge("workers_epoch", help);
-        let help =
-            "Prepared transaction branches on all shards, as of the last recovery scan";
+        let help = "Prepared transaction branches on all shards, as of the last recovery scan";
         let prepared = gauge("prepared_branches", help);
         let help = "Age of the oldest prepared branch that is not blocked";
         let prepared_ms = gauge("prepared_branches_oldest_ms", help);

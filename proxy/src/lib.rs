@@ -6,25 +6,24 @@
 //! `exec` has one operator per file. `show` implements SHOW statements and `ddl` schema changes.
 
 mod auth;
+mod auto_increment;
 mod buffers;
+mod cached_plan;
 mod command;
 pub mod config;
 mod ddl;
 mod deadlocks;
-mod pipeline_eligibility;
 mod exec;
 mod gauges;
-mod auto_increment;
 mod listener;
 mod metrics;
-mod resharded_tables;
-mod cached_plan;
+mod pipeline_eligibility;
 mod pool_size;
-mod process_state;
 mod pool_snapshots;
-mod worker_request;
+mod process_state;
 mod reader_accounts;
 mod registry;
+mod resharded_tables;
 mod server;
 mod session;
 mod show;
@@ -34,11 +33,12 @@ mod statistics;
 mod traffic;
 pub mod users;
 mod worker;
+mod worker_request;
 
 pub use gauges::ProxyGauges;
 pub use listener::check_free;
 pub use metrics::Metrics;
-pub use process_state::{LogLevels, Shared, ReshardStarter};
-pub use server::{ProxyParts, Proxy, check_exposure};
+pub use process_state::{LogLevels, ReshardStarter, Shared};
+pub use server::{Proxy, ProxyParts, check_exposure};
 pub use start_error::StartError;
 pub use statistics::{ObservabilityOptions, Statistics, Traces};

@@ -104,15 +104,9 @@ impl Builder {
             "Statements executed, by execution path",
             "path",
             [
-                (
-                    "local",
-                    "Statements executed by the proxy without a shard",
-                ),
+                ("local", "Statements executed by the proxy without a shard"),
                 ("pipelined", "Statements executed on a pipelined connection"),
-                (
-                    "exclusive",
-                    "Statements executed on a leased connection",
-                ),
+                ("exclusive", "Statements executed on a leased connection"),
                 ("several_shards", "Statements executed on multiple shards"),
             ],
         )
@@ -134,10 +128,7 @@ impl Builder {
             "Distributed transactions, by outcome",
             "outcome",
             [
-                (
-                    "committed",
-                    "Distributed transactions that committed",
-                ),
+                ("committed", "Distributed transactions that committed"),
                 (
                     "rolled_back",
                     "Distributed transactions rolled back at COMMIT",

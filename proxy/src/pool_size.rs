@@ -66,9 +66,9 @@ impl Shared {
     pub async fn count_proxies(&self) {
         loop {
             if let Ok(all) = self.meta.proxies().await {
-                let serving = all
-                    .iter()
-                    .filter(|p| !p.resharding_worker && p.silent_ms.is_none_or(|ms| ms <= SILENT_MS_MAX));
+                let serving = all.iter().filter(|p| {
+                    !p.resharding_worker && p.silent_ms.is_none_or(|ms| ms <= SILENT_MS_MAX)
+                });
                 self.proxies.store(serving.count(), Ordering::Relaxed);
                 supervisor::succeeded();
             }

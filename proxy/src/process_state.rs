@@ -1,15 +1,15 @@
 //! Process-wide state shared by all workers.
 
+use crate::auto_increment::IdBlocks;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
-use crate::auto_increment::IdBlocks;
 use crate::metrics::Metrics;
 use crate::pool_snapshots::PublishedPools;
-use crate::worker_request::WorkerRequest;
 use crate::registry::Registry;
 use crate::statistics::Statistics;
 use crate::traffic::TrafficStates;
 use crate::users::Users;
+use crate::worker_request::WorkerRequest;
 use catalog::TableName;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use peers::Peers;
@@ -21,9 +21,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
-use txn::recovery_service::RecoveryState;
 use txn::commit_gate::CommitGate;
 use txn::key_moves::KeyMoves;
+use txn::recovery_service::RecoveryState;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};
 

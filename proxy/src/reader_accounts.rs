@@ -4,7 +4,7 @@
 //! users lacks, and they all share one pipeline.
 
 use catalog::{Catalog, EffectivePrivileges};
-use shard::account::{AccountRegistry, AccountId};
+use shard::account::{AccountId, AccountRegistry};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -32,9 +32,9 @@ impl Readers {
         self.by.set(match self.by.get() {
             ReadBy::SharedAccount(account) => return Some(account),
             ReadBy::NoAccount => ReadBy::OneAccount(own),
-            ReadBy::OneAccount(one) if one != own => {
-                ReadBy::CreatingShared(accounts.account_of(&EffectivePrivileges::reading(&self.database)))
-            }
+            ReadBy::OneAccount(one) if one != own => ReadBy::CreatingShared(
+                accounts.account_of(&EffectivePrivileges::reading(&self.database)),
+            ),
             ReadBy::CreatingShared(account) if accounts.is_created(account) => {
                 ReadBy::SharedAccount(account)
             }

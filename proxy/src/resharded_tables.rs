@@ -110,9 +110,14 @@ impl ReshardedTables {
 
     /// Returns the combined resharding state of all tables that a statement may reference.
     pub(crate) fn state_for(&self, mentions: &IdentifierSet) -> Option<ReshardState> {
-        let is_referenced =
-            |(names, _): &&(Vec<TableName>, ReshardState)| names.iter().any(|n| mentions.may_reference(n));
-        let all = self.all.iter().filter(is_referenced).map(|(_, state)| state);
+        let is_referenced = |(names, _): &&(Vec<TableName>, ReshardState)| {
+            names.iter().any(|n| mentions.may_reference(n))
+        };
+        let all = self
+            .all
+            .iter()
+            .filter(is_referenced)
+            .map(|(_, state)| state);
         all.cloned().reduce(|a, b| ReshardState {
             tables: [a.tables, b.tables].concat(),
             cutover_epoch: a.cutover_epoch.max(b.cutover_epoch),

@@ -3,12 +3,12 @@
 mod peer_rpc;
 
 use self::peer_rpc::RpcHandler;
+use crate::auto_increment::IdBlocks;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
-use crate::auto_increment::IdBlocks;
 use crate::metrics::Metrics;
-use crate::process_state::{LogLevels, Shared};
 use crate::pool_snapshots::PublishedPools;
+use crate::process_state::{LogLevels, Shared};
 use crate::registry::Registry;
 use crate::start_error::StartError;
 use crate::statistics::{ObservabilityOptions, Statistics};
@@ -150,7 +150,9 @@ impl Proxy {
         let (address, sockets) =
             sockets(listen, workers).map_err(|e| StartError::Listen(listen, e))?;
         let mut threads = Vec::new();
-        let clients = sockets.into_iter().zip(listener::ClientBalancer::over(workers));
+        let clients = sockets
+            .into_iter()
+            .zip(listener::ClientBalancer::over(workers));
         for (index, (clients, requests)) in clients.zip(receivers).enumerate() {
             let shared = shared.clone();
             let thread = std::thread::Builder::new()

@@ -3,40 +3,40 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the components that they need. Every
 //! statement ends in [`Session::end_statement`].
 
-mod multi_step_cleanup;
-pub(crate) mod setting_checks;
 pub(crate) mod branch;
 pub(crate) mod branches;
-mod table_claims;
+pub(crate) mod cancellation;
 pub(crate) mod client_io;
 pub(crate) mod client_state;
 pub(crate) mod counters;
 pub(crate) mod current_database;
-mod log_records;
+pub(crate) mod ddl_state;
 pub(crate) mod diagnostics;
+mod exec_error;
 pub(crate) mod global_lock_error;
-mod undo_capture;
+pub(crate) mod key_move_watch;
 mod lock_waits;
+mod log_records;
 pub(crate) mod long_data;
 mod measurement;
-pub(crate) mod key_move_watch;
+pub(crate) mod multi_step;
+mod multi_step_cleanup;
 pub(crate) mod outcome;
+pub(crate) mod prepared_statements;
+pub(crate) mod setting_checks;
 pub(crate) mod settings;
 pub(crate) mod statement_end;
-pub(crate) mod prepared_statements;
-pub(crate) mod multi_step;
-mod exec_error;
+mod table_claims;
 pub(crate) mod transaction;
-pub(crate) mod ddl_state;
-pub(crate) mod cancellation;
+mod undo_capture;
 
 use self::branches::Branches;
+use self::cancellation::{Cancellable, cancellable};
 use self::client_io::ClientIo;
 use self::client_state::{ClientState, TransactionChoice};
 use self::outcome::LastStatement;
-use self::settings::SessionSettings;
 use self::prepared_statements::Statements;
-use self::cancellation::{Cancellable, cancellable};
+use self::settings::SessionSettings;
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -52,8 +52,8 @@ use wire::caps::*;
 use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
+pub(crate) use exec_error::{ExecError, ExecResult, err_packet};
 pub(crate) use outcome::Outcome;
-pub(crate) use exec_error::{ExecResult, ExecError, err_packet};
 
 /// The result of a successful login.
 #[derive(Debug)]
@@ -220,7 +220,9 @@ impl Session {
             let waiting_job = self.branches.claims.iter().map(|(job, _)| job).max();
             let waiting_job = waiting_job.filter(|_| self.branches.is_begun());
             let blocked_job = waiting_job.map_or(0, |job| job.0);
-            self.client.info.set_state(open, &pins.join(", "), blocked_job);
+            self.client
+                .info
+                .set_state(open, &pins.join(", "), blocked_job);
             self.shown_busy = busy;
         }
     }

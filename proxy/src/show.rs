@@ -1,23 +1,23 @@
 //! SHOW statements that the proxy handles itself, one per file.
 
-mod sharding_advice;
-pub(crate) mod filter_clause;
-pub(crate) mod databases;
-pub(crate) mod create_table;
-pub(crate) mod diagnostics;
-pub(crate) mod grants;
-pub(crate) mod ddl_jobs;
-pub(crate) mod tables;
-pub(crate) mod from_shard;
-pub(crate) mod explain_shard;
-pub(crate) mod processlist;
-pub(crate) mod reshard_jobs;
 pub(crate) mod create_routine;
-pub(crate) mod server_status;
+pub(crate) mod create_table;
+pub(crate) mod databases;
+pub(crate) mod ddl_jobs;
+pub(crate) mod diagnostics;
+pub(crate) mod explain_shard;
+pub(crate) mod filter_clause;
+pub(crate) mod from_shard;
+pub(crate) mod grants;
+pub(crate) mod processlist;
 pub(crate) mod proxy_sessions;
-pub(crate) mod sharded_tables;
-pub(crate) mod shards;
 pub(crate) mod proxy_status;
+pub(crate) mod reshard_jobs;
+pub(crate) mod server_status;
+pub(crate) mod sharded_tables;
+mod sharding_advice;
+pub(crate) mod shards;
+pub(crate) mod tables;
 pub(crate) mod transactions;
 pub(crate) mod unsupported;
 pub(crate) mod variables;

@@ -29,7 +29,9 @@ pub enum StartError {
     )]
     NoTls(SocketAddr),
     /// Anyone on the network could log in.
-    #[error("proxy.listen = {0} is not loopback, and a user has no password: set one in [[users]], or \
-        listen on 127.0.0.1")]
+    #[error(
+        "proxy.listen = {0} is not loopback, and a user has no password: set one in [[users]], or \
+        listen on 127.0.0.1"
+    )]
     NoPassword(SocketAddr),
 }

@@ -4,18 +4,18 @@
 //! statements that wrap or refer to other statements.
 
 mod dynamic_sql;
+mod emulated_prepare;
 mod explain;
 mod get_diagnostics;
 mod kill;
-mod emulated_prepare;
+pub(crate) mod parameter_conversion;
 mod resolve_transaction;
 mod set_statement;
-pub(crate) mod parameter_conversion;
 
 use crate::exec::dispatch::admission::run_admitted;
-use crate::exec::{Run, set};
-use crate::exec::transaction::{lock_tables, control};
 use crate::exec::dispatch::statement;
+use crate::exec::transaction::{control, lock_tables};
+use crate::exec::{Run, set};
 use crate::session::{ExecResult, Outcome, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
@@ -43,7 +43,13 @@ async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
             Box::pin(show::create_table::run(s, (*shard, table), run)).await
         }
         Plan::Routine(shard, database) => {
-            Box::pin(show::create_routine::run(s, *shard, database.as_deref(), run)).await
+            Box::pin(show::create_routine::run(
+                s,
+                *shard,
+                database.as_deref(),
+                run,
+            ))
+            .await
         }
         Plan::Ddl(d) => Box::pin(ddl::dispatch::run(s, &d.ddl, run)).await,
     }
@@ -109,7 +115,11 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             let rows = show::reshard_jobs::rows(s).await?;
             Ok(show::send_result(s, &rows, run))
         }
-        Local::ShowDdlJobs => Ok(show::send_result(s, &show::ddl_jobs::rows(run.catalog), run)),
+        Local::ShowDdlJobs => Ok(show::send_result(
+            s,
+            &show::ddl_jobs::rows(run.catalog),
+            run,
+        )),
         Local::ShowGrants { of } => {
             let set = show::grants::rows(s, run.catalog, of.as_deref())?;
             Ok(show::send_result(s, &set, run))

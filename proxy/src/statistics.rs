@@ -3,8 +3,8 @@
 
 mod audit_log;
 pub(crate) mod durations;
-mod slow_log_file;
 pub(crate) mod recorder;
+mod slow_log_file;
 mod traces;
 
 pub use traces::Traces;
@@ -16,7 +16,8 @@ use crate::start_error::StartError;
 use stats::audit::{AuditEntry, AuditEvent};
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
 use stats::{
-    DigestId, LoadHistory, LoadSecond, LoadTotals, UtcTimestamp, SlowRing, SlowStatement, WorkerTotals,
+    DigestId, LoadHistory, LoadSecond, LoadTotals, SlowRing, SlowStatement, UtcTimestamp,
+    WorkerTotals,
 };
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -95,8 +96,7 @@ impl Statistics {
         let file = match &slow.file {
             None => None,
             Some(path) => {
-                let opened =
-                    LogFile::open(path, slow.format, slow.file_bytes_max, dropped.clone());
+                let opened = LogFile::open(path, slow.format, slow.file_bytes_max, dropped.clone());
                 Some(opened.map_err(|e| cannot_write("slow_log.file", path, e))?)
             }
         };
@@ -179,7 +179,11 @@ impl Statistics {
             let is_match = |s: &&Arc<SlowStatement>| {
                 (digest.is_none() || s.digest == digest) && is_visible(&s.user)
             };
-            ring.newest().filter(is_match).take(limit).cloned().collect()
+            ring.newest()
+                .filter(is_match)
+                .take(limit)
+                .cloned()
+                .collect()
         };
         chosen.iter().map(|s| (**s).clone()).collect()
     }

@@ -114,7 +114,10 @@ impl LoginUser {
             return Verdict::Rejected;
         }
         if plugin == NATIVE {
-            return verdict(self.native.is_some_and(|v| native_check(&v, nonce, scramble)));
+            return verdict(
+                self.native
+                    .is_some_and(|v| native_check(&v, nonce, scramble)),
+            );
         }
         let fast = *self.fast.lock().unwrap_or_else(PoisonError::into_inner);
         match fast {
@@ -187,7 +190,9 @@ impl Users {
         };
         match seen.get(name) {
             // The cached fast-path verifier stays valid until the password changes.
-            Some(known) if known.catalog_verifiers.as_ref() == Some(&user.password) => Some(known.clone()),
+            Some(known) if known.catalog_verifiers.as_ref() == Some(&user.password) => {
+                Some(known.clone())
+            }
             _ => {
                 let login = Arc::new(LoginUser::from_catalog(name, user).ok()?);
                 seen.insert(name.to_string(), login.clone());

@@ -1,36 +1,36 @@
 //! A worker: the state shared by the sessions of one thread. No other thread ever accesses it.
 
-mod request_handler;
 pub(crate) mod batching;
-pub(crate) mod exact_definitions;
 pub(crate) mod epoch_tracker;
-mod undo_setup;
-mod undo_table_cache;
+pub(crate) mod exact_definitions;
 pub(crate) mod lock_waits;
 mod pipeline_selection;
 mod pipelines;
 mod pools;
+mod request_handler;
 mod scheduling;
 pub(crate) mod text_caches;
+mod undo_setup;
+mod undo_table_cache;
 mod user_quotas;
 
-use self::exact_definitions::ExactDefinitions;
 use self::epoch_tracker::EpochTracker;
-use self::undo_table_cache::UndoTableCache;
+use self::exact_definitions::ExactDefinitions;
 use self::lock_waits::LockWaits;
 use self::pipelines::Pipelines;
 use self::text_caches::{Assigned, TextCaches};
-use crate::resharded_tables::ReshardedTables;
+use self::undo_table_cache::UndoTableCache;
 use crate::cached_plan::CachedPlan;
 use crate::process_state::Shared;
 use crate::reader_accounts::ReadersByDatabase;
+use crate::resharded_tables::ReshardedTables;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
 use router::PlanCache;
 use router::args::text_keys::TextKeyCache;
-use shard::settings::Interner;
 use shard::commands::collation::Pad;
+use shard::settings::Interner;
 use shard::{Settings, ShardError, ShardPool};
 use sql::{Flavor, LexMode, Lexed};
 use stats::DigestId;

@@ -1,7 +1,7 @@
 //! Requests to a worker from other threads, which cannot access its state directly.
 
 use catalog::TableName;
-use peers::call::epochs::{StaleStatement, LaggingWorker};
+use peers::call::epochs::{LaggingWorker, StaleStatement};
 use peers::call::{Contender, DigestsRequest};
 use stats::{DigestReport, PartitionKey, PartitionLoad};
 use std::sync::Arc;

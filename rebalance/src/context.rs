@@ -1,9 +1,9 @@
 //! The context of a running job: its services, and its latest state in the catalog.
 
+use crate::backfill::throttle::Throttle;
+use crate::progress::ProgressReporter;
 use crate::server::connections::Servers;
 use crate::state_machine::wants_cutover;
-use crate::progress::ProgressReporter;
-use crate::backfill::throttle::Throttle;
 use catalog::{Catalog, Command, JobId, Reshard, ReshardStep};
 use meta_client::MetaService;
 use peers::Peers;

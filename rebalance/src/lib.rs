@@ -7,23 +7,23 @@
 //! tables in, and commits the new placement to the catalog. During the rollback window the roles are
 //! reversed: the old tables are the shadow tables, and are dropped when the window ends.
 //!
-//! [`planning::balancing`] and [`model::affected_shards`] are pure functions: what to move, and which shards that affects. [`state_machine`],
-//! also pure, decides a job's next step. [`job::handler`] runs the jobs.
+//! [`planning::balancing`] and [`model::affected_shards`] are pure functions: what to move, and which shards
+//! that affects. [`state_machine`], also pure, decides a job's next step. [`job::handler`] runs the jobs.
 
-mod clock;
-mod context;
-pub mod state_machine;
-mod progress;
-mod verify;
 pub(crate) mod backfill;
 pub(crate) mod catch_up;
+mod clock;
+mod context;
 pub(crate) mod cutover;
 pub mod ddl;
 pub mod job;
 pub mod model;
 pub mod planning;
 pub mod preflight;
+mod progress;
 pub(crate) mod server;
+pub mod state_machine;
+mod verify;
 
 pub use job::execution::STAGE_NO_ROLLBACK;
 pub use model::table_names::MOVE_DATABASE;
@@ -130,6 +130,8 @@ impl From<MetaError> for ReshardError {
 
 impl From<wire::Malformed> for ReshardError {
     fn from(e: wire::Malformed) -> Self {
-        ReshardError::new(format!("could not decode a server response or binlog event: {e}"))
+        ReshardError::new(format!(
+            "could not decode a server response or binlog event: {e}"
+        ))
     }
 }

@@ -2,9 +2,9 @@
 //! show it.
 
 use crate::ReshardError;
-use crate::clock::now_ms;
 use crate::backfill::copy_stream::{SharedState, StreamStates};
 use crate::catch_up::binlog_reader::ChangeQueue;
+use crate::clock::now_ms;
 use crate::model::table_names::Layout;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
@@ -88,7 +88,10 @@ impl ProgressReporter {
     pub(crate) async fn begin(&self, has_cut_over: bool) {
         self.now.borrow_mut().last_error.clear();
         match has_cut_over {
-            true => self.publish_stage("done; opening the rollback window").await,
+            true => {
+                self.publish_stage("done; opening the rollback window")
+                    .await
+            }
             false => self.publish_stage("preparing").await,
         }
     }

@@ -4,11 +4,11 @@
 //! through one cutover attempt, and [`revert_renames`] says how to restore the table names after an abort.
 //! `rebalance/tests/simulation/` runs them against models of the shards, the proxies and the network.
 
+mod cutover_machine;
 mod job_action;
 mod renames;
-mod cutover_machine;
 
+pub use cutover_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
 pub(crate) use job_action::should_end;
 pub use job_action::{JobAction, wants_cutover};
 pub use renames::{CutoverName, ExistingNames, revert_renames};
-pub use cutover_machine::{Reply, Stage, CutoverMachine, CutoverVerdict, Task};

@@ -3,10 +3,10 @@
 //! verified by their copy stream.
 
 use crate::ReshardError;
-use crate::server::connections::{ShardConns, Role};
 use crate::backfill::copy_stream::{CHUNK_ROWS, SharedState, chunk_end};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
 use crate::model::primary_key::Literal;
+use crate::server::connections::{Role, ShardConns};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;

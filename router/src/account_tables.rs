@@ -1,8 +1,8 @@
 //! Finds `mysql.user` and `mysql.db` in a query. They are served from the catalog's users, because the
 //! accounts on a shard belong to the proxies.
 
-use crate::table_references::is_table_position;
 use crate::statement_flags::is_word;
+use crate::table_references::is_table_position;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
@@ -117,8 +117,8 @@ pub(crate) fn find_names<T: Copy>(
         if !matches!(t.kind, TokenKind::Word | TokenKind::QuotedName) || i > 0 && is_dot(i - 1) {
             continue;
         }
-        let is_schema =
-            is_dot(i + 1) && name_of(text, *t).is_some_and(|name| name.eq_ignore_ascii_case(schema));
+        let is_schema = is_dot(i + 1)
+            && name_of(text, *t).is_some_and(|name| name.eq_ignore_ascii_case(schema));
         let is_row_source = || is_table_position(text, tokens, i);
         let (end, table) = match (is_schema, is_here && !is_dot(i + 1)) {
             (true, _) => (i + 3, table(i + 2)),
@@ -133,7 +133,10 @@ pub(crate) fn find_names<T: Copy>(
         };
         out.push((i..end, table, role));
     }
-    if out.iter().all(|(.., role)| *role == NameRole::ColumnQualifier) {
+    if out
+        .iter()
+        .all(|(.., role)| *role == NameRole::ColumnQualifier)
+    {
         out.clear();
     }
     out
@@ -170,7 +173,10 @@ mod tests {
         let name = |n: &str, role| (n.to_string(), role);
         assert_eq!(
             of(None, "SELECT mysql.user.Host FROM mysql.user WHERE 1"),
-            [name("mysql.user", ColumnQualifier), name("mysql.user", Plain)]
+            [
+                name("mysql.user", ColumnQualifier),
+                name("mysql.user", Plain)
+            ]
         );
         assert_eq!(
             of(None, "SELECT u.Host FROM `mysql`.`user` u, mysql.db AS d"),

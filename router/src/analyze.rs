@@ -6,42 +6,42 @@
 
 pub mod block;
 mod builder;
-pub mod shard_local;
 pub mod calls;
-mod dml_cte;
-pub mod expr_properties;
 mod colocation;
+pub mod column_origin;
 pub mod comparison;
 pub(crate) mod condition;
 pub mod distinct_pushdown;
 pub mod dml;
+mod dml_cte;
+mod expr_builder;
 mod expr_children;
-pub mod key_constraints;
-pub mod limit_pushdown;
+pub mod expr_properties;
 mod from;
 pub mod information_schema;
 pub mod instance;
-mod select_list_and_dml;
+pub mod key_constraints;
 pub mod leading_table;
-pub mod semi_join;
+pub mod limit_pushdown;
 mod mixed_types;
-pub mod column_origin;
-pub mod outline_text;
-mod expr_builder;
-mod relation;
 mod name_resolution;
+pub mod outline_text;
 pub mod predicate_pushdown;
+mod relation;
 pub mod scope;
+mod select_list_and_dml;
+pub mod semi_join;
+pub mod shard_local;
 mod subquery;
 pub mod unknown_call;
 
 use crate::Refusal;
-use crate::analyze::block::{Block, Body, QueryPosition, Query, QueryId};
+use crate::analyze::block::{Block, Body, Query, QueryId, QueryPosition};
 use crate::analyze::builder::Builder;
-use crate::analyze::shard_local::ShardLocal;
 use crate::analyze::calls::Call;
-use crate::analyze::key_constraints::KeyConstraints;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
+use crate::analyze::key_constraints::KeyConstraints;
+use crate::analyze::shard_local::ShardLocal;
 use crate::plan::PlanContext;
 use catalog::Placement;
 use errors::{Obstacle, ReadError};
@@ -159,8 +159,7 @@ impl<'a> Analysis<'a> {
 
     /// Records why the shards cannot execute the statement independently. The first reason is retained.
     pub(crate) fn record_obstacle(&mut self, obstacle: Obstacle) {
-        self.needs_gather |=
-            !matches!(obstacle, Obstacle::Clause { .. } | Obstacle::Aggregate);
+        self.needs_gather |= !matches!(obstacle, Obstacle::Clause { .. } | Obstacle::Aggregate);
         self.obstacle.get_or_insert(obstacle);
     }
 

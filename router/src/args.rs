@@ -8,7 +8,7 @@ use self::string_encoding::has_four_bytes;
 use self::text_keys::TextKeyCache;
 use catalog::temporal::DateTime;
 use catalog::text::Repertoire;
-use catalog::{KeyType, KeyValue, Unroutable, KeyUsage};
+use catalog::{KeyType, KeyUsage, KeyValue, Unroutable};
 use sql::LexMode;
 use sql::lexer::{Token, TokenKind};
 use sql::literal::unescape;
@@ -72,8 +72,10 @@ pub struct Args<'a> {
 }
 
 const NO_PARAM: Unroutable = Unroutable("the parameter was not sent");
-const WEIGHTS_UNKNOWN: Unroutable = Unroutable("its collation weights have not been obtained from a server");
-const REPERTOIRE_UNKNOWN: Unroutable = Unroutable("no server has confirmed that the column can store its characters");
+const WEIGHTS_UNKNOWN: Unroutable =
+    Unroutable("its collation weights have not been obtained from a server");
+const REPERTOIRE_UNKNOWN: Unroutable =
+    Unroutable("no server has confirmed that the column can store its characters");
 const NOT_IN_CONNECTION: Unroutable =
     Unroutable("the connection's character set, utf8mb3, has no four-byte characters");
 const NOT_IN_COLUMN: Unroutable =
@@ -128,7 +130,10 @@ impl Args<'_> {
             KeyType::Text {
                 rule, collation, ..
             } if rule.fold_ascii && utf8 && !text.is_ascii() => {
-                let known = self.text_keys.find(collation, text).ok_or(WEIGHTS_UNKNOWN)?;
+                let known = self
+                    .text_keys
+                    .find(collation, text)
+                    .ok_or(WEIGHTS_UNKNOWN)?;
                 kind.from_weights(text, &known.map_err(Unroutable)?, usage)
             }
             KeyType::Text { collation, .. } if usage == KeyUsage::Store && !text.is_ascii() => {
@@ -147,7 +152,10 @@ impl Args<'_> {
             Repertoire::BasicPlane if has_four_bytes(text) => Err(NOT_IN_COLUMN),
             Repertoire::BasicPlane | Repertoire::Unicode => Ok(()),
             Repertoire::Other => {
-                let known = self.text_keys.find(collation, text).ok_or(REPERTOIRE_UNKNOWN)?;
+                let known = self
+                    .text_keys
+                    .find(collation, text)
+                    .ok_or(REPERTOIRE_UNKNOWN)?;
                 known.map(drop).map_err(Unroutable)
             }
         }
@@ -164,7 +172,9 @@ impl Args<'_> {
             }
             ParamRef::Bytes(b) => match kind {
                 // The server may convert the value from the client's character set to the connection's.
-                KeyType::Bytes { .. } | KeyType::Binary { .. } if self.strings.preserves_bytes(b) => {
+                KeyType::Bytes { .. } | KeyType::Binary { .. }
+                    if self.strings.preserves_bytes(b) =>
+                {
                     kind.from_hex(b.to_vec(), usage)
                 }
                 _ => self.string(b, kind, usage),
@@ -269,7 +279,12 @@ impl Args<'_> {
 
 /// True for a string column whose character set has no single-byte characters.
 fn has_wide_charset(kind: &KeyType) -> bool {
-    let is_wide = |name: &str| !name.split('_').take(1).all(wire::charset::is_client_charset);
+    let is_wide = |name: &str| {
+        !name
+            .split('_')
+            .take(1)
+            .all(wire::charset::is_client_charset)
+    };
     matches!(kind, KeyType::Text { collation, .. } if is_wide(collation))
 }
 

@@ -169,7 +169,10 @@ fn read(text: &'static str) -> (HashMap<&'static str, Entry>, Vec<&'static str>)
     (table, invalid)
 }
 
-fn parse_header(words: &'static str, invalid: &mut Vec<&'static str>) -> Option<(BuiltIn, [bool; 2])> {
+fn parse_header(
+    words: &'static str,
+    invalid: &mut Vec<&'static str>,
+) -> Option<(BuiltIn, [bool; 2])> {
     let mut words = words.split(' ');
     let kind = match words.next()? {
         "row" => RowScope::Row,

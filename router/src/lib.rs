@@ -5,40 +5,40 @@
 //! says why and what to do.
 
 pub mod account_tables;
-mod commutative_update;
 pub mod analyze;
 pub mod args;
 pub mod cache;
+mod commutative_update;
 pub mod functions;
-pub mod listing;
-pub mod is_used_lock;
 pub mod identifier_set;
-pub mod table_references;
+pub mod is_used_lock;
 mod limit_offset;
-pub mod undo_trigger_filter;
+pub mod listing;
 pub mod parameter_types;
-pub mod row_key;
 pub mod plan;
 pub mod privileges;
 pub mod read_dependencies;
 pub mod routine;
-pub mod table_sizes;
+pub mod row_key;
+pub mod statement_flags;
 pub mod stored_code;
 pub mod stored_function;
 pub mod stored_locks;
-pub mod statement_flags;
+pub mod table_references;
+pub mod table_sizes;
+pub mod undo_trigger_filter;
 pub mod views;
 pub mod virtual_tables;
 
-pub use commutative_update::is_commutative_update;
 pub use analyze::scope;
 pub use args::{Args, ValueSource};
 pub use cache::PlanCache;
+pub use commutative_update::is_commutative_update;
 pub use identifier_set::IdentifierSet;
 pub use limit_offset::Offset;
 pub use plan::{
-    Access, QueryPlan, InsertPlan, ListPlan, Local, Operator, Plan, PlanContext, PlannedStatement, RouteContext,
-    RowIds, SessionFacts, Shards, Target,
+    Access, InsertPlan, ListPlan, Local, Operator, Plan, PlanContext, PlannedStatement, QueryPlan,
+    RouteContext, RowIds, SessionFacts, Shards, Target,
 };
 pub use privileges::{RequiredPrivilege, RequiredPrivileges};
 pub use read_dependencies::ReadDependencies;

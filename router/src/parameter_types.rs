@@ -140,9 +140,10 @@ fn fit_one(value: &mut ParameterValue, kind: u8) -> Result<(), &'static str> {
             *value = ParameterValue::Literal(written.into());
             Ok(())
         }
-        t::DATE | t::DATETIME | t::TIMESTAMP => {
-            require(is_text, "for a date that is bound to a number, on MySQL servers")
-        }
+        t::DATE | t::DATETIME | t::TIMESTAMP => require(
+            is_text,
+            "for a date that is bound to a number, on MySQL servers",
+        ),
         t::TIME => {
             require(
                 is_time(unsigned),

@@ -5,10 +5,10 @@
 //! values and turn the plan into an [`Operator`].
 
 pub mod ddl;
-pub mod explain;
-mod query_plan;
 pub mod dml;
+pub mod explain;
 pub mod locking;
+mod query_plan;
 pub mod routing;
 pub mod select;
 pub(crate) mod utility;
@@ -17,11 +17,11 @@ use self::ddl::DdlPlan;
 use crate::Refusal;
 use crate::account_tables;
 use crate::analyze::scope::internal_database_in;
-use crate::table_references::{ReferencedTables, referenced_tables};
 use crate::privileges::{self, RequiredPrivileges};
-use crate::stored_function::StoredCalls;
 use crate::statement_flags::{StatementFlags, is_word};
-use crate::{undo_trigger_filter, stored_code, virtual_tables};
+use crate::stored_function::StoredCalls;
+use crate::table_references::{ReferencedTables, referenced_tables};
+use crate::{stored_code, undo_trigger_filter, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
 use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
@@ -30,11 +30,13 @@ use sql::user_variable::user_variable_name;
 use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
 use std::sync::Arc;
 
-pub use utility::local::Local;
-pub use query_plan::{Access, QueryPlan, KeyedTable, Operator, Pin, RouteContext, SessionFacts, Shards, Target};
 pub use dml::insert::{InsertPlan, InsertRoute, RowIds};
-pub use utility::show::shard_of_table;
+pub use query_plan::{
+    Access, KeyedTable, Operator, Pin, QueryPlan, RouteContext, SessionFacts, Shards, Target,
+};
 pub use routing::temporary_tables::TemporaryPlan;
+pub use utility::local::Local;
+pub use utility::show::shard_of_table;
 
 /// User variables reserved for the proxy.
 const RESERVED_VARIABLES: [&str; 3] = [
@@ -182,15 +184,17 @@ impl PlannedStatement {
             Plan::Local(local) if reads_virtual_tables(local) => RequiredPrivileges::default(),
             _ => privileges,
         };
-        let is_for_ids_alone =
-            flags.gives_id && !flags.stored_code && !StatementFlags::of(text, tokens).last_insert_id;
+        let is_for_ids_alone = flags.gives_id
+            && !flags.stored_code
+            && !StatementFlags::of(text, tokens).last_insert_id;
         let given_ids = is_for_ids_alone.then(|| dml::insert::ExplicitIds::of(&statement, names));
         let view = crate::views::changed_through(planner, &statement);
         let only_reads = matches!(
             (&statement, &view),
             (Statement::Update | Statement::Delete, Ok(None))
         );
-        let is_read = |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
+        let is_read =
+            |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
         let read_views = names.tables.iter().filter(is_read);
         Self {
             plan,
@@ -226,7 +230,8 @@ fn statement_flags(
     flags.stored_calls = calls;
     flags.clock |= calls != StoredCalls::Unknown;
     flags.non_deterministic |= calls == StoredCalls::GatherOnly;
-    flags.last_value |= ctx.mode.oracle_grammar && crate::statement_flags::has_currval(text, tokens);
+    flags.last_value |=
+        ctx.mode.oracle_grammar && crate::statement_flags::has_currval(text, tokens);
     if ctx.in_virtual_database {
         // DATABASE() would return a different value on the shard connection.
         flags.session_values |= virtual_tables::reads_current_database(text, tokens);
@@ -331,7 +336,9 @@ impl Planner<'_> {
         // Case folding may turn a character of another character set into an ASCII letter.
         let matter = || {
             self.ctx.flavor.lower_case_names
-                || self.names.undecoded_names_matter(self.ctx.catalog, statement)
+                || self
+                    .names
+                    .undecoded_names_matter(self.ctx.catalog, statement)
         };
         if lexed.has_undecoded_names && matter() {
             return Err(NameError::IdentifierNotUtf8.into());

@@ -1,16 +1,16 @@
 //! Derives the privileges that a statement requires from its kind and its identifiers.
 //!
-//! Like [`crate::table_references`], this is conservative: it may require too much but never too little. Every
-//! identifier that could be a database or table is treated as one.
+//! Like [`crate::table_references`], this is conservative: it may require too much but never too little.
+//! Every identifier that could be a database or table is treated as one.
 
 mod options;
 mod targets;
 
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::{stored_call, stored_calls};
-use crate::table_references::ReferencedTables;
 use crate::plan::PlanContext;
 use crate::statement_flags::{StatementFlags, is_word};
+use crate::table_references::ReferencedTables;
 use crate::virtual_tables::is_own;
 use catalog::SameName;
 use catalog::{Privilege, User};
@@ -111,7 +111,9 @@ impl RequiredPrivileges {
     /// The privileges that a DDL statement requires if its tables turn out to be temporary.
     pub fn of_temporary_tables(&self) -> Self {
         let lesser = |need: &RequiredPrivilege| match need {
-            RequiredPrivilege::In(Privilege::Ddl, database) => RequiredPrivilege::In(Privilege::Write, database.clone()),
+            RequiredPrivilege::In(Privilege::Ddl, database) => {
+                RequiredPrivilege::In(Privilege::Write, database.clone())
+            }
             other => other.clone(),
         };
         Self(self.0.iter().map(lesser).collect())
@@ -252,7 +254,9 @@ impl PrivilegeCollector<'_> {
             self.rows(Privilege::Write);
             return self.rows(Privilege::Read);
         };
-        targets.iter().for_each(|t| self.named_in(t, Privilege::Write));
+        targets
+            .iter()
+            .for_each(|t| self.named_in(t, Privilege::Write));
         match targets.as_slice() {
             [only] if !self.reads_target() => self.rows_except(Some(only), Privilege::Read),
             _ => self.rows(Privilege::Read),
@@ -333,7 +337,9 @@ impl PrivilegeCollector<'_> {
         match database.eq_ignore_ascii_case("information_schema") {
             true => {}
             false if is_system_schema(database) => self.server(SYSTEM_SCHEMAS),
-            false => self.out.add(RequiredPrivilege::In(privilege, database.to_string())),
+            false => self
+                .out
+                .add(RequiredPrivilege::In(privilege, database.to_string())),
         }
     }
 
@@ -510,7 +516,11 @@ impl PrivilegeCollector<'_> {
             Ddl::DropTable {
                 tables, temporary, ..
             } => {
-                let privilege = if *temporary { Privilege::Write } else { Privilege::Ddl };
+                let privilege = if *temporary {
+                    Privilege::Write
+                } else {
+                    Privilege::Ddl
+                };
                 tables.iter().for_each(|t| self.named_in(t, privilege));
             }
             Ddl::RenameTable { pairs, .. } => pairs.iter().for_each(|(from, to)| {
@@ -550,7 +560,11 @@ impl PrivilegeCollector<'_> {
             Ddl::Maintain(tables) => {
                 let first = self.tokens.first();
                 let reads = first.is_some_and(|t| is_word(self.text, *t, b"CHECKSUM"));
-                let privilege = if reads { Privilege::Read } else { Privilege::Write };
+                let privilege = if reads {
+                    Privilege::Read
+                } else {
+                    Privilege::Write
+                };
                 tables.iter().for_each(|t| self.named_in(t, privilege));
             }
         }

@@ -6,10 +6,10 @@
 mod point_lookup;
 
 use crate::functions;
-use crate::table_references::referenced_tables;
 use crate::plan::PlanContext;
 use crate::scope::is_system_schema;
 use crate::statement_flags::is_word;
+use crate::table_references::referenced_tables;
 use catalog::Table;
 use sql::Statement;
 use sql::ident::name_of;
@@ -203,7 +203,9 @@ fn equality<'t>(text: &[u8], mut tokens: &'t [Token]) -> Option<(String, Token, 
     };
     let column = name_of(text, *column)?;
     let (value, remaining) = match rest {
-        [minus, value, remaining @ ..] if minus.kind == TokenKind::Op(Op::Minus) => (value, remaining),
+        [minus, value, remaining @ ..] if minus.kind == TokenKind::Op(Op::Minus) => {
+            (value, remaining)
+        }
         [value, remaining @ ..] => (value, remaining),
         [] => return None,
     };

@@ -1,8 +1,8 @@
 //! Computes the sharding key of a row, which determines its shard.
 
 use crate::args::text_keys::TextKeyCache;
-use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
-use catalog::{KeyValue, Sharding, Unroutable, KeyUsage};
+use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
+use catalog::{KeyUsage, KeyValue, Sharding, Unroutable};
 use smallvec::SmallVec;
 use sql::LexMode;
 

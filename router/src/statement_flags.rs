@@ -1,8 +1,8 @@
 //! Statement flags: what a statement requires of its session and connection, derived from its tokens.
 
 use crate::functions;
-use crate::table_references::has_column_list;
 use crate::stored_function::StoredCalls;
+use crate::table_references::has_column_list;
 use sql::hint::set_vars;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};

@@ -4,9 +4,9 @@
 //! Functions called by views count too; view definitions are in the catalog.
 
 use crate::analyze::unknown_call::{stored_call, unknown_call};
-use crate::table_references::{ReferencedTables, has_column_list, referenced_tables};
 use crate::plan::PlanContext;
 use crate::stored_function::StoredCalls;
+use crate::table_references::{ReferencedTables, has_column_list, referenced_tables};
 use catalog::TableId;
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
@@ -50,7 +50,11 @@ pub(crate) fn may_run(
             if is_compound(text, tokens)
                 || [&b"CALL"[..], b"EXECUTE", b"TRANSACTION", b"DIAGNOSTICS"]
                     .iter()
-                    .any(|w| tokens.iter().any(|t| crate::statement_flags::is_word(text, *t, w))) =>
+                    .any(|w| {
+                        tokens
+                            .iter()
+                            .any(|t| crate::statement_flags::is_word(text, *t, w))
+                    }) =>
         {
             return true;
         }
@@ -90,7 +94,11 @@ pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         .get(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::Colon));
     let first = tokens.get(if has_label { 2 } else { 0 });
-    first.is_some_and(|t| words.iter().any(|w| crate::statement_flags::is_word(text, *t, w)))
+    first.is_some_and(|t| {
+        words
+            .iter()
+            .any(|w| crate::statement_flags::is_word(text, *t, w))
+    })
 }
 
 /// True if the statement may have a row source other than DUAL.

@@ -97,7 +97,8 @@ impl StoredFunction {
         let uses_session =
             t.uses_session_values() || t.last_insert_id || t.reads_user_variables || t.last_value;
         let server_specific = t.server_specific || t.named_locks || t.into_file || t.reads_file;
-        if uses_session || server_specific || words.accesses_state() || !words.sets_own_variables() {
+        if uses_session || server_specific || words.accesses_state() || !words.sets_own_variables()
+        {
             return None;
         }
         let calls = stored_calls(text, tokens, flavor);
@@ -269,7 +270,11 @@ mod tests {
             "BEGIN DECLARE a, b INT DEFAULT (1); SET a = IF(x, 1, 2), y = 2; RETURN REPLACE(a, 1, 2); END",
             "BEGIN IF (x < 0) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'a'; END IF; RETURN 1; END",
         ] {
-            assert_eq!(allows("FUNCTION", body), Some(StoredCalls::PerRow), "{body}");
+            assert_eq!(
+                allows("FUNCTION", body),
+                Some(StoredCalls::PerRow),
+                "{body}"
+            );
         }
         let sums = "BEGIN LOOP FETCH GROUP NEXT ROW; END LOOP; END";
         assert_eq!(

@@ -1,8 +1,8 @@
 //! Refuses FOR UPDATE on reference tables inside a routine, trigger, event or view. Such code runs inside one
 //! server and would lock the rows on that shard only.
 
-use crate::table_references::{referenced_tables, is_table_position};
 use crate::statement_flags::is_word;
+use crate::table_references::{is_table_position, referenced_tables};
 use crate::views::reads_reference_table;
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
@@ -42,7 +42,10 @@ fn locked_reference(
     clauses.find_map(|at| {
         let part = locked_part(text, &tokens[..at - 1]);
         let names = referenced_tables(catalog, database, text, &table_names(text, &part));
-        let table = names.tables.iter().find(|t| reads_reference_table(catalog, t))?;
+        let table = names
+            .tables
+            .iter()
+            .find(|t| reads_reference_table(catalog, t))?;
         Some(table.name.to_string())
     })
 }

@@ -47,7 +47,12 @@ pub enum CommonPlacement {
 }
 
 /// Looks up every identifier of a statement in the catalog.
-pub fn referenced_tables(catalog: &Catalog, database: Option<&str>, text: &[u8], tokens: &[Token]) -> ReferencedTables {
+pub fn referenced_tables(
+    catalog: &Catalog,
+    database: Option<&str>,
+    text: &[u8],
+    tokens: &[Token],
+) -> ReferencedTables {
     let mut out = ReferencedTables::default();
     let is_information_schema = |name: &str| name.eq_ignore_ascii_case("information_schema");
     out.information_schema = database.is_some_and(is_information_schema);
@@ -305,7 +310,10 @@ impl ReferencedTables {
                 | Statement::Do
                 | Statement::Explain(_)
         );
-        let on_one_shard = matches!(self.common_placement(), CommonPlacement::NoTables | CommonPlacement::OneShard(_));
+        let on_one_shard = matches!(
+            self.common_placement(),
+            CommonPlacement::NoTables | CommonPlacement::OneShard(_)
+        );
         let is_ascii = |t: &TableName| t.database.is_ascii() && t.table.is_ascii();
         !on_rows
             || !on_one_shard
@@ -337,7 +345,8 @@ impl ReferencedTables {
         } else if !catalog.jobs.is_empty() {
             let wanted = TableName::new(database, name);
             // CREATE TABLE ... SELECT may take hours: columns and aliases of that name must keep working.
-            let creates = |j: &Job| j.objects.contains(&wanted) && (!is_filling(j) || may_be_table());
+            let creates =
+                |j: &Job| j.objects.contains(&wanted) && (!is_filling(j) || may_be_table());
             if catalog.jobs.values().any(creates) {
                 self.pending = Some(wanted);
             }

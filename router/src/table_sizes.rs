@@ -1,8 +1,8 @@
 //! Table sizes in information_schema.TABLES. A shard knows only its part of a sharded table, so queries that
 //! show sizes are rewritten to read a derived table with the totals across all shards.
 
-use crate::undo_trigger_filter::in_place_of;
 use crate::statement_flags::is_word;
+use crate::undo_trigger_filter::in_place_of;
 use catalog::TableName;
 use sql::ident::{name_of, quote_name, spelling_of};
 use sql::splice::Splices;

@@ -53,7 +53,9 @@ pub(crate) fn check(
     } else {
         None
     };
-    place.map_or(Ok(()), |place| Err(PrivilegeError::TriggerListing { place }))
+    place.map_or(Ok(()), |place| {
+        Err(PrivilegeError::TriggerListing { place })
+    })
 }
 
 /// True at the start of `SHOW [FULL] TRIGGERS`.

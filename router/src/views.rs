@@ -13,12 +13,12 @@ pub(crate) use type_loss::TypeLoss;
 
 use self::updatable::UpdatableView;
 use crate::Refusal;
-use crate::analyze::block::{Body, ItemKind, Binding};
+use crate::analyze::block::{Binding, Body, ItemKind};
 use crate::analyze::calls::Call;
 use crate::analyze::dml::changed_instances;
 use crate::analyze::{Analysis, merging_clause};
-use crate::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use crate::plan::{Plan, PlanContext, PlannedStatement, Planner, Target};
+use crate::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};
 use errors::DdlError;
@@ -220,7 +220,8 @@ pub(crate) fn dependencies(
     is_computed: &dyn Fn(&Table) -> bool,
     out: &mut Vec<ViewDependency>,
 ) {
-    let (Some((names, lexed)), Some(text)) = (view_references(catalog, view), &view.definition.view)
+    let (Some((names, lexed)), Some(text)) =
+        (view_references(catalog, view), &view.definition.view)
     else {
         return;
     };
@@ -266,7 +267,10 @@ pub(crate) fn is_mergeable(ctx: PlanContext<'_>, view: &Table) -> bool {
 pub(crate) fn is_materialized(ctx: PlanContext<'_>, view: &Table) -> bool {
     let judged = analyzed(ctx, &view.definition, |a| {
         let (query, block) = (a.queries.first()?, a.blocks.first()?);
-        let aggregates = block.expressions().iter().any(|p| a.properties(p).has_aggregate);
+        let aggregates = block
+            .expressions()
+            .iter()
+            .any(|p| a.properties(p).has_aggregate);
         let is_limited = query.ast.limit_clause.is_some();
         Some(aggregates || is_limited || block.is_distinct() || !block.group_by.is_empty())
     });

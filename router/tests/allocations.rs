@@ -2,7 +2,9 @@
 #![allow(unsafe_code, clippy::unwrap_used, clippy::panic, missing_docs)]
 
 use catalog::*;
-use router::{Args, Operator, Plan, PlanCache, PlanContext, PlannedStatement, RouteContext, SessionFacts};
+use router::{
+    Args, Operator, Plan, PlanCache, PlanContext, PlannedStatement, RouteContext, SessionFacts,
+};
 use sql::{Flavor, LexMode, Lexed};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

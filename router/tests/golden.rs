@@ -6,7 +6,7 @@
 mod sql_page;
 
 use catalog::definition::Column;
-use catalog::function::{ListPartition, RangePartition, BoundLiteral};
+use catalog::function::{BoundLiteral, ListPartition, RangePartition};
 use catalog::*;
 use router::analyze::Analysis;
 use router::analyze::block::BlockKind;

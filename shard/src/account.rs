@@ -5,20 +5,20 @@
 //! internal account, plus one account per distinct privilege set of the users. Each holds exactly those
 //! privileges, so the server rejects whatever the proxy's own checks miss.
 
-mod registry;
 mod definer;
 mod fencing;
 mod half_open;
 mod name;
-mod user_variables_view;
 mod privileges;
+mod registry;
 mod system_tables;
+mod user_variables_view;
 
-pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use definer::Definer;
 pub use fencing::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
+pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use system_tables::{lock_name, prepare_system};
 
 use crate::conn::{ConnClass, ServerConn};
@@ -242,7 +242,8 @@ pub fn mask_account(err: &mut ErrPacket) -> bool {
     let Some(end) = quotes.nth(3) else {
         return false;
     };
-    err.message.replace_range(start..=start + end, ACCOUNT_PLACEHOLDER);
+    err.message
+        .replace_range(start..=start + end, ACCOUNT_PLACEHOLDER);
     true
 }
 

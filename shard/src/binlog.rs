@@ -85,7 +85,9 @@ impl ServerConn {
         let [file, offset, ..] = &self.binlog_status().await?[..] else {
             return Ok(None);
         };
-        let offset = offset.parse().map_err(|_| self.broken("invalid binlog position"))?;
+        let offset = offset
+            .parse()
+            .map_err(|_| self.broken("invalid binlog position"))?;
         Ok(Some(BinlogPosition::new(file, offset)))
     }
 
@@ -114,7 +116,8 @@ impl ServerConn {
             self.run(&set).await?;
         }
         let mut request = Vec::new();
-        let offset = u32::try_from(from.offset).map_err(|_| self.broken("binlog position exceeds 4 GiB"))?;
+        let offset =
+            u32::try_from(from.offset).map_err(|_| self.broken("binlog position exceeds 4 GiB"))?;
         put_dump(&mut request, server_id, from.file.1.as_bytes(), offset);
         self.queue_raw(&request);
         self.flush().await?;
@@ -179,7 +182,9 @@ impl BinlogStream {
         });
         match tokio::time::timeout(SILENCE_MAX, read).await {
             Ok(read) => read,
-            Err(_) => Err(self.conn.broken("timed out waiting for a binlog event or heartbeat")),
+            Err(_) => Err(self
+                .conn
+                .broken("timed out waiting for a binlog event or heartbeat")),
         }
     }
 }

@@ -183,7 +183,10 @@ mod tests {
         };
         assert_eq!(waited(CallStep::Statement), Some(105));
         assert_eq!(waited(CallStep::Commit), Some(200));
-        assert!(all.iter().all(|c| c.shard > 37), "the shortest waits are evicted");
+        assert!(
+            all.iter().all(|c| c.shard > 37),
+            "the shortest waits are evicted"
+        );
     }
 
     #[test]

@@ -2,31 +2,31 @@
 //! request is planned as a prefix and sent with it ([`crate::ServerConn::confirm`] sends it alone). All
 //! others run immediately.
 
-pub mod xa;
-mod session_tracking;
 pub mod clock;
 pub mod collation;
+pub mod ddl_validation;
 mod definitions;
 pub(crate) mod disk;
+pub mod found_rows;
 pub mod globals;
 pub mod insert_id;
-pub mod undo_log;
 pub mod kill;
 pub mod lock_waits;
 mod named_locks;
 pub mod ping;
 mod queries;
-pub mod variable_literals;
-pub mod ddl_validation;
 mod replication;
-pub mod found_rows;
 pub mod savepoint;
 mod sequence;
 pub mod session;
-mod table_sizes;
+mod session_tracking;
 pub mod status;
 mod table_locks;
+mod table_sizes;
 pub(crate) mod temporary_tables;
 pub mod transaction;
+pub mod undo_log;
+pub mod variable_literals;
 pub(crate) mod variables;
 pub mod warnings;
+pub mod xa;

@@ -1,32 +1,32 @@
 //! A server connection used by one caller at a time: its send queue, pending responses and session state.
 
-mod response;
 mod class;
-mod prefix_queue;
-mod prefix;
-mod requests;
 mod liveness;
+mod prefix;
+mod prefix_queue;
+mod requests;
+mod response;
 
-pub use response::{ServerResponse, TextRow};
 pub use class::ConnClass;
+pub use response::{ServerResponse, TextRow};
 
 use crate::call_timing::{CallTimer, ShardCalls};
+use crate::commands::transaction::TransactionKind;
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
 use crate::login::{Challenge, LoggedIn, Login};
 use crate::net::NetStream;
+use crate::open_threads::OpenThread;
 use crate::prepared::PreparedStatements;
 use crate::read_buffer::with_scratch;
 use crate::settings::Settings;
 use crate::term::PrimaryTerm;
-use crate::open_threads::OpenThread;
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
-use crate::commands::transaction::TransactionKind;
 use errors::AvailabilityError;
+use prefix::PendingPrefixes;
 use prefix_queue::PrefixQueue;
 pub(crate) use prefix_queue::{Effect, Section};
-use prefix::PendingPrefixes;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};

@@ -90,11 +90,7 @@ impl ServerDefaults {
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
         let zone = row.next().unwrap_or_default();
-        let values = names
-            .into_iter()
-            .chain([SHOW_GIPK])
-            .zip(row)
-            .collect();
+        let values = names.into_iter().chain([SHOW_GIPK]).zip(row).collect();
         Ok(Self {
             version,
             values,
@@ -179,8 +175,11 @@ impl ServerDefaults {
             ));
         }
         if LexMode::has_bracket_quotes(self.sql_mode()) {
-            return Some("its sql_mode includes MSSQL, whose identifier quoting the proxy does not \
-                support".to_string());
+            return Some(
+                "its sql_mode includes MSSQL, whose identifier quoting the proxy does not \
+                support"
+                    .to_string(),
+            );
         }
         // init_connect runs for client accounts, but not for the account that reads these variables.
         let text = self.get("init_connect").to_ascii_lowercase();
@@ -196,7 +195,8 @@ impl ServerDefaults {
     /// Describes the first setting that would make statements behave differently than on shard `name`.
     pub(crate) fn difference(&self, other: &Self, name: &str) -> Option<String> {
         let zone = (self.zone != other.zone).then_some("time_zone");
-        let variable = zone.or_else(|| MUST_MATCH.into_iter().find(|v| self.get(v) != other.get(v)))?;
+        let variable =
+            zone.or_else(|| MUST_MATCH.into_iter().find(|v| self.get(v) != other.get(v)))?;
         Some(format!(
             "its {variable} ('{}') differs from that of shard {name} ('{}'); use the same value on all \
              shards",

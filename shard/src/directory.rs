@@ -83,12 +83,17 @@ impl ShardDirectory {
     /// account.
     pub fn external_servers(&self) -> ShardMap {
         let external_servers = self.external_servers.read();
-        external_servers.unwrap_or_else(PoisonError::into_inner).clone()
+        external_servers
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Replaces all external servers.
     pub fn set_external_servers(&self, external_servers: HashMap<String, ShardHandle>) {
-        *self.external_servers.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(external_servers);
+        *self
+            .external_servers
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = Arc::new(external_servers);
     }
 
     /// Looks up a shard or external server, for callers that read definitions or move rows.

@@ -7,8 +7,8 @@
 use crate::conn::{ConnClass, ServerConn};
 use crate::defaults::ServerDefaults;
 use crate::error::ShardError;
-use crate::server_kind::ServerKind;
 use crate::login::Login;
+use crate::server_kind::ServerKind;
 use crate::term::REPLACED;
 use sql::Flavor;
 use std::rc::Rc;
@@ -226,7 +226,8 @@ impl InstanceHealth {
             true => HealthStatus::Down,
             false => HealthStatus::Failing,
         };
-        self.down.store(now == HealthStatus::Down, Ordering::Relaxed);
+        self.down
+            .store(now == HealthStatus::Down, Ordering::Relaxed);
         match (self.status.send_replace(now), now) {
             (HealthStatus::Up, HealthStatus::Failing) => {
                 tracing::warn!(shard = %login.shard, %error, "shard failed a health check");

@@ -4,8 +4,8 @@ use crate::account::{AccountId, AccountsOnShard};
 use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
-use crate::term::{PrimaryTerm, REPLACED};
 use crate::open_threads::OpenThread;
+use crate::term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
 use errors::AvailabilityError;
@@ -149,9 +149,9 @@ impl Login {
             return Ok(self.clone());
         };
         let Some((user, password)) = accounts.get(id) else {
-            return Err(
-                self.unreachable("the shard account for these privileges has not been created yet; try again")
-            );
+            return Err(self.unreachable(
+                "the shard account for these privileges has not been created yet; try again",
+            ));
         };
         Ok(Login {
             user,
@@ -162,12 +162,14 @@ impl Login {
 
     /// Connects and logs in.
     pub async fn connect(&self, class: ConnClass) -> Result<LoggedIn, ShardError> {
-        self.with_timeout(self.with_credentials()?.connect_now(class)).await
+        self.with_timeout(self.with_credentials()?.connect_now(class))
+            .await
     }
 
     /// Logs in with COM_CHANGE_USER on another account's stream. The server resets the session.
     pub(crate) async fn change_account(&self, earlier: LoggedIn) -> Result<LoggedIn, ShardError> {
-        self.with_timeout(self.with_credentials()?.change_account_now(earlier)).await
+        self.with_timeout(self.with_credentials()?.change_account_now(earlier))
+            .await
     }
 
     async fn with_timeout(
@@ -299,7 +301,11 @@ impl Login {
     }
 
     /// Runs the authentication exchange that follows the first login packet, until OK or an error.
-    async fn authenticate(&self, wire: &mut Wire, first: Challenge) -> Result<Challenge, ShardError> {
+    async fn authenticate(
+        &self,
+        wire: &mut Wire,
+        first: Challenge,
+    ) -> Result<Challenge, ShardError> {
         let Challenge {
             mut plugin,
             mut nonce,
@@ -323,7 +329,9 @@ impl Login {
                     wire.write(self, &response).await?;
                 }
                 Some(0x01) if packet.get(1) == Some(&3) => {}
-                Some(0x01) if packet.get(1) == Some(&4) => self.full_authentication(wire, &nonce).await?,
+                Some(0x01) if packet.get(1) == Some(&4) => {
+                    self.full_authentication(wire, &nonce).await?
+                }
                 _ => return Err(self.unreachable("unexpected packet during login")),
             }
         }

@@ -53,7 +53,8 @@ impl NameCase {
         lower_case: bool,
     ) -> bool {
         let (seen, mut shards) = (&mut self.known().seen, shards.peekable());
-        let differs = |(has, at): &(bool, Instant)| *has != lower_case && at.elapsed() < OBSERVATION_TTL;
+        let differs =
+            |(has, at): &(bool, Instant)| *has != lower_case && at.elapsed() < OBSERVATION_TTL;
         let all = shards.peek().is_some() && shards.all(|s| seen.get(s).is_some_and(differs));
         if all {
             seen.clear();

@@ -2,17 +2,17 @@
 //! first served (but see `fairness.rs`), or carries a pipeline. Pipelines have priority because each serves
 //! many sessions.
 
+mod fairness;
 mod lease;
 mod slots;
-mod fairness;
 
 pub use lease::Lease;
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::health::{HealthStatus, InstanceHealth};
-use crate::login::Login;
 use crate::latency_baseline::LatencyBaseline;
+use crate::login::Login;
 use crate::pipeline::Pipeline;
 use crate::profile::Profile;
 use crate::settings::Settings;

@@ -104,7 +104,8 @@ impl RowStream {
 
     /// Advances to the next row; returns false at the end. The columns are available after the first call.
     pub async fn next(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
-        conn.poll_while_live(|cx, conn| self.poll_next(cx, conn)).await
+        conn.poll_while_live(|cx, conn| self.poll_next(cx, conn))
+            .await
     }
 
     /// Polling form of [`Self::next`], for callers that read several streams.

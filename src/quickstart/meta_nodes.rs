@@ -59,7 +59,11 @@ pub(crate) fn start(
         let mut args: Vec<String> = ["meta", "--until-stdin-closes", "--id"]
             .map(String::from)
             .into();
-        args.extend([n.to_string(), "--dir".into(), node_dir.display().to_string()]);
+        args.extend([
+            n.to_string(),
+            "--dir".into(),
+            node_dir.display().to_string(),
+        ]);
         args.extend(["--listen".into(), address.clone()]);
         args.extend(["--token-file".into(), token_file.display().to_string()]);
         match nodes.endpoints.first() {
@@ -111,10 +115,7 @@ fn supervise(mut child: Child, start: impl Fn() -> Result<Child, String>, stoppi
         if stopping.load(Ordering::Acquire) {
             return;
         }
-        tracing::warn!(
-            pid = child.id(),
-            "a metadata node exited; restarting it"
-        );
+        tracing::warn!(pid = child.id(), "a metadata node exited; restarting it");
         std::thread::sleep(RESTART_DELAY);
         match start() {
             Ok(again) => child = again,

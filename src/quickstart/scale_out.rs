@@ -3,7 +3,7 @@
 use super::{ADMIN_PORT_FILE, servers};
 use crate::cli::{QUICKSTART_ADMIN_PORT, QUICKSTART_DIR, QuickstartArgs};
 use crate::role;
-use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::reshard::ReshardView;
 use admin_types::shard::ShardView;
 use meta_client::http::Http;
@@ -54,7 +54,9 @@ pub(super) fn add_shards(
                 dry_run: false,
                 expected_epoch: None,
             };
-            let reply = http.post(&admin, "/v1/commands", &request, REQUEST_TIMEOUT).await;
+            let reply = http
+                .post(&admin, "/v1/commands", &request, REQUEST_TIMEOUT)
+                .await;
             let reply: Result<CommandResponse, _> = reply;
             if let Err(e) = reply {
                 if !may_be_added(&http, &admin, &server.name).await {

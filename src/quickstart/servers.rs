@@ -131,7 +131,9 @@ pub(crate) fn option(text: &str) -> Result<String, String> {
         ));
     }
     if RESERVED_OPTIONS.contains(&&*name.replace('_', "-").to_ascii_lowercase()) {
-        return Err(format!("{name} is set by the quickstart and cannot be overridden"));
+        return Err(format!(
+            "{name} is set by the quickstart and cannot be overridden"
+        ));
     }
     Ok(text.to_string())
 }

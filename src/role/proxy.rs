@@ -5,14 +5,14 @@ use crate::config::{AdminConfig, Config};
 use crate::role::{Signals, reshard_worker};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
-use ::proxy::{LogLevels, ObservabilityOptions, ProxyParts, Proxy, Shared, ReshardStarter, Traces};
+use ::proxy::{LogLevels, ObservabilityOptions, Proxy, ProxyParts, ReshardStarter, Shared, Traces};
 use admin::{AdminPort, ApiAccess, Tokens};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use catalog::TableName;
 use control::proxies::Proxies;
 use control::shards::{CatalogWatcher, ShardTiming};
-use control::{Cluster, LocalProxy, Controller, OwnAccounts, accounts, alerts, shards, traces};
+use control::{Cluster, Controller, LocalProxy, OwnAccounts, accounts, alerts, shards, traces};
 use meta::Service;
 use meta_client::{BoxFuture, MetaError, MetaService, Registered, token};
 use peers::port::reachable;
@@ -91,7 +91,9 @@ impl LocalProxy for LocalProxyHandle {
     }
 
     fn drain(&self, draining: bool) {
-        self.proxy.registry.drain(draining || self.is_reshard_worker);
+        self.proxy
+            .registry
+            .drain(draining || self.is_reshard_worker);
     }
 
     fn set_number(&self, number: u16) {
@@ -161,7 +163,11 @@ async fn join(
             let listing = Arc::new(move || meta.proxies());
             Peers::new(config.peers.clone(), own, me, listing)
         }
-        _ => Peers::alone(LocalPeer::new(name, clients.to_string(), Registered::default))?,
+        _ => Peers::alone(LocalPeer::new(
+            name,
+            clients.to_string(),
+            Registered::default,
+        ))?,
     };
     Ok((service, accounts, peers))
 }
@@ -260,7 +266,10 @@ async fn serve(
     let controller = Arc::new(controller);
     shards::add_later(controller.clone(), later);
     // This is the only place that sets it.
-    let _ = proxy.shared.reshards.set(Arc::new(SqlReshardStarter(controller.clone())));
+    let _ = proxy
+        .shared
+        .reshards
+        .set(Arc::new(SqlReshardStarter(controller.clone())));
     Ok(RunningProxy {
         admin: tokio::spawn(admin::serve(listener, status, controller, port)),
         address: proxy.address,

@@ -1,8 +1,8 @@
 //! Digest reports, as exchanged between proxies and returned by the API. The caller merges them.
 
 use crate::digest::DigestId;
-use crate::totals::StatementTotals;
 use crate::histogram::Buckets;
+use crate::totals::StatementTotals;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

@@ -4,10 +4,10 @@
 //! Counting a statement of a tracked digest needs no allocation and no hash lookup.
 
 use crate::digest::{Digest, DigestId};
-use crate::totals::{StatementTotals, Measurement};
+use crate::digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
 use crate::histogram::Histogram;
 use crate::sketch::Sketch;
-use crate::digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
+use crate::totals::{Measurement, StatementTotals};
 use std::collections::HashMap;
 use std::rc::Rc;
 

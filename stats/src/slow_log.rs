@@ -1,8 +1,8 @@
 //! Formats slow statements for the log file, in the MySQL slow query log format or as JSON.
 
 use crate::config::SlowLogFormat;
-use crate::timestamp::UtcTimestamp;
 use crate::slow_statement::{ShardTime, SlowStatement};
+use crate::timestamp::UtcTimestamp;
 use std::fmt::Write;
 
 /// File header of the MySQL format; tools skip it.

@@ -155,7 +155,8 @@ impl TracedStatement {
             number("shardwright.merge_us", self.merge_us),
         ]);
         if let Some(code) = self.error {
-            statement_span["status"] = json!({ "code": 2, "message": format!("MySQL error {code}") });
+            statement_span["status"] =
+                json!({ "code": 2, "message": format!("MySQL error {code}") });
         }
         statement_span
     }

@@ -3,16 +3,16 @@
 // A test binary exports nothing: here `pub` marks the items that other test modules use.
 #![allow(unreachable_pub)]
 
-#[cfg(feature = "mysql-server")]
-mod mysql;
-mod reshard;
 mod client_protocol;
 mod distributed_txn;
 mod fault;
 mod harness;
 mod locking;
+#[cfg(feature = "mysql-server")]
+mod mysql;
 mod operation;
 mod query;
+mod reshard;
 mod schema_change;
 mod security;
 mod session;

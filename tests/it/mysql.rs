@@ -1,27 +1,27 @@
 //! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
-mod verification;
-mod json;
 mod dump;
 mod external_servers;
 mod hints;
+mod json;
 mod locks;
-mod resharding;
 mod name_case;
-mod staged_writes;
-mod server_options;
 mod parameters;
 mod recovery;
+mod resharding;
+mod server_options;
 mod smoke;
+mod staged_writes;
 mod user_variables;
+mod verification;
 
 use crate::harness::cluster::{connect, connect_as};
+use crate::harness::configured::{ProxyProcess, Server};
+use crate::harness::ports::free_port;
 use crate::query::compare;
 use crate::query::compare::Pair;
-use crate::harness::configured::{ProxyProcess, Server};
 use crate::security::logins::{PASSWORD, users};
-use crate::harness::ports::free_port;
 use mysql_async::prelude::Queryable;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -144,10 +144,15 @@ async fn mysql_connections_are_reused_across_accounts() {
         ("SHARDWRIGHT_PROXY__WORKERS", "1"),
         ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "4"),
     ];
-    let proxy = ProxyProcess::start_with_env("mysql-turns", &[shard(&server)], &users(), &small_pool);
+    let proxy =
+        ProxyProcess::start_with_env("mysql-turns", &[shard(&server)], &users(), &small_pool);
     let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
     let mut sessions = crate::security::shared_accounts::users(&mut root, proxy.port).await;
-    crate::security::shared_accounts::check_connection_reuse(&mut sessions, &mut connect(server.port).await).await;
+    crate::security::shared_accounts::check_connection_reuse(
+        &mut sessions,
+        &mut connect(server.port).await,
+    )
+    .await;
 }
 
 /// Cross-shard statements return the same results as a single MySQL server.
@@ -167,7 +172,11 @@ async fn cross_shard_results_match_a_single_mysql_server() {
         ("by_key", compare::BY_KEY, 500),
         ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
-        ("through_views", crate::schema_change::views::THROUGH_VIEWS, 150),
+        (
+            "through_views",
+            crate::schema_change::views::THROUGH_VIEWS,
+            150,
+        ),
         ("ctes", include_str!("../compare/changes_with.sql"), 50),
         ("by_id", crate::locking::by_id::CORPUS, 100),
         ("own", include_str!("../compare/mysql.sql"), 50),
@@ -211,7 +220,8 @@ async fn mysql_gather_copies_only_the_needed_rows() {
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
     crate::query::pushdown::copies_less_than_a_table(ours().await).await;
     for seed in crate::query::random::seeds().take(3) {
-        crate::query::pushdown::random::compare(seed, ours().await, connect(servers[2].port).await).await;
+        crate::query::pushdown::random::compare(seed, ours().await, connect(servers[2].port).await)
+            .await;
     }
     let theirs = connect(servers[2].port).await;
     let mut pair = Pair::between(ours().await, theirs, "ahead")
@@ -249,7 +259,11 @@ async fn mysql_folded_aggregates_match_a_single_server() {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = ProxyProcess::start("mysql-folded-proxy", &shards, &(users() + folded_aggregates::LIMITS));
+    let proxy = ProxyProcess::start(
+        "mysql-folded-proxy",
+        &shards,
+        &(users() + folded_aggregates::LIMITS),
+    );
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "folded").await;
     folded_aggregates::agrees(pair.in_any_order(), false).await;

@@ -1,38 +1,38 @@
 //! Resharding under concurrent reads and writes: no row is lost, duplicated or changed, and the move is
 //! transparent to clients.
 
-mod balancing;
-mod verification;
-mod table_claims;
+mod admin_commands;
 mod auto_increment;
-mod foreign_keys;
+pub mod backfill_locks;
+mod balancing;
+mod bank_workload;
+pub mod constraint_names;
+mod cutover_faults;
+pub mod exact_definitions;
 mod faults;
+mod foreign_keys;
 mod idle_transaction;
-mod scale_out;
-mod time_window;
-mod row_differences;
+mod key_isolation;
+mod ledger_workload;
+mod prerequisites;
 mod primary_keys;
 mod replica_lag;
-mod shard_removal;
-mod ledger_workload;
-mod bank_workload;
-mod worker;
-pub mod constraint_names;
+mod row_differences;
+mod scale_out;
 mod server_import;
-mod key_isolation;
-mod admin_commands;
-mod prerequisites;
+mod shard_removal;
 mod status;
-mod cutover_faults;
-pub mod backfill_locks;
+mod table_claims;
+mod time_window;
 mod unlogged_changes;
-pub mod exact_definitions;
+mod verification;
+mod worker;
 
 use crate::harness::cluster::{Cluster, connect, error_of, try_connect};
 use crate::harness::configured::servers_of;
+use crate::harness::wait::eventually;
 use crate::operation::peers::{MultiProxy, signal};
 use crate::operation::shardctl::{ctl_ok, json, refused};
-use crate::harness::wait::eventually;
 use bank_workload::Load;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -319,7 +319,10 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
     refused(&cluster, &["reshard", "cutover", "99"], "99");
     run(&mut c, &["DROP TABLE child", "DROP TABLE parent"]).await;
     ctl_ok(&cluster, &["reshard", "plan", "--drain", "s1"]);
-    assert!(jobs(&cluster).is_empty(), "`reshard plan` must not create a job");
+    assert!(
+        jobs(&cluster).is_empty(),
+        "`reshard plan` must not create a job"
+    );
 
     // The backfill is throttled so that the job is still running when the conflicting commands arrive.
     let slow = [
@@ -347,7 +350,11 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
         .find(|j| j["text"].as_str().unwrap().contains("m.t"))
         .unwrap();
     let job = job["job"].to_string();
-    refused(&cluster, &["reshard", "rollback", &job], "has not cut over yet");
+    refused(
+        &cluster,
+        &["reshard", "rollback", &job],
+        "has not cut over yet",
+    );
     let shown: Vec<mysql_async::Row> = c.query("SHOW RESHARD JOBS").await.unwrap();
     assert!(
         shown
@@ -367,8 +374,7 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
 
 /// A proxy that is frozen during a cutover resumes with statements routed to the old shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_source()
-{
+async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_source() {
     let many = MultiProxy::with_shards("reshard-sleeper", 2);
     let (first, shared) = (&many.first, many.add("shared", ""));
     ctl_ok(first, &["settings", "set", "fence_after_ms", "5000"]);
@@ -423,7 +429,10 @@ async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_s
     start(first, &["--rule", "m.t", "HASH (id) ON (s2)"]);
     let jobs = jobs(first);
     let waited = jobs[0]["aborted_cutovers"].as_u64();
-    assert!(waited > Some(0), "the cutover did not wait for the frozen proxy: {jobs:?}");
+    assert!(
+        waited > Some(0),
+        "the cutover did not wait for the frozen proxy: {jobs:?}"
+    );
     signal("-CONT", second.pid());
     more_updates().await;
     stop.store(true, Ordering::Relaxed);

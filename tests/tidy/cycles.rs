@@ -69,7 +69,9 @@ fn find_cycle(mut graph: Imports) -> Option<Vec<String>> {
     }
     let mut trail = vec![graph.keys().next()?];
     loop {
-        let next = graph[*trail.last()?].iter().find(|m| graph.contains_key(*m))?;
+        let next = graph[*trail.last()?]
+            .iter()
+            .find(|m| graph.contains_key(*m))?;
         if let Some(first) = trail.iter().position(|m| *m == next) {
             return Some(trail[first..].iter().map(|m| m.join("/")).collect());
         }

@@ -29,11 +29,18 @@ fn public_type_names_are_unique() {
             // Types in macro definitions have no literal name.
             for name in names.filter(|n| !n.is_empty()) {
                 let location = s.path.display().to_string();
-                locations.entry(name.to_string()).or_default().push(location);
+                locations
+                    .entry(name.to_string())
+                    .or_default()
+                    .push(location);
             }
         }
     }
-    assert!(locations.len() > 100, "only {} types found", locations.len());
+    assert!(
+        locations.len() > 100,
+        "only {} types found",
+        locations.len()
+    );
     locations.retain(|_, p| p.len() > 1);
     let shown: Vec<_> = locations
         .iter()

@@ -1,5 +1,5 @@
-//! The proxy and the binary build no SQL for servers. It belongs in the server commands (`shard/src/commands/`),
-//! in `shard/schema/` for definitions, or in `router/` if it follows from a plan.
+//! The proxy and the binary build no SQL for servers. It belongs in the server commands
+//! (`shard/src/commands/`), in `shard/schema/` for definitions, or in `router/` if it follows from a plan.
 
 use crate::source::{Source, sources, strings};
 
@@ -16,7 +16,10 @@ const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 const ALLOWED: [(&str, &str); 17] = [
     // Planned and admitted as the client's own statement, or as part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
-    ("proxy/src/exec/dispatch/temporary_join.rs", "SELECT {nothing}"),
+    (
+        "proxy/src/exec/dispatch/temporary_join.rs",
+        "SELECT {nothing}",
+    ),
     ("proxy/src/exec/set/cross_shard.rs", "SELECT * "),
     // Planned only to find its requirements, and never sent.
     ("proxy/src/exec/set/read_back.rs", "SELECT "),
@@ -31,7 +34,10 @@ const ALLOWED: [(&str, &str); 17] = [
     ("proxy/src/session/branch.rs", "SHOW STATUS"),
     ("proxy/src/statement/dynamic_sql.rs", "DEALLOCATE PREPARE"),
     // Values in result rows sent to clients.
-    ("proxy/src/show/sharding_advice.rs", "ALTER TABLE {table} RESHARD"),
+    (
+        "proxy/src/show/sharding_advice.rs",
+        "ALTER TABLE {table} RESHARD",
+    ),
     ("proxy/src/show/grants.rs", "GRANT "),
     // The quickstart is a client: its demo data, time zones, and printed examples.
     ("src/quickstart", ""),

@@ -97,7 +97,13 @@ impl Commit {
             (&[writer], false) => (State::OnePhase(Some(writer)), None),
             _ => (State::Preparing, Some(CommitStep::Prepare(changed))),
         };
-        let all = || participants.iter().chain([&coordinator]).map(|b| b.shard).collect();
+        let all = || {
+            participants
+                .iter()
+                .chain([&coordinator])
+                .map(|b| b.shard)
+                .collect()
+        };
         let step = step.unwrap_or_else(|| CommitStep::CommitOnePhase(all()));
         let commit = Self {
             coordinator: coordinator.shard,
@@ -114,7 +120,9 @@ impl Commit {
             _ => None,
         });
         match (self.state.clone(), failed) {
-            (State::OnePhase(changed), _) => CommitStep::Done(one_phase_verdict(changed, responses)),
+            (State::OnePhase(changed), _) => {
+                CommitStep::Done(one_phase_verdict(changed, responses))
+            }
             (State::Preparing, None) => {
                 self.state = State::Deciding;
                 CommitStep::Decide
@@ -131,11 +139,13 @@ impl Commit {
                 self.state = State::QueryingDecision(why);
                 CommitStep::QueryDecision
             }
-            (State::QueryingDecision(why), _) => match responses.first().map(|(_, response)| response) {
-                Some(BranchResponse::Committed) => self.commit(),
-                Some(BranchResponse::Aborted) => self.roll_back(why, false),
-                _ => CommitStep::Done(CommitVerdict::InDoubt(why)),
-            },
+            (State::QueryingDecision(why), _) => {
+                match responses.first().map(|(_, response)| response) {
+                    Some(BranchResponse::Committed) => self.commit(),
+                    Some(BranchResponse::Aborted) => self.roll_back(why, false),
+                    _ => CommitStep::Done(CommitVerdict::InDoubt(why)),
+                }
+            }
             (State::Committing, _) => {
                 let late = responses.iter().filter(|(_, a)| *a != BranchResponse::Done);
                 let late = late.map(|(shard, _)| *shard).collect();
@@ -164,7 +174,10 @@ impl Commit {
 }
 
 /// Returns the outcome of a one-phase commit, which is that of the only shard that has written.
-fn one_phase_verdict(changed: Option<ShardId>, responses: &[(ShardId, BranchResponse)]) -> CommitVerdict {
+fn one_phase_verdict(
+    changed: Option<ShardId>,
+    responses: &[(ShardId, BranchResponse)],
+) -> CommitVerdict {
     let response = responses.iter().find(|(shard, _)| Some(*shard) == changed);
     match response {
         Some((_, BranchResponse::Refused(why))) => CommitVerdict::RolledBack(why.clone()),
@@ -186,7 +199,10 @@ mod tests {
     const WROTE: ShardId = ShardId(3);
 
     fn begin() -> (Commit, CommitStep) {
-        Commit::begin(of(COORDINATOR, true), vec![of(READ, false), of(WROTE, true)])
+        Commit::begin(
+            of(COORDINATOR, true),
+            vec![of(READ, false), of(WROTE, true)],
+        )
     }
 
     fn of(shard: ShardId, wrote: bool) -> Branch {
@@ -216,7 +232,10 @@ mod tests {
         let (mut commit, _) = begin();
         let all = vec![READ, WROTE, COORDINATOR];
         assert_eq!(commit.next(&[(WROTE, lost())]), CommitStep::RollBack(all));
-        assert!(!matches!(commit.state, State::Deciding | State::QueryingDecision(_)));
+        assert!(!matches!(
+            commit.state,
+            State::Deciding | State::QueryingDecision(_)
+        ));
         let done = commit.next(&[(READ, Done), (WROTE, lost()), (COORDINATOR, Done)]);
         assert_eq!(
             done,
@@ -236,7 +255,10 @@ mod tests {
         ] {
             let (mut commit, _) = begin();
             commit.next(&[(WROTE, Done)]);
-            assert_eq!(commit.next(&[(COORDINATOR, lost())]), CommitStep::QueryDecision);
+            assert_eq!(
+                commit.next(&[(COORDINATOR, lost())]),
+                CommitStep::QueryDecision
+            );
             assert_eq!(commit.next(&[(COORDINATOR, response)]), expected);
         }
     }
@@ -245,7 +267,8 @@ mod tests {
     fn single_writer_commits_in_one_phase() {
         let why = || "gone".to_string();
         for (coordinator, other) in [(true, false), (false, true), (false, false)] {
-            let (commit, step) = Commit::begin(of(COORDINATOR, coordinator), vec![of(WROTE, other)]);
+            let (commit, step) =
+                Commit::begin(of(COORDINATOR, coordinator), vec![of(WROTE, other)]);
             assert_eq!(step, CommitStep::CommitOnePhase(vec![WROTE, COORDINATOR]));
             let lost = commit.clone().next(&[(WROTE, lost()), (COORDINATOR, Done)]);
             let shard = WROTE;

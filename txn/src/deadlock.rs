@@ -96,7 +96,12 @@ impl WaitSnapshot {
             })
         };
         WaitSnapshot {
-            statements: self.statements.iter().filter(is_unchanged).cloned().collect(),
+            statements: self
+                .statements
+                .iter()
+                .filter(is_unchanged)
+                .cloned()
+                .collect(),
             waits: self.waits.iter().filter_map(persistent_wait).collect(),
         }
     }

@@ -105,7 +105,10 @@ mod tests {
         let at = Duration::from_millis(1_797_000_000_123);
         let gid = Gid::new(at, ShardId(60_000), [1, 2, 3, 4, 5, 6]).in_term(300);
         assert_eq!(gid.term(), 300);
-        assert_eq!((gid.since_epoch(), gid.coordinator()), (at, ShardId(60_000)));
+        assert_eq!(
+            (gid.since_epoch(), gid.coordinator()),
+            (at, ShardId(60_000))
+        );
         assert_eq!(gid.to_string().parse(), Ok(gid));
         assert!(
             gid > Gid::first_after(at) && gid < Gid::first_after(at + Duration::from_millis(1))

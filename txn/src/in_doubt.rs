@@ -4,7 +4,7 @@
 use crate::recovery::Decision;
 use crate::{Gid, Xid, recovery_service};
 use catalog::{Catalog, ShardId};
-use shard::{HealthStatus, ConnClass, Login, ServerConn, ShardDirectory, ShardHandle};
+use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardDirectory, ShardHandle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -147,7 +147,11 @@ pub async fn list(servers: &mut ShardConnections<'_>) -> InDoubtList {
             None => coordinator_state(servers, xid.gid).await,
         };
         states.insert(xid.gid, coordinator.clone());
-        waiting.push(InDoubtBranch { xid, state, coordinator });
+        waiting.push(InDoubtBranch {
+            xid,
+            state,
+            coordinator,
+        });
     }
     InDoubtList {
         branches: waiting,
@@ -160,7 +164,9 @@ async fn branches_on(
     shard: ShardId,
 ) -> Result<Vec<(Xid, BranchState)>, String> {
     let conn = servers.conn(shard).await?;
-    let (prepared, provisional) = recovery_service::list(conn, shard).await.map_err(|e| e.to_string())?;
+    let (prepared, provisional) = recovery_service::list(conn, shard)
+        .await
+        .map_err(|e| e.to_string())?;
     let prepared = prepared.into_iter().map(|xid| (xid, BranchState::Prepared));
     let provisional = provisional.into_iter();
     let provisional =
@@ -193,7 +199,11 @@ pub fn age(gid: Gid) -> Duration {
 
 /// Returns a transaction's status keyword and its explanation. `retention` is how long decision records are
 /// retained.
-pub fn status(gid: Gid, coordinator: &CoordinatorState, retention: Duration) -> (&'static str, &'static str) {
+pub fn status(
+    gid: Gid,
+    coordinator: &CoordinatorState,
+    retention: Duration,
+) -> (&'static str, &'static str) {
     match coordinator {
         CoordinatorState::Decided(Decision::Committed) => {
             ("COMMITTED", "committed on every shard that it changed")

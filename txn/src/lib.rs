@@ -12,18 +12,18 @@
 
 pub mod best_effort;
 pub mod commit;
+pub mod commit_gate;
 mod config;
 pub mod deadlock;
-pub mod recovery_service;
-pub mod commit_gate;
 mod gid;
+pub mod in_doubt;
 pub mod key_moves;
+pub mod manual_resolution;
 mod mode;
 pub mod orphans;
 pub mod recovery;
-pub mod manual_resolution;
+pub mod recovery_service;
 pub mod undo;
-pub mod in_doubt;
 mod xid;
 
 pub use config::TransactionConfig;

@@ -4,10 +4,12 @@
 //! operator then decides, and all participants must be resolved the same way.
 
 use crate::Gid;
-use crate::recovery_service::force_decision;
+use crate::in_doubt::{
+    BranchState, CoordinatorState, InDoubtBranch, ShardConnections, coordinator_state, list,
+};
 use crate::recovery::Decision;
+use crate::recovery_service::force_decision;
 use crate::undo::recovery::resolve;
-use crate::in_doubt::{BranchState, CoordinatorState, ShardConnections, InDoubtBranch, coordinator_state, list};
 use errors::TransactionError;
 
 /// A validated request to resolve a transaction manually.
@@ -38,7 +40,11 @@ pub async fn validate(
 ) -> Result<Resolution, TransactionError> {
     let all = list(servers).await;
     // A branch on a shard that returns later would wait forever, or be resolved differently.
-    if let Some((shard, why)) = all.unreachable.iter().find(|(s, _)| *s != gid.coordinator()) {
+    if let Some((shard, why)) = all
+        .unreachable
+        .iter()
+        .find(|(s, _)| *s != gid.coordinator())
+    {
         let shard = servers.catalog.shard_name(*shard).to_string();
         return Err(TransactionError::ParticipantUnreachable {
             shard,
@@ -65,7 +71,11 @@ pub async fn validate(
     }
 }
 
-fn already_decided(servers: &ShardConnections<'_>, gid: Gid, outcome: &'static str) -> TransactionError {
+fn already_decided(
+    servers: &ShardConnections<'_>,
+    gid: Gid,
+    outcome: &'static str,
+) -> TransactionError {
     TransactionError::CoordinatorReachable {
         gid: gid.to_string(),
         coordinator: servers.catalog.shard_name(gid.coordinator()).to_string(),
@@ -76,8 +86,12 @@ fn already_decided(servers: &ShardConnections<'_>, gid: Gid, outcome: &'static s
 /// Describes the coordinator's state if it contradicts `wanted`, as a fragment of the error message.
 fn contradiction(coordinator: &CoordinatorState, wanted: Decision) -> Option<&'static str> {
     match (coordinator, wanted) {
-        (CoordinatorState::Decided(Decision::Committed), Decision::Aborted) => Some("has committed"),
-        (CoordinatorState::Decided(Decision::Aborted), Decision::Committed) => Some("has rolled back"),
+        (CoordinatorState::Decided(Decision::Committed), Decision::Aborted) => {
+            Some("has committed")
+        }
+        (CoordinatorState::Decided(Decision::Aborted), Decision::Committed) => {
+            Some("has rolled back")
+        }
         (CoordinatorState::Undecided, Decision::Committed) => Some("has not committed"),
         _ => None,
     }
@@ -90,8 +104,8 @@ impl Resolution {
         let coordinator = coordinator.map_or("the coordinator shard", |s| s.name.as_str());
         let note = match (&self.coordinator, self.decision) {
             (CoordinatorState::Unreachable(_), _) => format!(
-                "{coordinator} is unreachable, so its decision is unknown: if it comes back, check whether it \
-                 committed the transaction"
+                "{coordinator} is unreachable, so its decision is unknown: if it comes back, check whether \
+                 it committed the transaction"
             ),
             (CoordinatorState::Decided(Decision::Aborted), Decision::Committed) => {
                 format!("{coordinator} has rolled back its part of the transaction")
@@ -103,7 +117,10 @@ impl Resolution {
 
     /// Commits or rolls back the branches. Fails if the coordinator now contradicts the decision; failures of
     /// single branches become notes.
-    pub async fn apply(self, servers: &mut ShardConnections<'_>) -> Result<Resolved, TransactionError> {
+    pub async fn apply(
+        self,
+        servers: &mut ShardConnections<'_>,
+    ) -> Result<Resolved, TransactionError> {
         let mut notes = self.notes(servers);
         // The coordinator may have come back since validation.
         let coordinator = coordinator_state(servers, self.gid).await;
@@ -112,20 +129,30 @@ impl Resolution {
         {
             return Err(already_decided(servers, self.gid, outcome));
         }
-        if !matches!(coordinator, CoordinatorState::Unreachable(_)) && self.decision == Decision::Aborted {
+        if !matches!(coordinator, CoordinatorState::Unreachable(_))
+            && self.decision == Decision::Aborted
+        {
             // The coordinator's COMMIT may have completed in the meantime.
             let coordinator = servers.conn(self.gid.coordinator()).await;
             let outcome = match coordinator {
-                Ok(coordinator) => force_decision(coordinator, self.gid).await.map_err(|e| e.to_string()),
+                Ok(coordinator) => force_decision(coordinator, self.gid)
+                    .await
+                    .map_err(|e| e.to_string()),
                 Err(why) => Err(why),
             };
             match outcome {
                 Ok(Decision::Aborted) => {}
-                Ok(Decision::Committed) => return Err(already_decided(servers, self.gid, "has committed")),
+                Ok(Decision::Committed) => {
+                    return Err(already_decided(servers, self.gid, "has committed"));
+                }
                 Err(why) => {
                     tracing::warn!(gid = %self.gid, why, "cannot get the decision from the coordinator \
                         shard");
-                    return Err(already_decided(servers, self.gid, "has not reported the outcome of"));
+                    return Err(already_decided(
+                        servers,
+                        self.gid,
+                        "has not reported the outcome of",
+                    ));
                 }
             }
         }
@@ -181,8 +208,16 @@ mod tests {
             (CoordinatorState::Decided(Aborted), false, true),
             (CoordinatorState::Undecided, false, true),
         ] {
-            assert_eq!(contradiction(&coordinator, Committed).is_none(), may_commit, "{coordinator:?}");
-            assert_eq!(contradiction(&coordinator, Aborted).is_none(), may_abort, "{coordinator:?}");
+            assert_eq!(
+                contradiction(&coordinator, Committed).is_none(),
+                may_commit,
+                "{coordinator:?}"
+            );
+            assert_eq!(
+                contradiction(&coordinator, Aborted).is_none(),
+                may_abort,
+                "{coordinator:?}"
+            );
         }
     }
 }

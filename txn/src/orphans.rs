@@ -7,7 +7,7 @@
 
 use crate::Gid;
 use peers::call::CommitsRequest;
-use peers::{Peers, PeerError};
+use peers::{PeerError, Peers};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

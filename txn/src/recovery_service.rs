@@ -10,7 +10,7 @@ use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
 use meta_client::MetaService;
 use peers::Peers;
-use shard::{HealthStatus, ConnClass, ServerConn, ShardDirectory, ShardError};
+use shard::{ConnClass, HealthStatus, ServerConn, ShardDirectory, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,7 +54,9 @@ pub struct RecoveryState {
 
 impl RecoveryState {
     fn expedited(&self) -> MutexGuard<'_, BTreeMap<Gid, Instant>> {
-        self.expedited.lock().unwrap_or_else(PoisonError::into_inner)
+        self.expedited
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues a transaction whose branches have lost their connections for immediate recovery, without the
@@ -139,7 +141,8 @@ impl RecoveryService {
             let interval = interval.min(self.config.recovery_interval());
             let _ = tokio::time::timeout(interval, wakeup).await;
             let catalog = self.meta.watch().borrow().clone();
-            let should_purge = last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
+            let should_purge =
+                last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
             let mut clocks = match should_purge {
                 true => self.clocks(&catalog, &mut conns).await,
                 false => None,
@@ -147,9 +150,7 @@ impl RecoveryService {
             if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
                 (clocks, last_purge) = (None, Instant::now());
             }
-            let all_listed = self
-                .scan(&catalog, &mut conns, &mut recovery, began)
-                .await;
+            let all_listed = self.scan(&catalog, &mut conns, &mut recovery, began).await;
             // Under load every scan finds branches, and nearly all are gone by the second scan.
             rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
             self.expedite_orphans(&recovery, began.elapsed()).await;
@@ -170,7 +171,8 @@ impl RecoveryService {
                 supervisor::succeeded();
             }
             if let Some(clocks) = clocks.filter(|_| all_listed) {
-                self.purge_decisions(&catalog, &mut conns, &in_doubt, clocks).await;
+                self.purge_decisions(&catalog, &mut conns, &in_doubt, clocks)
+                    .await;
                 last_purge = Instant::now();
             }
         }
@@ -317,7 +319,8 @@ impl RecoveryService {
                     continue;
                 }
                 if is_provisional {
-                    self.resolve_provisional(catalog, conns, xid, decision).await;
+                    self.resolve_provisional(catalog, conns, xid, decision)
+                        .await;
                     continue;
                 }
                 let commit = decision == Decision::Committed;
@@ -438,8 +441,10 @@ impl RecoveryService {
                 let Some(conn) = self.conn(catalog, conns, shard).await else {
                     continue;
                 };
-                let (before, decided_s) =
-                    (before.to_string(), clock_s.saturating_sub(retention.as_secs()));
+                let (before, decided_s) = (
+                    before.to_string(),
+                    clock_s.saturating_sub(retention.as_secs()),
+                );
                 let mut purged = Ok(u64::from(PURGE_BATCH_SIZE));
                 while matches!(purged, Ok(n) if n >= u64::from(PURGE_BATCH_SIZE)) {
                     purged = conn
@@ -481,12 +486,17 @@ pub(crate) fn check_term(coordinator: &ServerConn, gid: Gid) -> Result<(), Shard
 
 /// Returns the coordinator's decision. If there is none, records an abort, so that the transaction can no
 /// longer commit.
-pub async fn force_decision(coordinator: &mut ServerConn, gid: Gid) -> Result<Decision, ShardError> {
+pub async fn force_decision(
+    coordinator: &mut ServerConn,
+    gid: Gid,
+) -> Result<Decision, ShardError> {
     check_term(coordinator, gid)?;
-    Ok(match coordinator.abort_unless_committed(&gid.to_string()).await? {
-        true => Decision::Committed,
-        false => Decision::Aborted,
-    })
+    Ok(
+        match coordinator.abort_unless_committed(&gid.to_string()).await? {
+            true => Decision::Committed,
+            false => Decision::Aborted,
+        },
+    )
 }
 
 /// Commits a prepared branch of a committed transaction. Returns false while the branch is still attached to
@@ -509,7 +519,10 @@ pub fn random() -> Option<u64> {
 pub fn new_gid(catalog: &Catalog, coordinator: ShardId) -> Option<Gid> {
     // A gid has 16 bits for the shard.
     u16::try_from(coordinator.0).ok()?;
-    let term = catalog.shards.get(&coordinator).map_or(0, |shard| shard.term);
+    let term = catalog
+        .shards
+        .get(&coordinator)
+        .map_or(0, |shard| shard.term);
     let mut random = [0; 6];
     aws_lc_rs::rand::fill(&mut random).ok()?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -9,41 +9,41 @@
 //! Most of the module does no I/O: [`UndoTable`] generates the DDL, and [`Compensation`] returns the next
 //! statement and consumes its response. [`setup`] and [`driver`] do the I/O.
 
-mod lock_bypass;
-mod user_triggers;
 mod bulk_insert;
+mod cascade_graph;
+mod cascade_locks;
 mod column;
 mod compensation;
+mod constraint_checks;
 pub mod driver;
 mod entry;
-pub mod purge_queue;
+mod foreign_key_locks;
+mod foreign_key_triggers;
 mod generated_columns;
 mod global_row_lock;
-mod logged_tables;
-mod cascade_graph;
-mod foreign_key_locks;
-pub mod lock_records;
-mod name;
-pub mod retention;
-mod restrictions;
 mod key_overlap;
+mod lock_bypass;
+pub mod lock_records;
+mod logged_tables;
+mod name;
+pub mod purge_queue;
 pub mod recovery;
-mod foreign_key_triggers;
+mod restrictions;
+pub mod retention;
 pub mod setup;
-mod update_ignore;
 mod statements;
-mod table_metadata;
 mod table;
+mod table_metadata;
 mod triggers;
-mod constraint_checks;
-mod cascade_locks;
+mod update_ignore;
+mod user_triggers;
 
-pub use compensation::{Compensation, ConflictPolicy, UndoResponse, UndoStep, UndoOutcome};
+pub use compensation::{Compensation, ConflictPolicy, UndoOutcome, UndoResponse, UndoStep};
+pub use foreign_key_triggers::IsStable;
 pub use global_row_lock::is_killed_by_lock_check;
 pub use logged_tables::LoggedTables;
 pub use name::is_undo_trigger;
 pub use restrictions::NotUndoable;
-pub use foreign_key_triggers::IsStable;
 pub use table::{Cascade, UndoMetadata, UndoTable};
 
 /// Session settings for connections that create undo tables and triggers or apply the undo log. Every value

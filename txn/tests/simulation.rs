@@ -106,7 +106,8 @@ impl Transaction {
             ),
             CommitStep::RollBack(list) => {
                 let rest = self.not_provisional(list);
-                let roll_back = |s: &mut Shards, gid, shard, delivery| s.roll_back(gid, shard, delivery);
+                let roll_back =
+                    |s: &mut Shards, gid, shard, delivery| s.roll_back(gid, shard, delivery);
                 let undo = |s: &mut Shards, gid, shard, delivery| s.undo(gid, shard, delivery);
                 let mut responses = self.all(&rest, random, roll_back, shards);
                 responses.extend(self.all(&self.provisional, random, undo, shards));
@@ -142,16 +143,20 @@ impl Transaction {
         }
         let there = times.iter().filter(|n| **n == 1).count();
         if there != 0 && there != self.changed.len() {
-            return Err(format!("{} is committed on {there} of {:?}", self.gid, self.changed));
+            return Err(format!(
+                "{} is committed on {there} of {:?}",
+                self.gid, self.changed
+            ));
         }
         let is_there = there > 0 || self.changed.is_empty();
         match &self.verdict {
             Some(CommitVerdict::Committed { .. }) if !is_there => {
                 Err(format!("{} is lost", self.gid))
             }
-            Some(CommitVerdict::RolledBack(why)) if there > 0 => {
-                Err(format!("{} is committed, but was reported as rolled back: {why}", self.gid))
-            }
+            Some(CommitVerdict::RolledBack(why)) if there > 0 => Err(format!(
+                "{} is committed, but was reported as rolled back: {why}",
+                self.gid
+            )),
             _ => Ok(()),
         }
     }

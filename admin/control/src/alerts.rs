@@ -3,8 +3,8 @@
 //! responds sends the notifications.
 
 mod config;
-mod inspections;
 mod evaluator;
+mod inspections;
 mod outbox;
 mod receivers;
 
@@ -24,7 +24,10 @@ use std::time::Duration;
 fn receivers(config: &AlertsConfig) -> Vec<Receiver> {
     let read = |result: Result<Vec<Receiver>, String>| {
         result.unwrap_or_else(|error| {
-            tracing::error!(error, "alert receiver is misconfigured and gets no notifications");
+            tracing::error!(
+                error,
+                "alert receiver is misconfigured and gets no notifications"
+            );
             Vec::new()
         })
     };

@@ -68,7 +68,10 @@ impl Cluster {
             let login = self.shards.shard_or_external(&s.name).map(|h| h.login);
             login.is_some_and(|l| (&*l.host, l.port) == s.primary().address())
         };
-        let mut all = catalog.shards.values().chain(catalog.external_servers.values());
+        let mut all = catalog
+            .shards
+            .values()
+            .chain(catalog.external_servers.values());
         all.all(is_here)
     }
 

@@ -4,11 +4,11 @@
 use crate::clock::now_ms;
 use crate::import::{DatabaseImportParams, ImportParams};
 use crate::proxies::Proxies;
+use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
-use crate::shard_tasks::ShardTasks;
 use crate::{Cluster, ShardConfig, reshard};
-use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::{Report, Severity};
 use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
 use admin_types::sequence::uses_sequence;
@@ -115,7 +115,11 @@ impl Controller {
     }
 
     /// Executes an admin command on behalf of `who`; a dry run only reports what it would do.
-    pub async fn execute(&self, who: &str, request: CommandRequest) -> Result<CommandResponse, MetaError> {
+    pub async fn execute(
+        &self,
+        who: &str,
+        request: CommandRequest,
+    ) -> Result<CommandResponse, MetaError> {
         let CommandRequest {
             mut command,
             dry_run,
@@ -153,7 +157,8 @@ impl Controller {
                 (answer, validation.passed)
             }
             command => {
-                let can_expire = matches!(command, AdminCommand::Traffic(_) | AdminCommand::Silence(_));
+                let can_expire =
+                    matches!(command, AdminCommand::Traffic(_) | AdminCommand::Silence(_));
                 if can_expire && !dry_run {
                     self.drop_expired(who).await;
                 }
@@ -249,7 +254,12 @@ impl Controller {
             AdminCommand::Reshard {
                 operation: ReshardOperation::Remove { shard: name },
                 ..
-            } if self.cluster.catalog().external_server_named(&name).is_some() => {
+            } if self
+                .cluster
+                .catalog()
+                .external_server_named(&name)
+                .is_some() =>
+            {
                 self.remove_external_server(who, name, (dry_run, expected_epoch))
                     .await
             }
@@ -277,7 +287,8 @@ impl Controller {
         let catalog = self.cluster.catalog();
         let external = catalog.external_server_named(&name).into_iter();
         let tables = external.flat_map(|g| catalog.tables_only_on(g.id));
-        let notes = tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
+        let notes =
+            tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
         let notes = notes.collect();
         let change = Change::Catalog(Command::RemoveExternalServer { name });
         let answer = match dry_run {
@@ -293,16 +304,25 @@ impl Controller {
         let ChangeResult::Done { epoch } = answer else {
             return None;
         };
-        let settled = self.cluster.wait_for_epoch(*epoch, Vec::new(), Duration::ZERO);
+        let settled = self
+            .cluster
+            .wait_for_epoch(*epoch, Vec::new(), Duration::ZERO);
         let why = settled.await.err()?;
-        Some(format!("not all proxies have applied the change yet: {why}"))
+        Some(format!(
+            "not all proxies have applied the change yet: {why}"
+        ))
     }
 
     /// Builds a resharding request, parsing its sharding rules.
     fn reshard_request(
         &self,
         who: &str,
-        (operation, auto, limits, external): (ReshardOperation, bool, LimitChange, ExternalServerOptions),
+        (operation, auto, limits, external): (
+            ReshardOperation,
+            bool,
+            LimitChange,
+            ExternalServerOptions,
+        ),
         (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<reshard::ReshardParams, MetaError> {
         let asked = match &operation {
@@ -416,7 +436,10 @@ impl Controller {
 
     /// Validates a command as far as possible locally and converts it to a metadata change, with notes for
     /// the user.
-    async fn build_change(&self, command: AdminCommand) -> Result<(Change, Vec<String>), MetaError> {
+    async fn build_change(
+        &self,
+        command: AdminCommand,
+    ) -> Result<(Change, Vec<String>), MetaError> {
         let mut notes = Vec::new();
         let change = match command {
             AdminCommand::PutShard {
@@ -426,7 +449,9 @@ impl Controller {
                 force,
                 external,
             } => {
-                notes = self.validate_server((&name, &host, port), (force, external)).await?;
+                notes = self
+                    .validate_server((&name, &host, port), (force, external))
+                    .await?;
                 put_server((name, host, port), external)
             }
             AdminCommand::DisableShard { name, disabled } => {
@@ -455,8 +480,12 @@ impl Controller {
                 incarnation,
                 draining,
             },
-            AdminCommand::Fence { incarnation } => Change::Fence(Fence::new(incarnation, "by operator")),
-            AdminCommand::SetReshardGoal { job, goal } => reshard_step(job, ReshardStep::SetGoal(goal)),
+            AdminCommand::Fence { incarnation } => {
+                Change::Fence(Fence::new(incarnation, "by operator"))
+            }
+            AdminCommand::SetReshardGoal { job, goal } => {
+                reshard_step(job, ReshardStep::SetGoal(goal))
+            }
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::ImportTable { .. }
             | AdminCommand::ImportDatabase { .. }
@@ -492,7 +521,9 @@ impl Controller {
         let catalog = self.cluster.catalog();
         let mut others = catalog.shards.values().filter(|s| s.name != name);
         if disabled && others.all(|s| s.disabled) {
-            return Err(invalid("cannot disable the last shard that accepts new tables"));
+            return Err(invalid(
+                "cannot disable the last shard that accepts new tables",
+            ));
         }
         Ok(())
     }

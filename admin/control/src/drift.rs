@@ -101,7 +101,8 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, ShardTables>
                 None if table.is_view() => out.push(Finding::new(
                     Severity::Warning,
                     format!("view {} on {}", table.name, catalog.shard_name(id)),
-                    "the view is missing, or refers to a table or column that does not exist".to_string(),
+                    "the view is missing, or refers to a table or column that does not exist"
+                        .to_string(),
                     "run CREATE OR REPLACE VIEW or DROP VIEW through the proxy",
                 )),
                 None => out.push(critical(

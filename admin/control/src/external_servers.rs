@@ -21,18 +21,31 @@ pub(crate) fn sync_handles<'a>(
     let (known, mut now) = (cluster.shards.external_servers(), HashMap::new());
     for external in catalog.external_servers.values() {
         let is_current = |h: &&ShardHandle| is_at(&h.login, external);
-        let handle = match (known.get(&external.name).filter(is_current), account(&external.name)) {
+        let handle = match (
+            known.get(&external.name).filter(is_current),
+            account(&external.name),
+        ) {
             (Some(handle), _) => Ok(handle.clone()),
-            (None, Some(account)) => monitored_handle(account, external, &cluster.shards.kind, timing),
-            (None, None) => Err("no account is configured: add [new_shards] to the configuration".into()),
+            (None, Some(account)) => {
+                monitored_handle(account, external, &cluster.shards.kind, timing)
+            }
+            (None, None) => {
+                Err("no account is configured: add [new_shards] to the configuration".into())
+            }
         };
         match handle {
             Ok(handle) => drop(now.insert(external.name.clone(), handle)),
-            Err(error) => tracing::warn!(server = external.name, %error, "cannot use the external server"),
+            Err(error) => {
+                tracing::warn!(server = external.name, %error, "cannot use the external server")
+            }
         }
     }
     for handle in known.values() {
-        if !catalog.external_servers.values().any(|g| is_at(&handle.login, g)) {
+        if !catalog
+            .external_servers
+            .values()
+            .any(|g| is_at(&handle.login, g))
+        {
             tokio::task::spawn_local(release(handle.login.clone(), catalog.cluster.clone()));
         }
     }

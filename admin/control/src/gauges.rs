@@ -30,7 +30,10 @@ impl Default for ClusterGauges {
             registry.register(name, help, gauge.clone());
             gauge
         };
-        let epoch = gauge("catalog_epoch", "Epoch of the latest catalog known to this process");
+        let epoch = gauge(
+            "catalog_epoch",
+            "Epoch of the latest catalog known to this process",
+        );
         let tables = gauge("catalog_tables", "Number of tables in the catalog");
         let jobs = gauge("jobs", "Number of unfinished jobs");
         let drift = gauge(

@@ -14,7 +14,11 @@ pub(crate) fn databases(catalog: &Catalog) -> BTreeSet<String> {
 }
 
 /// Resolves a privilege set for each database, omitting databases without privileges.
-pub(crate) fn by_database(databases: &BTreeSet<String>, set: &EffectivePrivileges) -> DatabasePrivileges {
+pub(crate) fn by_database(
+    databases: &BTreeSet<String>,
+    set: &EffectivePrivileges,
+) -> DatabasePrivileges {
     let all = databases.iter().map(|d| (d.clone(), set.on(d)));
-    all.filter(|(_, privileges)| !privileges.is_empty()).collect()
+    all.filter(|(_, privileges)| !privileges.is_empty())
+        .collect()
 }

@@ -120,7 +120,10 @@ async fn disk(subject: &str, conn: &mut ServerConn) -> Result<Finding, ShardErro
 }
 
 /// Warns if the primary is itself a replica, because it then receives writes that bypass the proxy.
-async fn replication_source(subject: &str, conn: &mut ServerConn) -> Result<Option<Finding>, ShardError> {
+async fn replication_source(
+    subject: &str,
+    conn: &mut ServerConn,
+) -> Result<Option<Finding>, ShardError> {
     let mut found = rows(conn, "SHOW REPLICA STATUS").await;
     if matches!(found, Err(ShardError::Server { .. })) {
         // Older servers only have the SLAVE syntax.

@@ -27,7 +27,8 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {
-            let advice = "queries and DML continue; schema changes wait until a majority of nodes is back";
+            let advice =
+                "queries and DML continue; schema changes wait until a majority of nodes is back";
             out.push(Finding::new(
                 Severity::Critical,
                 "metadata service",
@@ -79,7 +80,8 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             .map(|(v, s)| format!("{v} ({})", s.join(", ")))
             .collect();
         let text = format!("the shards run different versions: {}", list.join("; "));
-        let advice = "the same statement may return different results; upgrade all shards to one version";
+        let advice =
+            "the same statement may return different results; upgrade all shards to one version";
         out.push(Finding::new(Severity::Warning, "shards", text, advice));
     }
     // Shards differ briefly during a schema change.
@@ -150,8 +152,14 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
         .filter(|m| m.role != MemberRole::Learner)
         .count();
     if voters > 1 && voters % 2 == 0 {
-        let text = format!("{voters} voting nodes tolerate no more failures than one node fewer would");
-        out.push(Finding::new(Severity::Warning, subject, text, "run 3 or 5 nodes"));
+        let text =
+            format!("{voters} voting nodes tolerate no more failures than one node fewer would");
+        out.push(Finding::new(
+            Severity::Warning,
+            subject,
+            text,
+            "run 3 or 5 nodes",
+        ));
     }
     let newest = view
         .members
@@ -179,9 +187,8 @@ async fn peer_channel(cluster: &Cluster, out: &mut Vec<Finding>) {
     let counters = cluster.proxies.counters().await;
     for s in &counters.unreachable {
         let text = format!("on the peer channel, the proxy {}", s.error);
-        let advice =
-            "KILL and SHOW PROCESSLIST miss its sessions; make its peers.listen address reachable from \
-             every proxy";
+        let advice = "KILL and SHOW PROCESSLIST miss its sessions; make its peers.listen address reachable \
+            from every proxy";
         let subject = format!("proxy {}", s.proxy);
         out.push(Finding::new(Severity::Warning, subject, text, advice));
     }
@@ -194,7 +201,10 @@ async fn peer_channel(cluster: &Cluster, out: &mut Vec<Finding>) {
 fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
     let versions: BTreeSet<_> = list.iter().map(|p| p.version.as_str()).collect();
     if versions.len() > 1 {
-        let text = format!("the proxies run different versions: {}", Vec::from_iter(versions).join(", "));
+        let text = format!(
+            "the proxies run different versions: {}",
+            Vec::from_iter(versions).join(", ")
+        );
         out.push(Finding::new(
             Severity::Warning,
             "proxies",
@@ -207,7 +217,8 @@ fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
         match p.silent_ms {
             Some(ms) if ms > PROXY_SILENCE_MS_MAX => {
                 let text = format!("no heartbeat for {ms} ms");
-                let advice = "the proxy will be fenced after fence_after_ms (shardctl settings list)";
+                let advice =
+                    "the proxy will be fenced after fence_after_ms (shardctl settings list)";
                 out.push(Finding::new(Severity::Warning, subject, text, advice));
             }
             _ if is_behind(p, epoch) => {

@@ -30,7 +30,11 @@ fn foreign_owner_error(shard: &str) -> String {
 }
 
 /// Fails if a server belongs to another cluster. An unowned server is claimed for this cluster.
-pub(crate) async fn check(conn: &mut ManagementConn, shard: &str, catalog: &Catalog) -> Result<(), String> {
+pub(crate) async fn check(
+    conn: &mut ManagementConn,
+    shard: &str,
+    catalog: &Catalog,
+) -> Result<(), String> {
     match conn.belongs_to(&catalog.cluster).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(foreign_owner_error(shard)),
@@ -84,8 +88,8 @@ pub(crate) async fn inspect_identity(
         Some(other) => format!("the server holds the data of {}", name_of(catalog, other)),
         None => "the server has never been this shard or a copy of it".to_string(),
     };
-    let advice =
-        "give the address of a replica or a copy of the shard's server; --force accepts the server as it is";
+    let advice = "give the address of a replica or a copy of the shard's server; --force accepts the server \
+        as it is";
     Ok(Some(Finding::new(
         Severity::Critical,
         subject,

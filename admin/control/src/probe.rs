@@ -1,7 +1,7 @@
 //! Inspects one server: its version, relevant settings and clock skew.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
-use crate::{Cluster, ShardConfig, host_checks, ownership, provisioning, promotion};
+use crate::{Cluster, ShardConfig, host_checks, ownership, promotion, provisioning};
 use admin_types::report::{Finding, Severity};
 use shard::{Login, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
@@ -84,7 +84,8 @@ pub(crate) async fn probe(
                  from or to it",
             ),
             (None, true) => (
-                "the server is not of a different flavor than the shards that have responded".to_string(),
+                "the server is not of a different flavor than the shards that have responded"
+                    .to_string(),
                 "add it as a shard, without --external",
             ),
             _ => (String::new(), ""),
@@ -128,8 +129,8 @@ pub(crate) async fn inspect(subject: &str, login: &Login) -> Vec<Finding> {
 }
 
 fn misconfigured(subject: &str, why: String) -> Finding {
-    let advice =
-        "change the server's configuration: results would be wrong, so proxies do not use the server";
+    let advice = "change the server's configuration: results would be wrong, so proxies do not use the \
+        server";
     Finding::new(Severity::Critical, subject, why, advice)
 }
 
@@ -143,7 +144,10 @@ fn down(subject: &str, login: &Login, why: String) -> Finding {
 
 async fn run_checks(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardError> {
     let mut conn = connect(login).await?;
-    let names: Vec<_> = REQUIRED_SETTINGS.iter().map(|w| format!("'{}'", w.name)).collect();
+    let names: Vec<_> = REQUIRED_SETTINGS
+        .iter()
+        .map(|w| format!("'{}'", w.name))
+        .collect();
     let sql = format!(
         "SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})",
         names.join(", ")
@@ -157,8 +161,15 @@ async fn run_checks(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardE
     let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
     let version = row.next().unwrap_or_default();
     let clock: f64 = row.next().and_then(|t| t.parse().ok()).unwrap_or(0.0);
-    let mut out = vec![Finding::ok(subject, format!("reachable, version {version}"))];
-    out.extend(REQUIRED_SETTINGS.iter().filter_map(|w| check(subject, w, &variables)));
+    let mut out = vec![Finding::ok(
+        subject,
+        format!("reachable, version {version}"),
+    )];
+    out.extend(
+        REQUIRED_SETTINGS
+            .iter()
+            .filter_map(|w| check(subject, w, &variables)),
+    );
     let middle = before + before.elapsed().unwrap_or_default() / 2;
     let obstacle = ServerDefaults::of(&mut conn).await?.obstacle();
     out.extend(obstacle.map(|why| misconfigured(subject, why)));

@@ -1,8 +1,8 @@
 //! Provisions a server as a new shard: checks that it has no tables in the cluster's databases, then copies
 //! the schema from the other shards.
 
-use crate::definers;
 use crate::connection::connect;
+use crate::definers;
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, TableName};
 use schema::{exact_definition, trigger};
@@ -81,8 +81,9 @@ pub(crate) async fn copy_schema(
         // The routines' definers must exist, or every call fails.
         if let Some(source) = shards.get(default_shard) {
             let copied = definers::copy(catalog, source.privileged_login(), login).await;
-            copied
-                .map_err(|e| format!("cannot create the definers of the functions in {name}: {e}"))?;
+            copied.map_err(|e| {
+                format!("cannot create the definers of the functions in {name}: {e}")
+            })?;
         }
         let created = target.routines(default_shard, name).await;
         created.map_err(|e| format!("cannot create the routines of {name}: {e}"))?;
@@ -97,7 +98,8 @@ pub(crate) async fn copy_schema(
                 "cannot parse trigger {name} of {table}: drop it first"
             ));
         }
-        let created = trigger::sync_triggers(&mut target.conn, &table.name, triggers, "a new shard");
+        let created =
+            trigger::sync_triggers(&mut target.conn, &table.name, triggers, "a new shard");
         let created = created.await;
         created.map_err(|e| format!("cannot create the triggers of {}: {e}", table.name))?;
     }
@@ -118,8 +120,11 @@ impl Target<'_> {
 
     async fn source(&self, shard: &str) -> Result<ServerConn, String> {
         let source = self.shards.get(shard);
-        let source = source.ok_or_else(|| format!("this proxy has no account for shard {shard}"))?;
-        connect(source.privileged_login()).await.map_err(|e| e.to_string())
+        let source =
+            source.ok_or_else(|| format!("this proxy has no account for shard {shard}"))?;
+        connect(source.privileged_login())
+            .await
+            .map_err(|e| e.to_string())
     }
 
     /// Runs a query on a source shard and returns its rows.

@@ -3,8 +3,10 @@
 use admin_types::counters::{CounterList, ProxyCounters};
 use admin_types::log::{LogList, ProxyLog};
 use admin_types::session::{ClientSession, SessionList, UnreachableProxy};
-use peers::call::{Counters, CountersRequest, LogFilterRequest, LogFilterResult, SessionView, SessionsRequest};
-use peers::{PeerReplies, PeerOutcome, Peers, SessionScope};
+use peers::call::{
+    Counters, CountersRequest, LogFilterRequest, LogFilterResult, SessionView, SessionsRequest,
+};
+use peers::{PeerOutcome, PeerReplies, Peers, SessionScope};
 
 /// RPC client for all proxies of the cluster.
 #[derive(Clone)]

@@ -1,28 +1,29 @@
 //! Plans and starts resharding jobs: turns an admin request into tables and their new placements.
 
-mod cross_engine;
 pub(crate) mod advice;
+mod cross_engine;
 mod forecast;
 mod partition_move;
+mod partition_weights;
 mod referenced_tables;
 mod table_groups;
 mod views;
-mod partition_weights;
 
 use crate::Cluster;
 use crate::refusal::refused;
-use cross_engine::CrossEngineTables;
 use admin_types::reshard::{ExternalServerOptions, ReshardOperation, TableRule};
 use catalog::reshard::{Goal, NewReshard, ReshardLimits, TableMove};
 use catalog::{
     Catalog, Change, ChangeResult, Command, Function, JobId, Placement, ShardId, State, Table,
 };
+use cross_engine::CrossEngineTables;
 use meta_client::MetaError;
 use partition_move::{key_values, with_partition_on};
+use partition_weights::{WeightedGroup, plan_spread, size_notes, weigh_groups};
 use rebalance::planning::balancing::{PartitionWeights, spread};
-use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
 use rebalance::planning::key_isolation::{with_key_on, with_slots_on};
 use rebalance::preflight::cutover_dry_run::{DryRunReport, dry_run_cutover};
+use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
 use referenced_tables::with_referred;
 use schema::{key, rule};
 use sql::Flavor;
@@ -31,7 +32,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use table_groups::{enabled_shards, groups, moves_for_function, names, table_named};
 use views::with_views;
-use partition_weights::{WeightedGroup, plan_spread, size_notes, weigh_groups};
 
 /// A resharding request.
 pub(crate) struct ReshardParams {
@@ -60,7 +60,8 @@ pub(crate) async fn start(
     let flavor = cluster.flavor();
     let weighted = weigh_groups(cluster, &catalog, &request.operation).await?;
     let crossing = cross_engine_tables(&catalog, &request).map_err(refused)?;
-    let cross_engine = CrossEngineTables::translate_tables(cluster, &catalog, crossing, &request.external).await;
+    let cross_engine =
+        CrossEngineTables::translate_tables(cluster, &catalog, crossing, &request.external).await;
     let cross_engine = cross_engine.map_err(refused)?;
     let jobs = plan_jobs(&cross_engine.catalog, flavor, (&request, &weighted));
     let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
@@ -75,10 +76,17 @@ pub(crate) async fn start(
         found.push(examined.map_err(|e| refused(e.to_string()))?);
     }
     let (space_notes, too_full) = forecast::disk_space(&found);
-    let mut notes: Vec<_> = found.iter().flat_map(estimate_notes).chain(space_notes).collect();
+    let mut notes: Vec<_> = found
+        .iter()
+        .flat_map(estimate_notes)
+        .chain(space_notes)
+        .collect();
     let (time, too_short) = forecast::duration(&found, &request.limits, &state.reshard_history);
     notes.extend(time.into_iter().chain(cross_engine.notes()));
-    if matches!(request.operation, ReshardOperation::Spread { by_size: true, .. }) {
+    if matches!(
+        request.operation,
+        ReshardOperation::Spread { by_size: true, .. }
+    ) {
         notes.extend(size_notes(&catalog, &weighted));
     }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
@@ -115,7 +123,10 @@ pub(crate) async fn start(
 }
 
 /// Checks what would block the cutover of a resharding job right now.
-pub(crate) async fn validate_cutover(cluster: &Cluster, job: JobId) -> Result<DryRunReport, MetaError> {
+pub(crate) async fn validate_cutover(
+    cluster: &Cluster,
+    job: JobId,
+) -> Result<DryRunReport, MetaError> {
     let (meta, shards) = (cluster.meta.clone(), cluster.shards.clone());
     let validation = dry_run_cutover(meta, shards, &cluster.proxies.0, job).await;
     validation.map_err(|e| refused(e.to_string()))
@@ -169,7 +180,9 @@ fn plan_jobs(
     (request, weighted): (&ReshardParams, &[WeightedGroup]),
 ) -> Result<Vec<NewReshard>, String> {
     if let ReshardOperation::Remove { shard } = &request.operation {
-        let leaving = catalog.shard_removal_job(shard).map_err(|e| e.to_string())?;
+        let leaving = catalog
+            .shard_removal_job(shard)
+            .map_err(|e| e.to_string())?;
         return Ok(vec![NewReshard {
             limits: request.limits.clone(),
             ..leaving
@@ -198,7 +211,9 @@ fn plan_jobs(
             let what = format!("slots {first}-{last}");
             vec![plan_partition_move(catalog, (table, &what), shard, change)?]
         }
-        ReshardOperation::Key { table, key, shard } => vec![plan_key_move(catalog, (table, key), shard)?],
+        ReshardOperation::Key { table, key, shard } => {
+            vec![plan_key_move(catalog, (table, key), shard)?]
+        }
         ReshardOperation::Rules { .. } => vec![plan_rules(catalog, &request.rules)?],
     };
     let jobs = tables.into_iter().filter(|(_, moved)| !moved.is_empty());
@@ -286,13 +301,18 @@ fn plan_key_move(
     Ok((text, moved))
 }
 
-fn plan_drain(catalog: &Catalog, shards: &[String]) -> Result<Vec<(String, Vec<TableMove>)>, String> {
+fn plan_drain(
+    catalog: &Catalog,
+    shards: &[String],
+) -> Result<Vec<(String, Vec<TableMove>)>, String> {
     let external = |name: &str| catalog.external_server_named(name).map(|g| Ok(g.id));
     let from = shards.iter();
     let from = from.map(|name| external(name).unwrap_or_else(|| shard_id(catalog, name)));
     let from = from.collect::<Result<Vec<_>, _>>()?;
     let (others, shards) = (enabled_shards(catalog, &from), shards.join(", "));
-    let to = *others.first().ok_or("no other shard is enabled to receive the rows")?;
+    let to = *others
+        .first()
+        .ok_or("no other shard is enabled to receive the rows")?;
     let mut out = Vec::new();
     let is_drained = |shard: &ShardId| from.contains(shard);
     for tables in groups(catalog, None)?.into_values() {

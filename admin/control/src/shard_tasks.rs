@@ -6,7 +6,7 @@ use crate::import::{self, DatabaseImportParams, ImportParams, ImportResult};
 use crate::table_refresh;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::{self, ResolveParams};
-use crate::{Cluster, ShardConfig, drift, inspection, ownership, provisioning, probe, reshard};
+use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provisioning, reshard};
 use admin_types::report::{Finding, Report, Severity};
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::{ChangeResult, JobId};
@@ -181,7 +181,10 @@ impl ShardTasks {
     }
 
     /// Imports a table that already exists on the shards into the catalog.
-    pub(crate) fn import(&self, params: ImportParams) -> BoxFuture<Result<ImportResult, MetaError>> {
+    pub(crate) fn import(
+        &self,
+        params: ImportParams,
+    ) -> BoxFuture<Result<ImportResult, MetaError>> {
         let params = Box::new(params);
         self.call(
             |reply| ShardTask::Import { params, reply },
@@ -202,7 +205,10 @@ impl ShardTasks {
     }
 
     /// Checks what would block the cutover of a resharding job right now.
-    pub(crate) fn validate_cutover(&self, job: JobId) -> BoxFuture<Result<DryRunReport, MetaError>> {
+    pub(crate) fn validate_cutover(
+        &self,
+        job: JobId,
+    ) -> BoxFuture<Result<DryRunReport, MetaError>> {
         self.call(
             |reply| ShardTask::ValidateCutover { job, reply },
             |why| Err(MetaError::Unknown(why)),

@@ -2,7 +2,9 @@
 //! catalog changes.
 
 use crate::accounts::OwnAccounts;
-use crate::{Cluster, Controller, ShardConfig, external_servers, name_case, ownership, provisioning};
+use crate::{
+    Cluster, Controller, ShardConfig, external_servers, name_case, ownership, provisioning,
+};
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
 use meta::Service;
@@ -157,7 +159,10 @@ pub async fn open(
 
 /// Builds the baseline that servers are checked against. A new cluster adopts their `lower_case_table_names`
 /// here.
-async fn initial_server_kind(meta: &dyn MetaService, shards: &HashMap<String, ShardHandle>) -> ServerKind {
+async fn initial_server_kind(
+    meta: &dyn MetaService,
+    shards: &HashMap<String, ShardHandle>,
+) -> ServerKind {
     let (kind, catalog) = (ServerKind::default(), meta.watch().borrow().clone());
     let case = kind.name_case();
     if catalog.databases.is_empty() && !catalog.lower_case_names {
@@ -171,7 +176,9 @@ async fn initial_server_kind(meta: &dyn MetaService, shards: &HashMap<String, Sh
 /// Adds the shards that could not be added at startup, each as soon as the cluster accepts it.
 pub fn add_later(controller: Arc<Controller>, deferred: Vec<ShardConfig>) {
     if !deferred.is_empty() {
-        supervisor::spawn_local("shard_join", move || add_all(controller.clone(), deferred.clone()));
+        supervisor::spawn_local("shard_join", move || {
+            add_all(controller.clone(), deferred.clone())
+        });
     }
 }
 
@@ -261,7 +268,11 @@ impl CatalogWatcher {
             }
             self.release_removed(&catalog);
             let timing = (self.timing.timeouts, self.timing.health);
-            external_servers::sync_handles((&self.cluster, &catalog), |name| self.account(name), timing);
+            external_servers::sync_handles(
+                (&self.cluster, &catalog),
+                |name| self.account(name),
+                timing,
+            );
             loop {
                 let reached = self.cluster.proxy.epoch();
                 let case = self.cluster.shards.kind.name_case();
@@ -357,7 +368,11 @@ impl CatalogWatcher {
                     && let Err(error) =
                         ownership::refuse_foreign(manager, &self.cluster.catalog()).await
                 {
-                    tracing::error!(shard = s.name, error, "refusing to use the shard at this address");
+                    tracing::error!(
+                        shard = s.name,
+                        error,
+                        "refusing to use the shard at this address"
+                    );
                     return;
                 }
                 tracing::info!(shard = s.name, host = at.0, port = at.1, "using shard");

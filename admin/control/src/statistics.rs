@@ -2,7 +2,9 @@
 
 use crate::proxies::{Proxies, unreachable_proxies};
 use admin_types::statistics::{DigestList, LoadList, SlowList, SlowView};
-use peers::call::{DigestsRequest, KillRequest, KillOutcome, LoadRequest, PartitionsRequest, SlowLogRequest};
+use peers::call::{
+    DigestsRequest, KillOutcome, KillRequest, LoadRequest, PartitionsRequest, SlowLogRequest,
+};
 use peers::{PeerOutcome, SessionScope};
 use stats::{
     DigestReport, PartitionKey, PartitionLoad, SlowStatement, merge_partitions, merge_seconds,
@@ -83,7 +85,10 @@ impl Proxies {
         };
         let replies = self.0.call_all(request).await;
         let unreachable = unreachable_proxies(&replies);
-        let mut results = replies.per_proxy.iter().filter_map(|h| h.result.as_ref().ok());
+        let mut results = replies
+            .per_proxy
+            .iter()
+            .filter_map(|h| h.result.as_ref().ok());
         if results.any(|a| *a == KillOutcome::Done) {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use catalog::{
     TableDefinition, TableName,
 };
 use meta_client::{MetaError, Precondition};
-use schema::{difference, is_current, definition_update};
+use schema::{definition_update, difference, is_current};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -148,7 +148,11 @@ fn refresh_failed(table: &Table, why: String) -> Finding {
 
 /// Submits new definitions in batches. If another proxy submits them first, the rest is left to the next
 /// drift check.
-pub(crate) async fn submit_definitions(cluster: &Cluster, epoch: u64, tables: Vec<DefinitionUpdate>) {
+pub(crate) async fn submit_definitions(
+    cluster: &Cluster,
+    epoch: u64,
+    tables: Vec<DefinitionUpdate>,
+) {
     let mut epoch = epoch;
     for batch in tables.chunks(TABLES_PER_CHANGE) {
         let tables = batch.to_vec();

@@ -27,7 +27,10 @@ impl Controller {
             of.sum()
         };
         let now_ms = now_ms();
-        let rules = catalog.traffic.iter().filter(|(_, r)| !is_expired(r, now_ms));
+        let rules = catalog
+            .traffic
+            .iter()
+            .filter(|(_, r)| !is_expired(r, now_ms));
         let view = |(number, rule): (&u64, &TrafficRule)| TrafficRuleView {
             number: *number,
             criteria: rule.describe_match(),
@@ -43,7 +46,10 @@ impl Controller {
     pub(crate) async fn drop_expired(&self, who: &str) {
         let catalog = self.meta().watch().borrow().clone();
         let now_ms = now_ms();
-        let rules = catalog.traffic.iter().filter(|(_, r)| is_expired(r, now_ms));
+        let rules = catalog
+            .traffic
+            .iter()
+            .filter(|(_, r)| is_expired(r, now_ms));
         let rules = rules.map(|(n, _)| Command::DropTrafficRule { number: *n });
         let silences = catalog
             .silences

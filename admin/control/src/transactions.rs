@@ -1,14 +1,16 @@
 //! Lists in-doubt distributed transactions and resolves them manually.
 
 use crate::Cluster;
-use admin_types::transaction::{UnreachableShard, TransactionList, TransactionView, InDoubtBranchView};
-use catalog::{ChangeResult, Catalog, Change, Rejected};
+use admin_types::transaction::{
+    InDoubtBranchView, TransactionList, TransactionView, UnreachableShard,
+};
+use catalog::{Catalog, Change, ChangeResult, Rejected};
 use meta_client::MetaError;
 use txn::Gid;
-use txn::recovery::Decision;
-use txn::manual_resolution::validate;
 use txn::in_doubt;
-use txn::in_doubt::{ShardConnections, InDoubtBranch};
+use txn::in_doubt::{InDoubtBranch, ShardConnections};
+use txn::manual_resolution::validate;
+use txn::recovery::Decision;
 
 /// A request to resolve an in-doubt transaction.
 pub(crate) struct ResolveParams {
@@ -34,10 +36,13 @@ fn gid(text: &str) -> Result<Gid, MetaError> {
 pub(crate) async fn list(cluster: &Cluster) -> TransactionList {
     let catalog = cluster.catalog();
     let found = in_doubt::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
-    let unreachable = found.unreachable.into_iter().map(|(shard, error)| UnreachableShard {
-        shard: catalog.shard_name(shard).to_string(),
-        error,
-    });
+    let unreachable = found
+        .unreachable
+        .into_iter()
+        .map(|(shard, error)| UnreachableShard {
+            shard: catalog.shard_name(shard).to_string(),
+            error,
+        });
     TransactionList {
         branches: found.branches.iter().map(|w| view(&catalog, w)).collect(),
         unreachable: unreachable.collect(),

@@ -1,10 +1,10 @@
 //! HTTP client for the admin API.
 
 use crate::CliError;
-use crate::cli::{Cli, Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Cli, Format};
 use crate::output;
 use crate::summary::Summary;
-use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use catalog::ChangeResult;
 use meta_client::http::{Http, HttpError};
 use meta_client::{ClusterView, MetaError};

@@ -5,9 +5,9 @@
 
 mod cli;
 mod client;
-mod subcommands;
 mod output;
 mod password;
+mod subcommands;
 mod summary;
 
 use clap::{CommandFactory, Parser};
@@ -103,7 +103,9 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::Traffic { verb } => subcommands::traffic::run(&client, verb).await,
         Command::Sequence { verb } => subcommands::sequence::run(&client, verb).await,
         Command::Settings { verb } => subcommands::settings::run(&client, verb).await,
-        Command::Audit { limit, verb } => subcommands::audit::run(&client, *limit, verb.as_ref()).await,
+        Command::Audit { limit, verb } => {
+            subcommands::audit::run(&client, *limit, verb.as_ref()).await
+        }
         Command::Inspect { markdown } => subcommands::inspect::run(&client, *markdown).await,
         Command::Version => subcommands::version::run(&client).await,
         Command::Completions { .. } | Command::Man { .. } => Ok(0),

@@ -82,8 +82,11 @@ fn prompt() -> Result<String, CliError> {
 
 fn generate() -> Result<String, CliError> {
     let mut bytes = [0u8; GENERATED_BYTES];
-    aws_lc_rs::rand::fill(&mut bytes).map_err(|_| "cannot generate a password: no random source is \
-        available".to_string())?;
+    aws_lc_rs::rand::fill(&mut bytes).map_err(|_| {
+        "cannot generate a password: no random source is \
+        available"
+            .to_string()
+    })?;
     Ok(base64::Engine::encode(
         &base64::engine::general_purpose::URL_SAFE_NO_PAD,
         bytes,

@@ -32,7 +32,10 @@ impl Summary {
     /// Describes a `PutShard` command for a server that is already in the cluster.
     pub(crate) fn address_change(name: &str, host: &str, port: u16) -> Self {
         let object = format!("the address of {name} to {host}:{port}");
-        Self { verb: CHANGE, object }
+        Self {
+            verb: CHANGE,
+            object,
+        }
     }
 
     /// Returns the sentence to print, such as `Added shard s3 (10.0.0.7:3306).`
@@ -48,16 +51,28 @@ impl Summary {
 fn describe(command: &AdminCommand) -> (Verb, String) {
     use AdminCommand as C;
     match command {
-        C::PutShard { name, host, port, external, .. } => {
-            (ADD, format!("{} {name} ({host}:{port})", kind(*external)))
-        }
+        C::PutShard {
+            name,
+            host,
+            port,
+            external,
+            ..
+        } => (ADD, format!("{} {name} ({host}:{port})", kind(*external))),
         C::DisableShard { name, disabled } => match disabled {
             true => (("Disabled", "disable"), format!("shard {name}")),
             false => (("Enabled", "enable"), format!("shard {name}")),
         },
-        C::PutRule { database, table, .. } => (CREATE, format!("the sharding rule for {database}.{table}")),
-        C::DropRule { database, table } => (DROP, format!("the sharding rule for {database}.{table}")),
-        C::RaiseSequence { database, table, next } => {
+        C::PutRule {
+            database, table, ..
+        } => (CREATE, format!("the sharding rule for {database}.{table}")),
+        C::DropRule { database, table } => {
+            (DROP, format!("the sharding rule for {database}.{table}"))
+        }
+        C::RaiseSequence {
+            database,
+            table,
+            next,
+        } => {
             let object = format!("the next id of {database}.{table} to {next}");
             (("Raised", "raise"), object)
         }
@@ -65,16 +80,30 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             Some(value) => (("Set", "set"), format!("{name} to {value}")),
             None => (("Reset", "reset"), format!("{name} to its default")),
         },
-        C::Drain { incarnation, draining } => describe_drain(*incarnation, *draining),
-        C::Fence { incarnation } => (("Fenced", "fence"), format!("proxy incarnation {incarnation}")),
-        C::ImportTable { database, table, .. } => (IMPORT, format!("table {database}.{table}")),
+        C::Drain {
+            incarnation,
+            draining,
+        } => describe_drain(*incarnation, *draining),
+        C::Fence { incarnation } => (
+            ("Fenced", "fence"),
+            format!("proxy incarnation {incarnation}"),
+        ),
+        C::ImportTable {
+            database, table, ..
+        } => (IMPORT, format!("table {database}.{table}")),
         C::ImportDatabase { name, shard } => (IMPORT, format!("database {name} from {shard}")),
-        C::RefreshTable { database, table } => (("Refreshed", "refresh"), format!("{database}.{table}")),
-        C::ResolveTransaction { transaction, .. } => {
-            (("Resolved", "resolve"), format!("transaction {transaction}"))
+        C::RefreshTable { database, table } => {
+            (("Refreshed", "refresh"), format!("{database}.{table}"))
         }
+        C::ResolveTransaction { transaction, .. } => (
+            ("Resolved", "resolve"),
+            format!("transaction {transaction}"),
+        ),
         C::Reshard { .. } => (("Started", "start"), "resharding".to_string()),
-        C::SetReshardGoal { job, goal } => (REQUEST, format!("that resharding job {job} {}", step(*goal))),
+        C::SetReshardGoal { job, goal } => (
+            REQUEST,
+            format!("that resharding job {job} {}", step(*goal)),
+        ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
@@ -125,8 +154,12 @@ fn describe_traffic(command: &TrafficCommand) -> (Verb, String) {
 
 fn describe_silence(command: &SilenceCommand) -> (Verb, String) {
     match command {
-        SilenceCommand::PutSilence { minutes, .. } => (CREATE, format!("a {minutes}-minute silence")),
-        SilenceCommand::DropSilence { number } => (("Removed", "remove"), format!("silence {number}")),
+        SilenceCommand::PutSilence { minutes, .. } => {
+            (CREATE, format!("a {minutes}-minute silence"))
+        }
+        SilenceCommand::DropSilence { number } => {
+            (("Removed", "remove"), format!("silence {number}"))
+        }
     }
 }
 
@@ -135,12 +168,22 @@ fn describe_user(command: &UserCommand) -> (Verb, String) {
         UserCommand::CreateUser { name, .. } => (CREATE, format!("user {name}")),
         UserCommand::SetPassword { name, .. } => (CHANGE, format!("the password of user {name}")),
         UserCommand::DropUser { name } => (DROP, format!("user {name}")),
-        UserCommand::Grant { name, database, privileges } => {
-            (("Granted", "grant"), format!("{privileges} on {database} to {name}"))
-        }
-        UserCommand::Revoke { name, database, privileges } => {
-            (("Revoked", "revoke"), format!("{privileges} on {database} from {name}"))
-        }
+        UserCommand::Grant {
+            name,
+            database,
+            privileges,
+        } => (
+            ("Granted", "grant"),
+            format!("{privileges} on {database} to {name}"),
+        ),
+        UserCommand::Revoke {
+            name,
+            database,
+            privileges,
+        } => (
+            ("Revoked", "revoke"),
+            format!("{privileges} on {database} from {name}"),
+        ),
     }
 }
 
@@ -158,6 +201,9 @@ mod tests {
             external: false,
         });
         assert_eq!(summary.message(false), "Added shard s3 (10.0.0.7:3306).");
-        assert_eq!(summary.message(true), "Dry run: would add shard s3 (10.0.0.7:3306).");
+        assert_eq!(
+            summary.message(true),
+            "Dry run: would add shard s3 (10.0.0.7:3306)."
+        );
     }
 }

@@ -1,9 +1,9 @@
 //! Authentication and authorization for the admin API.
 
-use super::{App, ApiError, api_error};
+use super::{ApiError, App, api_error};
+use crate::auth_failures;
 use crate::host_check::is_local;
 use crate::role::{AccessRole, Tokens};
-use crate::auth_failures;
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -54,7 +54,8 @@ pub(super) async fn authorize(
         ApiAccess::Tokens(tokens) => match sent.and_then(|t| tokens.role_of(t)) {
             Some(known) => {
                 role = known;
-                let needed = AccessRole::required_for_request(request.method(), request.uri().path());
+                let needed =
+                    AccessRole::required_for_request(request.method(), request.uri().path());
                 (role < needed).then(|| forbidden(role, needed))
             }
             None => {

@@ -1,6 +1,6 @@
 //! `/v1/audit`: the log of cluster changes, newest first.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema};
 use axum::extract::{Query, State};
 use axum::routing::get;

@@ -1,6 +1,6 @@
 //! `/v1/cluster` and `/v1/members`: status and membership of the metadata service.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use axum::extract::State;
 use axum::routing::{get, post};
@@ -61,7 +61,12 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn status(State(app): State<App>) -> ApiResult<ClusterView> {
-    app.controller.meta().cluster().await.map(Json).map_err(api_error)
+    app.controller
+        .meta()
+        .cluster()
+        .await
+        .map(Json)
+        .map_err(api_error)
 }
 
 async fn change(State(app): State<App>, Json(c): Json<MemberChange>) -> ApiResult<ClusterView> {

@@ -2,10 +2,10 @@
 //! membership. Each resource describes its own commands.
 
 use super::access::forbidden;
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{Resource, Schema};
 use crate::role::AccessRole;
-use admin_types::command::{CommandResponse, CommandRequest};
+use admin_types::command::{CommandRequest, CommandResponse};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::routing::post;

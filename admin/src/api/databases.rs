@@ -1,6 +1,6 @@
 //! `/v1/databases`: databases and their default shards.
 
-use super::{App, ApiResult};
+use super::{ApiResult, App};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::database::DatabaseView;
 use axum::extract::State;

@@ -1,6 +1,6 @@
 //! `/v1/proxies`: the registered proxies.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use axum::extract::State;
 use axum::routing::get;
@@ -52,5 +52,10 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> ApiResult<Vec<ProxyView>> {
-    app.controller.meta().proxies().await.map(Json).map_err(api_error)
+    app.controller
+        .meta()
+        .proxies()
+        .await
+        .map(Json)
+        .map_err(api_error)
 }

@@ -1,6 +1,6 @@
 //! `/v1/reshards`: progress and history of resharding jobs, and balancing advice.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::reshard::{ReshardAdvice, ReshardView};
 use axum::extract::State;

@@ -1,6 +1,6 @@
 //! `/v1/rules`: sharding rules that apply whenever their table is created.
 
-use super::{App, ApiResult};
+use super::{ApiResult, App};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::rule::RuleView;
 use axum::extract::State;

@@ -1,6 +1,6 @@
 //! `/v1/sequences`: the AUTO_INCREMENT sequences that the metadata service manages.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::sequence::{SequenceView, uses_sequence};
 use axum::extract::State;

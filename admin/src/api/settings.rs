@@ -1,6 +1,6 @@
 //! `/v1/settings`: cluster-wide settings.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::setting::SettingView;
 use axum::extract::State;

@@ -1,6 +1,6 @@
 //! `/v1/shards`: shards and external servers.
 
-use super::{App, ApiResult};
+use super::{ApiResult, App};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::shard::ShardView;
 use axum::extract::State;
@@ -64,7 +64,10 @@ async fn list(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
         leaving: catalog.is_leaving(s.id),
         external: catalog.external_servers.contains_key(&s.id),
     };
-    let all = catalog.shards.values().chain(catalog.external_servers.values());
+    let all = catalog
+        .shards
+        .values()
+        .chain(catalog.external_servers.values());
     Ok(Json(all.map(view).collect()))
 }
 

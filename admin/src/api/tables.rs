@@ -1,6 +1,6 @@
 //! `/v1/tables`: tables and their placement.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::table::TableView;
 use axum::extract::{Path, State};

@@ -1,6 +1,6 @@
 //! `/v1/transactions`: in-doubt branches and outcomes of distributed transactions.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::transaction::{TransactionList, TransactionView};
 use axum::extract::{Path, State};
@@ -23,7 +23,10 @@ pub(super) const RESOURCE: Resource = Resource {
     schemas: &[
         Schema {
             name: "TransactionList",
-            fields: &[("branches", "InDoubtBranch[]"), ("unreachable", "UnreachableShard[]")],
+            fields: &[
+                ("branches", "InDoubtBranch[]"),
+                ("unreachable", "UnreachableShard[]"),
+            ],
         },
         Schema {
             name: "InDoubtBranch",
@@ -62,7 +65,11 @@ pub(super) fn routes() -> Router<App> {
 }
 
 async fn list(State(app): State<App>) -> ApiResult<TransactionList> {
-    app.controller.transactions().await.map(Json).map_err(api_error)
+    app.controller
+        .transactions()
+        .await
+        .map(Json)
+        .map_err(api_error)
 }
 
 async fn show(State(app): State<App>, Path(name): Path<String>) -> ApiResult<TransactionView> {

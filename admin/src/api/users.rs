@@ -1,6 +1,6 @@
 //! `/v1/users`: cluster users and their privileges.
 
-use super::{App, ApiResult, api_error};
+use super::{ApiResult, App, api_error};
 use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::user::{GrantView, UserView};
 use axum::extract::State;

@@ -1,6 +1,6 @@
 //! `/v1/version`: the process version and its catalog epoch.
 
-use super::{App, ApiResult};
+use super::{ApiResult, App};
 use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::version::VersionView;
 use axum::extract::State;

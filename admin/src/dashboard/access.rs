@@ -6,9 +6,9 @@
 
 use super::Dashboard;
 use crate::api::ApiAccess;
+use crate::auth_failures;
 use crate::host_check::is_local;
 use crate::role::AccessRole;
-use crate::auth_failures;
 use aws_lc_rs::{constant_time, rand};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Form, Request, State};
@@ -120,7 +120,8 @@ pub(super) async fn check(
     let role = match &dashboard.access {
         ApiAccess::Closed => return dashboard.closed().into_response(),
         ApiAccess::Open if !is_local(headers) => {
-            let why = "the quickstart dashboard is available only on this machine: open http://127.0.0.1";
+            let why =
+                "the quickstart dashboard is available only on this machine: open http://127.0.0.1";
             return (StatusCode::MISDIRECTED_REQUEST, why).into_response();
         }
         ApiAccess::Open => AccessRole::Admin,
@@ -245,6 +246,10 @@ mod tests {
         }
         (0..LOGINS_MAX).for_each(|_| drop(logins.add(AccessRole::Viewer)));
         assert_eq!(logins.known().len(), LOGINS_MAX);
-        assert_eq!(logins.role_of(&sends(&first)), None, "the oldest session is evicted");
+        assert_eq!(
+            logins.role_of(&sends(&first)),
+            None,
+            "the oldest session is evicted"
+        );
     }
 }

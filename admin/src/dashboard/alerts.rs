@@ -2,7 +2,7 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, live, formatting};
+use super::{Dashboard, formatting, live};
 use admin_types::alert::{AlertEvent, SilenceCommand, SilenceView};
 use admin_types::command::{AdminCommand, CommandRequest};
 use askama::Template;
@@ -91,7 +91,10 @@ pub(super) struct Unsilence {
     number: u64,
 }
 
-pub(super) async fn unsilence(State(dashboard): State<Dashboard>, Form(form): Form<Unsilence>) -> Response {
+pub(super) async fn unsilence(
+    State(dashboard): State<Dashboard>,
+    Form(form): Form<Unsilence>,
+) -> Response {
     let number = form.number;
     let command = SilenceCommand::DropSilence { number };
     let notice = execute(&dashboard, command, "Removed the silence.").await;

@@ -59,7 +59,8 @@ fn draw(lines: Vec<(&str, Vec<f32>)>, colors: &[(u8, u8, u8)], times: Vec<String
 
 fn times(seconds: &[LoadSecond]) -> Vec<String> {
     let last = steps(seconds).filter_map(|s| s.last());
-    last.map(|s| formatting::time_of_day(s.at_s * 1_000)).collect()
+    last.map(|s| formatting::time_of_day(s.at_s * 1_000))
+        .collect()
 }
 
 /// Renders the QPS chart.

@@ -3,7 +3,7 @@
 
 use super::hints::{Hint, hints};
 use super::page::{Layout, html};
-use super::{Dashboard, live, formatting, statements};
+use super::{Dashboard, formatting, live, statements};
 use admin_types::statistics::SlowView;
 use askama::Template;
 use axum::extract::{Path, State};
@@ -11,7 +11,9 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use peers::SessionScope;
 use peers::call::{DigestsRequest, SlowLogRequest};
-use stats::{DigestId, DigestOrder, DigestView, StatementTotals, ShardTotals, ShardTime, SlowStatement};
+use stats::{
+    DigestId, DigestOrder, DigestView, ShardTime, ShardTotals, SlowStatement, StatementTotals,
+};
 
 /// Maximum number of slow executions shown.
 const SLOW_MAX: usize = 20;

@@ -142,6 +142,9 @@ mod tests {
         );
         assert_eq!([ago(9_000, 10_000), ago(0, 300_000)], ["now", "5 min ago"]);
         assert_eq!(percent(1, 3), 33);
-        assert_eq!([average(9, 3), average(8, 9), average(105, 10)], ["3", "0.9", "10"]);
+        assert_eq!(
+            [average(9, 3), average(8, 9), average(105, 10)],
+            ["3", "0.9", "10"]
+        );
     }
 }

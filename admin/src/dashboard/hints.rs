@@ -119,10 +119,17 @@ fn slow_shard(d: &DigestView) -> Option<Hint> {
 }
 
 /// Builds the hint for a cross-shard statement, naming the sharding keys that it does not filter by.
-fn cross_shard_hint(d: &DigestView, plan: &[(String, String)], kind: &str, catalog: &Catalog) -> Hint {
+fn cross_shard_hint(
+    d: &DigestView,
+    plan: &[(String, String)],
+    kind: &str,
+    catalog: &Catalog,
+) -> Hint {
     let shards = super::statements::shards(d.totals.shards, d.totals.count);
     let finding = match kind {
-        "gather" => format!("Rows from {shards} shards are gathered on one shard to compute the result"),
+        "gather" => {
+            format!("Rows from {shards} shards are gathered on one shard to compute the result")
+        }
         _ => format!("Each statement runs on {shards} shards"),
     };
     // A plan line has the form `shop.orders (hash)`.

@@ -78,17 +78,18 @@ fn reshard(view: &ReshardView) -> ReshardRow {
         ("Lag", formatting::duration(view.lag_ms * 1_000)),
     ];
     if let Some(ms) = view.pause_ms {
-        facts.push((
-            "Cutover pause",
-            formatting::duration(ms * 1_000),
-        ));
+        facts.push(("Cutover pause", formatting::duration(ms * 1_000)));
     }
     if !view.driver.is_empty() {
         facts.push(("Driver", view.driver.clone()));
     }
     ReshardRow {
         percent: formatting::percent(copied, total),
-        rows: format!("{} of about {}", formatting::count(copied), formatting::count(total)),
+        rows: format!(
+            "{} of about {}",
+            formatting::count(copied),
+            formatting::count(total)
+        ),
         facts,
         is_cut_over: view.is_cut_over(),
         is_paused: view.limits.paused,

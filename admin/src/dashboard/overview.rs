@@ -167,7 +167,9 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
                 match (unreachable, reachable) {
                     (0, 1) => "1 proxy up".to_string(),
                     (0, _) => format!("{reachable} proxies up"),
-                    (unreachable, _) => format!("proxies: {reachable} up, {unreachable} unreachable"),
+                    (unreachable, _) => {
+                        format!("proxies: {reachable} up, {unreachable} unreachable")
+                    }
                 },
             )
         },

@@ -70,7 +70,11 @@ impl Dashboard {
 
 impl Layout {
     /// Adds a warning for each unreachable proxy, and one if the list of proxies is stale.
-    pub(super) fn warn_unreachable(mut self, unreachable: &[UnreachableProxy], stale: Option<&String>) -> Self {
+    pub(super) fn warn_unreachable(
+        mut self,
+        unreachable: &[UnreachableProxy],
+        stale: Option<&String>,
+    ) -> Self {
         let named = unreachable
             .iter()
             .map(|s| format!("proxy {} {}", s.proxy, s.error));

@@ -153,7 +153,11 @@ impl PartitionData<'_> {
         }
     }
 
-    fn partition_stats<'g>(&self, group: &'g TableGroup, tables: &[&Arc<Table>]) -> Vec<PartitionStats<'g>> {
+    fn partition_stats<'g>(
+        &self,
+        group: &'g TableGroup,
+        tables: &[&Arc<Table>],
+    ) -> Vec<PartitionStats<'g>> {
         let mut on_shard: BTreeMap<ShardId, u64> = BTreeMap::new();
         for p in group.partitions() {
             *on_shard.entry(p.shard).or_default() += 1;
@@ -238,7 +242,8 @@ impl PartitionData<'_> {
 impl PartitionStats<'_> {
     /// Estimates the partition's size, assuming that the partitions on a shard are equally large.
     fn bytes(&self) -> u64 {
-        self.size.map_or(0, |(_, bytes)| bytes / self.partitions_on_shard.max(1))
+        self.size
+            .map_or(0, |(_, bytes)| bytes / self.partitions_on_shard.max(1))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, live, formatting};
+use super::{Dashboard, formatting, live};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use askama::Template;

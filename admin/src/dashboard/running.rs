@@ -86,9 +86,14 @@ fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
 
 async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
     let snapshot = dashboard.snapshot().await;
-    let (unreachable, stale) = (&snapshot.sessions.unreachable, snapshot.sessions.stale.as_ref());
+    let (unreachable, stale) = (
+        &snapshot.sessions.unreachable,
+        snapshot.sessions.stale.as_ref(),
+    );
     html(&Running {
-        layout: dashboard.layout("Running", "/running").warn_unreachable(unreachable, stale),
+        layout: dashboard
+            .layout("Running", "/running")
+            .warn_unreachable(unreachable, stale),
         live: render_live(&dashboard, &snapshot),
         notice,
     })

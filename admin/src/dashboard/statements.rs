@@ -1,7 +1,7 @@
 //! The Slow SQL page: statement digests, filtered and sorted by their statistics.
 
 use super::page::{Layout, html};
-use super::{Dashboard, live, formatting};
+use super::{Dashboard, formatting, live};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
@@ -191,8 +191,12 @@ pub(super) async fn show(
             .collect(),
         found: found.len(),
         is_filtered: params.is_filter(),
-        others: (others.count > 0)
-            .then(|| (formatting::count(others.count), formatting::duration(others.total_us))),
+        others: (others.count > 0).then(|| {
+            (
+                formatting::count(others.count),
+                formatting::duration(others.total_us),
+            )
+        }),
         params,
     })
 }

@@ -1,7 +1,7 @@
 //! The Topology page: shards, proxies and metadata nodes.
 
 use super::page::{Layout, html};
-use super::{Dashboard, live, formatting};
+use super::{Dashboard, formatting, live};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;

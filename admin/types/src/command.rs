@@ -164,8 +164,9 @@ impl AdminCommand {
             }
             | AdminCommand::RefreshTable { database, table } => vec![database, table],
             AdminCommand::ImportDatabase { name: database, .. }
-            | AdminCommand::User(UserCommand::Grant { database, .. } | UserCommand::Revoke { database, .. }) =>
-            {
+            | AdminCommand::User(
+                UserCommand::Grant { database, .. } | UserCommand::Revoke { database, .. },
+            ) => {
                 vec![database]
             }
             AdminCommand::Traffic(TrafficCommand::PutTrafficRule { database, .. }) => {

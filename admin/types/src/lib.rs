@@ -4,10 +4,10 @@
 //! Nodes, proxies and audit records use the metadata service's own types (`meta_client`, `catalog`).
 
 pub mod alert;
+pub mod command;
 pub mod counters;
 pub mod database;
 pub mod log;
-pub mod command;
 pub mod report;
 pub mod reshard;
 pub mod rule;

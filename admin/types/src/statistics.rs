@@ -2,7 +2,7 @@
 
 use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
-use stats::{DigestView, StatementTotals, LoadSecond, SlowStatement};
+use stats::{DigestView, LoadSecond, SlowStatement, StatementTotals};
 
 /// Statement statistics by digest, merged from all proxies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -219,17 +219,23 @@ impl Command {
     /// Describes the command for the audit log. Returns `None` for internal job steps.
     pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
-            Command::PutShard { name, host, port } => format!("set the address of shard {name} to \
-                {host}:{port}"),
-            Command::PutExternalServer { name, host, port } => format!("set the address of external server \
-                {name} to {host}:{port}"),
+            Command::PutShard { name, host, port } => format!(
+                "set the address of shard {name} to \
+                {host}:{port}"
+            ),
+            Command::PutExternalServer { name, host, port } => format!(
+                "set the address of external server \
+                {name} to {host}:{port}"
+            ),
             Command::RemoveExternalServer { name } => format!("removed external server {name}"),
             Command::DisableShard {
                 name,
                 disabled: true,
             } => format!("disabled shard {name}"),
             Command::DisableShard { name, .. } => format!("enabled shard {name}"),
-            Command::PutRule { table, rule } => format!("set the sharding rule for {table}: {}", rule.clause),
+            Command::PutRule { table, rule } => {
+                format!("set the sharding rule for {table}: {}", rule.clause)
+            }
             Command::DropRule { table } => format!("dropped the sharding rule for {table}"),
             Command::StartJob(new) => new.statement_text(),
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
@@ -250,10 +256,17 @@ impl Command {
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
                 let names: Vec<_> = tables.iter().map(|t| t.table.to_string()).collect();
-                format!("reloaded table definitions from the shards: {}", names.join(", "))
+                format!(
+                    "reloaded table definitions from the shards: {}",
+                    names.join(", ")
+                )
             }
             Command::PutTrafficRule(rule) => {
-                format!("added a traffic rule for {}: {}", rule.describe_match(), rule.effect())
+                format!(
+                    "added a traffic rule for {}: {}",
+                    rule.describe_match(),
+                    rule.effect()
+                )
             }
             Command::DropTrafficRule { number } => format!("dropped traffic rule {number}"),
             Command::NameCluster { name } => format!("set the cluster name to {name}"),

@@ -44,7 +44,12 @@ impl fmt::Display for DayWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.is_always() {
             true => f.write_str("always"),
-            false => write!(f, "{}-{}", format_time(self.from_min), format_time(self.to_min)),
+            false => write!(
+                f,
+                "{}-{}",
+                format_time(self.from_min),
+                format_time(self.to_min)
+            ),
         }
     }
 }

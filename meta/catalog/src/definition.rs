@@ -175,7 +175,9 @@ pub struct Trigger {
 impl Trigger {
     /// Returns true if the trigger only assigns columns of its own row or rejects the row.
     pub fn is_row_local(&self) -> bool {
-        self.analysis.as_ref().is_some_and(|t| t.statements.is_empty())
+        self.analysis
+            .as_ref()
+            .is_some_and(|t| t.statements.is_empty())
     }
 
     /// Returns the trigger's statements on tables; empty if its body could not be analyzed.

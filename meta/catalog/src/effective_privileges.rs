@@ -25,7 +25,10 @@ impl EffectivePrivileges {
     pub fn reading(database: &str) -> Self {
         Self {
             everywhere: PrivilegeSet::default(),
-            databases: BTreeMap::from([(database.to_string(), PrivilegeSet::of(&[Privilege::Read]))]),
+            databases: BTreeMap::from([(
+                database.to_string(),
+                PrivilegeSet::of(&[Privilege::Read]),
+            )]),
         }
     }
 
@@ -66,7 +69,9 @@ impl EffectivePrivileges {
     pub fn ddl_implies_row_access(&self) -> bool {
         let named = self.databases.values().map(|r| r.with(self.everywhere));
         let mut all = named.chain([self.everywhere]);
-        all.all(|r| !r.allow(Privilege::Ddl) || r.allow(Privilege::Read) && r.allow(Privilege::Write))
+        all.all(|r| {
+            !r.allow(Privilege::Ddl) || r.allow(Privilege::Read) && r.allow(Privilege::Write)
+        })
     }
 
     /// Returns true if any database has the DDL privilege.

@@ -40,7 +40,8 @@ impl Catalog {
 
     /// Looks up a shard or external server by name.
     pub fn server_named(&self, name: &str) -> Option<&Shard> {
-        self.shard_named(name).or_else(|| self.external_server_named(name))
+        self.shard_named(name)
+            .or_else(|| self.external_server_named(name))
     }
 
     /// Returns the external server that stores a table with this placement. Statements cannot use the table
@@ -52,7 +53,12 @@ impl Catalog {
         }
     }
 
-    pub(crate) fn put_external_server(&mut self, name: &str, host: &str, port: u16) -> Result<(), Rejected> {
+    pub(crate) fn put_external_server(
+        &mut self,
+        name: &str,
+        host: &str,
+        port: u16,
+    ) -> Result<(), Rejected> {
         if let Some(known) = self.external_servers.values_mut().find(|g| g.name == name) {
             known.move_primary(host, port);
             return Ok(());
@@ -76,7 +82,8 @@ impl Catalog {
     /// Removes an external server, and its tables from the catalog. The tables stay on the server.
     pub(crate) fn remove_external_server(&mut self, name: &str) -> Result<(), Rejected> {
         let external = self.external_server_named(name).cloned();
-        let external = external.ok_or_else(|| Rejected::Missing(format!("external server {name}")))?;
+        let external =
+            external.ok_or_else(|| Rejected::Missing(format!("external server {name}")))?;
         let placement = PlacementRecord::Single(external.id);
         let uses = |m: &TableMove| m.before == placement || m.after == placement;
         for (id, reshard) in &self.reshards {

@@ -6,7 +6,7 @@ pub use compiled_function::CompiledFunction;
 
 use crate::SameName;
 use crate::function::{
-    Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition, BoundLiteral,
+    BoundLiteral, Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition,
 };
 use crate::key::{KeyType, KeyValue};
 use crate::model::{GroupId, KeyColumn, ShardId};

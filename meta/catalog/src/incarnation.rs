@@ -99,7 +99,11 @@ pub(crate) fn is_none(number: &u16) -> bool {
 impl State {
     /// Registers a proxy under a new incarnation. Removes any incarnation with the same name and address: its
     /// process must be gone, because the new one has bound the address.
-    pub(crate) fn register(&mut self, r: &Registration, at_ms: u64) -> Result<ChangeResult, Rejected> {
+    pub(crate) fn register(
+        &mut self,
+        r: &Registration,
+        at_ms: u64,
+    ) -> Result<ChangeResult, Rejected> {
         let is_same_proxy = |i: &Incarnation| (&i.name, &i.address) == (&r.name, &r.address);
         let own = self.incarnations.values().find(|i| is_same_proxy(i));
         let own = own.map_or(r.number, |i| i.number);
@@ -138,7 +142,10 @@ impl State {
         let missing = || Rejected::Missing(format!("incarnation {incarnation}"));
         let found = found.ok_or_else(missing)?;
         if found.resharding_worker && !draining {
-            let why = format!("{} is a resharding worker and accepts no clients", found.name);
+            let why = format!(
+                "{} is a resharding worker and accepts no clients",
+                found.name
+            );
             return Err(Rejected::Invalid(why));
         }
         found.draining = draining;

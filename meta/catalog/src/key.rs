@@ -84,8 +84,9 @@ pub enum KeyUsage {
 #[error("{0}")]
 pub struct Unroutable(pub &'static str);
 
-const TYPE_MISMATCH: Unroutable =
-    Unroutable("its type differs from the column's, and the result depends on the server's conversion");
+const TYPE_MISMATCH: Unroutable = Unroutable(
+    "its type differs from the column's, and the result depends on the server's conversion",
+);
 const OUT_OF_RANGE: Unroutable = Unroutable("it is out of the column's range");
 const TOO_LONG: Unroutable = Unroutable("it is longer than the column");
 const MAY_BE_CONVERTED: Unroutable =
@@ -160,9 +161,7 @@ impl KeyType {
         let (whole, frac) = text.split_once('.').unwrap_or((text, ""));
         let frac = frac.trim_end_matches('0');
         if frac.len() > usize::from(*scale) {
-            return Err(Unroutable(
-                "it has more decimal places than the column",
-            ));
+            return Err(Unroutable("it has more decimal places than the column"));
         }
         let digits = format!("{whole}{frac:0<width$}", width = usize::from(*scale));
         let v: i128 = digits.parse().map_err(|_| TYPE_MISMATCH)?;
@@ -253,7 +252,9 @@ impl KeyType {
     /// Converts the bytes of a hexadecimal literal to a key value.
     pub fn from_hex(&self, bytes: Vec<u8>, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         match self {
-            KeyType::Bytes { len } if usage == KeyUsage::Compare || bytes.len() <= *len as usize => {
+            KeyType::Bytes { len }
+                if usage == KeyUsage::Compare || bytes.len() <= *len as usize =>
+            {
                 Ok(KeyValue::Bytes(bytes))
             }
             KeyType::Bytes { .. } => Err(TOO_LONG),

@@ -1,13 +1,13 @@
 //! The catalog's data model: databases, tables and their placement.
 
 use crate::definition::TableDefinition;
+use crate::deserialization::StoredCatalog;
 use crate::group::{Sharding, TableGroup};
 use crate::job::{Job, JobId};
 use crate::key::KeyType;
 use crate::reshard::Reshard;
 use crate::shard::Shard;
 use crate::silence::Silence;
-use crate::deserialization::StoredCatalog;
 use crate::traffic::TrafficRule;
 use crate::user::User;
 use serde::{Deserialize, Serialize, Serializer};
@@ -294,7 +294,11 @@ impl Catalog {
 
     /// Returns the name of a shard or external server for messages, or `?` if the id is unknown.
     pub fn shard_name(&self, id: ShardId) -> &str {
-        let inactive = || self.joining.get(&id).or_else(|| self.removed_shards.get(&id));
+        let inactive = || {
+            self.joining
+                .get(&id)
+                .or_else(|| self.removed_shards.get(&id))
+        };
         let shard = self.shards.get(&id).or_else(inactive);
         let shard = shard.or_else(|| self.external_servers.get(&id));
         shard.map_or("?", |s| &s.name)

@@ -30,7 +30,11 @@ impl Catalog {
         let of_jobs = self.jobs.values().flat_map(|job| &job.objects);
         let mut tables = self.tables.keys().chain(self.rules.keys()).chain(of_jobs);
         let database = databases.find(|name| has_uppercase(name)).cloned();
-        database.or_else(|| tables.find(|t| table_has_uppercase(t)).map(TableName::to_string))
+        database.or_else(|| {
+            tables
+                .find(|t| table_has_uppercase(t))
+                .map(TableName::to_string)
+        })
     }
 
     /// Rejects names with uppercase letters if the shards store names in lower case, because no statement

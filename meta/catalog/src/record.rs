@@ -131,7 +131,9 @@ impl Catalog {
         if let Some(known) = self.groups.get(&group) {
             if function.is_some_and(|f| f != known.function()) {
                 let id = group.0;
-                return Err(format!("the sharding function of table group {id} has changed"));
+                return Err(format!(
+                    "the sharding function of table group {id} has changed"
+                ));
             }
             return Sharding::in_group(key, known.clone());
         }

@@ -42,7 +42,11 @@ pub struct TableMove {
 impl TableMove {
     /// Builds the move of `table` to the placement `after`. `auto_increment` is the column whose values will
     /// come from the metadata service.
-    pub fn new(table: &Table, after: Placement, auto_increment: Option<AutoIncrement>) -> TableMove {
+    pub fn new(
+        table: &Table,
+        after: Placement,
+        auto_increment: Option<AutoIncrement>,
+    ) -> TableMove {
         let changed = Table {
             placement: after,
             ..table.clone()
@@ -197,7 +201,10 @@ impl ReshardPhase {
 
     /// Returns true while statements on the tables are buffered.
     pub fn is_buffering(self) -> bool {
-        matches!(self, ReshardPhase::Buffering | ReshardPhase::RollbackBuffering(_))
+        matches!(
+            self,
+            ReshardPhase::Buffering | ReshardPhase::RollbackBuffering(_)
+        )
     }
 
     /// Returns true if the new tables are the live ones.
@@ -324,7 +331,9 @@ impl Catalog {
         }
         self.check_unlocked(&names)?;
         self.check_no_shard_leaving()?;
-        new.leaves.iter().try_for_each(|s| self.check_removable(*s))?;
+        new.leaves
+            .iter()
+            .try_for_each(|s| self.check_removable(*s))?;
         for t in &new.tables {
             let known = self.tables.get(&t.name);
             let known = known.ok_or_else(|| Rejected::Missing(format!("table {}", t.name)))?;
@@ -413,7 +422,9 @@ impl Catalog {
             (ReshardStep::StartBuffering, CutOver(at)) => RollbackBuffering(at),
             (ReshardStep::StopBuffering, Buffering) => Copying,
             (ReshardStep::StopBuffering, RollbackBuffering(at)) => CutOver(at),
-            (ReshardStep::Cutover { .. }, Buffering) if known.spec.changes_shards() => Cleanup(true),
+            (ReshardStep::Cutover { .. }, Buffering) if known.spec.changes_shards() => {
+                Cleanup(true)
+            }
             (ReshardStep::Cutover { at_ms }, Buffering) => CutOver(*at_ms),
             (ReshardStep::Cutover { .. }, RollbackBuffering(_)) => Copying,
             (ReshardStep::StartCleanup, Copying | Cleanup(false)) => Cleanup(false),
@@ -425,7 +436,10 @@ impl Catalog {
                 return Ok(());
             }
             (step, phase) => {
-                let why = format!("resharding job {}: step {step:?} is not allowed in phase {phase:?}", id.0);
+                let why = format!(
+                    "resharding job {}: step {step:?} is not allowed in phase {phase:?}",
+                    id.0
+                );
                 return Err(Rejected::Invalid(why));
             }
         };
@@ -570,7 +584,9 @@ fn check_cutover_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Resul
 fn check_goal(goal: Goal, phase: ReshardPhase) -> Result<(), Rejected> {
     let why = match (goal, phase) {
         (_, ReshardPhase::Cleanup(_)) => "the job is already finishing",
-        (Goal::Ready | Goal::CutOver, phase) if phase.is_cut_over() => "the job has already cut over",
+        (Goal::Ready | Goal::CutOver, phase) if phase.is_cut_over() => {
+            "the job has already cut over"
+        }
         (Goal::RolledBack, phase) if !phase.is_cut_over() => "the job has not cut over yet",
         _ => return Ok(()),
     };

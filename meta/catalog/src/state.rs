@@ -5,9 +5,9 @@ use crate::command::{Command, Rejected};
 use crate::incarnation::is_none;
 pub use crate::incarnation::{Fence, Incarnation, Registration};
 use crate::job::{Effect, JobId};
-use crate::model::{Catalog, TableId};
 use crate::job_history;
 use crate::job_history::ReshardRecord;
+use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
 use crate::reshard::ReshardProgress;
 use crate::settings;
@@ -152,7 +152,9 @@ impl ChangeResult {
     /// Returns the new incarnation if this is the result of a registration.
     pub fn incarnation(&self) -> Option<u64> {
         match self {
-            ChangeResult::Incarnation(n) | ChangeResult::Registered { incarnation: n, .. } => Some(*n),
+            ChangeResult::Incarnation(n) | ChangeResult::Registered { incarnation: n, .. } => {
+                Some(*n)
+            }
             _ => None,
         }
     }
@@ -226,7 +228,11 @@ impl State {
         result
     }
 
-    fn change(&mut self, change: &Change, (who, at_ms): (&str, u64)) -> Result<ChangeResult, Rejected> {
+    fn change(
+        &mut self,
+        change: &Change,
+        (who, at_ms): (&str, u64),
+    ) -> Result<ChangeResult, Rejected> {
         match change {
             Change::Catalog(command) => {
                 let next = self.catalog.apply(command)?;

@@ -59,8 +59,7 @@ impl TrafficRule {
         }
         if names.iter().all(|n| n.is_none()) {
             return Err(
-                "a traffic rule must specify a digest, a user, a database or a client"
-                    .to_string(),
+                "a traffic rule must specify a digest, a user, a database or a client".to_string(),
             );
         }
         Ok(())
@@ -100,8 +99,9 @@ impl Catalog {
     pub(crate) fn put_traffic_rule(&mut self, rule: &TrafficRule) -> Result<(), Rejected> {
         rule.check().map_err(Rejected::Invalid)?;
         if self.traffic.len() >= TRAFFIC_RULES_MAX {
-            let why =
-                format!("the limit of {TRAFFIC_RULES_MAX} traffic rules is reached: drop one first");
+            let why = format!(
+                "the limit of {TRAFFIC_RULES_MAX} traffic rules is reached: drop one first"
+            );
             return Err(Rejected::Invalid(why));
         }
         self.last_id += 1;

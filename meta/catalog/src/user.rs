@@ -50,7 +50,10 @@ impl Verifiers {
         if fine && (1..=VERIFIERS_MAX).contains(&self.0.len()) {
             return Ok(());
         }
-        Err("the password must be given as the hash that `shardwright hash-password` prints".to_string())
+        Err(
+            "the password must be given as the hash that `shardwright hash-password` prints"
+                .to_string(),
+        )
     }
 }
 
@@ -81,7 +84,12 @@ pub enum Privilege {
 
 impl Privilege {
     /// All privileges.
-    pub const ALL: [Privilege; 4] = [Privilege::Read, Privilege::Write, Privilege::Ddl, Privilege::Admin];
+    pub const ALL: [Privilege; 4] = [
+        Privilege::Read,
+        Privilege::Write,
+        Privilege::Ddl,
+        Privilege::Admin,
+    ];
 
     /// Returns the name of the privilege in lower case.
     pub fn name(self) -> &'static str {
@@ -229,7 +237,9 @@ impl User {
 
     /// Returns true if the user has any privilege on a database.
     pub fn has_any_privilege(&self, database: &str) -> bool {
-        Privilege::ALL.iter().any(|r| self.has_privilege(*r, database))
+        Privilege::ALL
+            .iter()
+            .any(|r| self.has_privilege(*r, database))
     }
 
     /// Returns true for a superuser, who has `admin` on all databases.
@@ -253,12 +263,18 @@ mod tests {
         assert!(!u.has_any_privilege("shop"));
         u.grant("shop", PrivilegeSet::of(&[Privilege::Read]));
         u.grant("shop", "write,ddl".parse().unwrap());
-        assert!(u.has_privilege(Privilege::Ddl, "shop") && !u.has_privilege(Privilege::Admin, "shop"));
+        assert!(
+            u.has_privilege(Privilege::Ddl, "shop") && !u.has_privilege(Privilege::Admin, "shop")
+        );
         assert!(!u.has_any_privilege("other"));
         u.revoke("shop", "read,ddl".parse().unwrap()).unwrap();
         assert_eq!(u.grants["shop"].to_string(), "write");
-        assert!(u.revoke("shop", PrivilegeSet::of(&[Privilege::Read])).is_err());
-        u.revoke("shop", PrivilegeSet::of(&[Privilege::Write])).unwrap();
+        assert!(
+            u.revoke("shop", PrivilegeSet::of(&[Privilege::Read]))
+                .is_err()
+        );
+        u.revoke("shop", PrivilegeSet::of(&[Privilege::Write]))
+            .unwrap();
         assert!(u.grants.is_empty());
     }
 

@@ -67,7 +67,10 @@ mod tests {
             let mut bad = good.clone();
             bad[at] ^= 4;
             std::fs::write(&path, &bad).unwrap();
-            assert!(matches!(read(&path), Err(CacheError::Damaged(_))), "byte {at}");
+            assert!(
+                matches!(read(&path), Err(CacheError::Damaged(_))),
+                "byte {at}"
+            );
         }
         std::fs::remove_file(&path).unwrap();
     }

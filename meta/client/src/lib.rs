@@ -15,7 +15,7 @@ pub use precondition::Precondition;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
 
-use catalog::{ChangeResult, Catalog, Change, Command, Rejected, State, TableId};
+use catalog::{Catalog, Change, ChangeResult, Command, Rejected, State, TableId};
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::ops::Range;

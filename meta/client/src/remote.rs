@@ -6,7 +6,7 @@ use crate::http::{Http, HttpError};
 use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, MemberChange, MetaError, MetaService, ProxyView};
-use catalog::{ChangeResult, Catalog, Change, Fence, PeerPort, Registration, State};
+use catalog::{Catalog, Change, ChangeResult, Fence, PeerPort, Registration, State};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -154,7 +154,9 @@ impl RemoteMeta {
             }
             (Err(e), None) => return Err(e),
             (Ok(None), _) => {
-                return Err(MetaError::Unavailable("a node returned no catalog".to_string()));
+                return Err(MetaError::Unavailable(
+                    "a node returned no catalog".to_string(),
+                ));
             }
         }
         Ok(())
@@ -250,7 +252,9 @@ impl RemoteMeta {
             Ok(Err(error)) => {
                 tracing::warn!(%error, "cannot deregister this proxy from the metadata service")
             }
-            Err(_) => tracing::warn!("timed out deregistering this proxy from the metadata service"),
+            Err(_) => {
+                tracing::warn!("timed out deregistering this proxy from the metadata service")
+            }
         }
     }
 
@@ -311,7 +315,8 @@ impl RemoteMeta {
     ) -> Result<ChangeResult, MetaError> {
         let p = proposal(who, change, epoch)?;
         let (http, p) = (&self.0.http, &p);
-        let post = |at: String| async move { http.post(&at, "/v1/submit", p, ATTEMPT_TIMEOUT).await };
+        let post =
+            |at: String| async move { http.post(&at, "/v1/submit", p, ATTEMPT_TIMEOUT).await };
         accepted(self.call(CALL_TIMEOUT, post).await?)
     }
 
@@ -325,7 +330,8 @@ impl RemoteMeta {
             let Some(endpoint) = self.0.config.endpoints.get(at) else {
                 return;
             };
-            let update: Result<CatalogUpdateResponse, _> = self.0.http.get(endpoint, &path, time).await;
+            let update: Result<CatalogUpdateResponse, _> =
+                self.0.http.get(endpoint, &path, time).await;
             match update {
                 Ok(update) => {
                     epoch = self.apply_update(update);
@@ -383,7 +389,8 @@ impl RemoteMeta {
                 epoch: self.0.reached.load(Ordering::Acquire),
             };
             let (sent, http, r) = (Instant::now(), &self.0.http, &r);
-            let post = |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIMEOUT).await };
+            let post =
+                |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIMEOUT).await };
             match self.call(RENEW_TIMEOUT, post).await {
                 Ok(RenewReply::Leased { lease_ms, draining }) => {
                     supervisor::succeeded();
@@ -396,7 +403,10 @@ impl RemoteMeta {
                         .unwrap_or_else(PoisonError::into_inner) = until;
                 }
                 Ok(RenewReply::Fenced) => {
-                    tracing::warn!(r.incarnation, "this proxy was fenced and will register again");
+                    tracing::warn!(
+                        r.incarnation,
+                        "this proxy was fenced and will register again"
+                    );
                     self.registration().incarnation = 0;
                 }
                 Err(error) => tracing::debug!(%error, "cannot renew the lease"),
@@ -446,7 +456,10 @@ impl RemoteMeta {
     }
 
     /// Runs a request on the runtime that owns the connections.
-    fn spawn_request<T: Send + 'static>(&self, request: impl RemoteRequest<T>) -> BoxFuture<Result<T, MetaError>> {
+    fn spawn_request<T: Send + 'static>(
+        &self,
+        request: impl RemoteRequest<T>,
+    ) -> BoxFuture<Result<T, MetaError>> {
         let task = self.0.runtime.spawn(request.request(self.clone()));
         let ended = |e: tokio::task::JoinError| Err(MetaError::Unknown(e.to_string()));
         Box::pin(async move { task.await.unwrap_or_else(ended) })
@@ -500,8 +513,9 @@ impl MetaService for RemoteMeta {
         self.spawn_request(move |r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move {
                 let (http, c) = (&r.0.http, &change);
-                let post =
-                    |at: String| async move { http.post(&at, "/v1/members", c, MEMBERSHIP_TIMEOUT).await };
+                let post = |at: String| async move {
+                    http.post(&at, "/v1/members", c, MEMBERSHIP_TIMEOUT).await
+                };
                 r.call(MEMBERSHIP_TIMEOUT, post).await
             })
         })

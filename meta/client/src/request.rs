@@ -1,7 +1,7 @@
 //! Builds proposals with unique request ids, so that a retried request is applied only once.
 
 use crate::MetaError;
-use catalog::{ChangeResult, Change, Proposal};
+use catalog::{Change, ChangeResult, Proposal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Length of a request id, in bytes.

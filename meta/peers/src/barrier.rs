@@ -6,8 +6,8 @@
 //! shard accounts are shut down. A worker that has reached the epoch starts no statement with an older one.
 
 use crate::call::epochs::{EpochLag, EpochRequest, SessionRef, StaleStatement};
-use crate::peers::{PeerReplies, PeerOutcome, Peers};
 use crate::error::{CallRefused, PeerError};
+use crate::peers::{PeerOutcome, PeerReplies, Peers};
 use catalog::TableName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -53,9 +53,7 @@ pub enum BarrierError {
         statement: StaleStatement,
     },
     /// A worker has not loaded the new catalog.
-    #[error(
-        "worker {worker} of proxy {proxy} is lagging: it still uses catalog epoch {epoch}"
-    )]
+    #[error("worker {worker} of proxy {proxy} is lagging: it still uses catalog epoch {epoch}")]
     LaggingWorker {
         /// Proxy name.
         proxy: String,

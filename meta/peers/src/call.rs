@@ -2,8 +2,8 @@
 //! [`CallRefused::UnknownCall`](crate::CallRefused).
 
 mod commits;
-mod deadlock;
 mod counters;
+mod deadlock;
 pub mod epochs;
 mod key_moves;
 mod kill;
@@ -12,10 +12,10 @@ mod sessions;
 mod statistics;
 
 pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
-pub use deadlock::{BranchConnection, Contender, ContendersRequest, AbortVictim};
 pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES};
+pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
-pub use kill::{KillRequest, KillOutcome};
+pub use kill::{KillOutcome, KillRequest};
 pub use log::{LogFilterRequest, LogFilterResult};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest};

@@ -70,7 +70,9 @@ fn verify_signature(
 
 /// Never called, because only TLS 1.3 is enabled.
 fn no_tls12() -> Result<HandshakeSignatureValid, Error> {
-    Err(Error::General("peer connections require TLS 1.3".to_string()))
+    Err(Error::General(
+        "peer connections require TLS 1.3".to_string(),
+    ))
 }
 
 impl ClientCertVerifier for AnyClientCert {

@@ -1,9 +1,9 @@
 //! Outgoing calls to other proxies. Connections are opened on demand and pooled.
 
+use crate::cert_pinning;
+use crate::error::{CallRefused, PeerError};
 use crate::frame;
 use crate::identity::Identity;
-use crate::error::{CallRefused, PeerError};
-use crate::cert_pinning;
 use catalog::PeerPort;
 use rustls::pki_types::ServerName;
 use std::collections::HashMap;
@@ -103,7 +103,8 @@ impl Outgoing {
             at: at.clone(),
             why,
         };
-        let config = cert_pinning::client(&self.me, &port.key).map_err(|e| unreachable(e.to_string()))?;
+        let config =
+            cert_pinning::client(&self.me, &port.key).map_err(|e| unreachable(e.to_string()))?;
         let tcp = TcpStream::connect(&port.address).await;
         let tcp = tcp.map_err(|e| match e.kind() {
             io::ErrorKind::ConnectionRefused => PeerError::Closed(at.clone()),

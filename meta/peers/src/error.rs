@@ -20,7 +20,9 @@ pub enum PeerError {
     #[error("cannot be reached at {0}: connection refused")]
     Closed(String),
     /// A different process listens at the proxy's address.
-    #[error("is not the process listening at {0}: the certificate does not match the registered one")]
+    #[error(
+        "is not the process listening at {0}: the certificate does not match the registered one"
+    )]
     WrongCertificate(String),
     /// The call timed out after this many milliseconds.
     #[error("did not reply within {0} ms (peers.call_timeout_ms)")]

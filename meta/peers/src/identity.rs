@@ -25,7 +25,8 @@ impl std::fmt::Debug for Identity {
 impl Identity {
     /// Generates a key pair and a self-signed certificate.
     pub fn generate() -> Result<Self, String> {
-        let failed = |e: &dyn std::fmt::Display| format!("cannot generate the peer certificate: {e}");
+        let failed =
+            |e: &dyn std::fmt::Display| format!("cannot generate the peer certificate: {e}");
         let generated = rcgen::generate_simple_self_signed(vec!["shardwright-peer".to_string()]);
         let generated = generated.map_err(|e| failed(&e))?;
         let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der());

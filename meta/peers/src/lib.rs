@@ -8,21 +8,21 @@
 
 mod barrier;
 pub mod call;
+mod cert_pinning;
+mod client;
 pub mod config;
+mod error;
 mod frame;
 mod identity;
-mod client;
 mod peers;
 pub mod port;
 mod proxy_list;
 mod server;
-mod error;
-mod cert_pinning;
 
-pub use barrier::{BarrierError, BarrierTimeouts, BarrierTarget};
-pub use call::{Rpc, PeerReply, PeerCall, SessionScope};
+pub use barrier::{BarrierError, BarrierTarget, BarrierTimeouts};
+pub use call::{PeerCall, PeerReply, Rpc, SessionScope};
 pub use config::PeersConfig;
-pub use identity::Identity;
-pub use peers::{CallHandler, PeerReplies, PeerOutcome, ProxyListFn, LocalPeer, Peers};
-pub use port::OwnPort;
 pub use error::{CallRefused, PeerError};
+pub use identity::Identity;
+pub use peers::{CallHandler, LocalPeer, PeerOutcome, PeerReplies, Peers, ProxyListFn};
+pub use port::OwnPort;

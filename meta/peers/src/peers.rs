@@ -1,13 +1,13 @@
 //! Calls to all proxies, or to one proxy by its number.
 
-use crate::call::{Rpc, PeerReply, PeerCall};
+use crate::call::{PeerCall, PeerReply, Rpc};
+use crate::client::{Outgoing, OutgoingCall};
 use crate::config::PeersConfig;
+use crate::error::{CallRefused, PeerError};
 use crate::identity::Identity;
-use crate::client::{OutgoingCall, Outgoing};
 use crate::port::OwnPort;
 use crate::proxy_list::Roster;
 use crate::server::{self, Reply, Request};
-use crate::error::{CallRefused, PeerError};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
 use std::sync::{Arc, Mutex, OnceLock};

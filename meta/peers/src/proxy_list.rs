@@ -215,7 +215,10 @@ mod tests {
         }
         let reads = s.asked.load(Ordering::SeqCst) as u32;
         assert_eq!(reads, 1 + 5);
-        assert!(start.elapsed() >= UNKNOWN_CALLER_INTERVAL * (reads - 1), "{reads}");
+        assert!(
+            start.elapsed() >= UNKNOWN_CALLER_INTERVAL * (reads - 1),
+            "{reads}"
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -2,12 +2,12 @@
 //! limited in number and duration, and no request is read before authentication.
 
 use crate::call::PeerCall;
+use crate::cert_pinning;
+use crate::error::CallRefused;
 use crate::frame;
 use crate::identity::fingerprint;
 use crate::peers::Inner;
 use crate::proxy_list::ProxySnapshot;
-use crate::error::CallRefused;
-use crate::cert_pinning;
 use meta_client::ProxyView;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

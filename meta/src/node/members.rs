@@ -1,6 +1,6 @@
 //! Raft membership: listing, adding, promoting and removing nodes.
 
-use super::{MEMBERSHIP_TIMEOUT, MetaNode, ATTEMPT_TIMEOUT};
+use super::{ATTEMPT_TIMEOUT, MEMBERSHIP_TIMEOUT, MetaNode};
 use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
 use openraft::{BasicNode, ChangeMembers};
 use std::collections::BTreeSet;
@@ -35,7 +35,10 @@ impl MetaNode {
             match change {
                 MemberChange::Add { id, address } => {
                     if let Some(m) = find(*id).filter(|m| m.address != *address) {
-                        let why = format!("node {id} already has the address {}; remove it first", m.address);
+                        let why = format!(
+                            "node {id} already has the address {}; remove it first",
+                            m.address
+                        );
                         return Err(invalid(why));
                     }
                     let node = BasicNode::new(address);
@@ -88,9 +91,14 @@ impl MetaNode {
             }
             Some(address) if forward => {
                 let path = "/v1/members?forwarded=1";
-                Ok(self.http()?.post(&address, path, &c, MEMBERSHIP_TIMEOUT).await?)
+                Ok(self
+                    .http()?
+                    .post(&address, path, &c, MEMBERSHIP_TIMEOUT)
+                    .await?)
             }
-            Some(_) => Err(MetaError::Unavailable("this node is not the leader".to_string())),
+            Some(_) => Err(MetaError::Unavailable(
+                "this node is not the leader".to_string(),
+            )),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::log_store::{blocking, decode, encode};
 use super::{LogEntry, LogId, StorageError, TypeConfig};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
-use catalog::{ChangeResult, Catalog, Change, Command, State};
+use catalog::{Catalog, Change, ChangeResult, Command, State};
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{
     AnyError, BasicNode, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
@@ -119,7 +119,9 @@ impl StateMachine {
         let last = changes.back().map(|(e, _)| *e);
         if epoch < now.epoch && first.is_some_and(|f| f <= epoch + 1) && last == Some(now.epoch) {
             let newer = changes.iter().filter(|(e, _)| *e > epoch);
-            return Some(CatalogUpdate::Changes(newer.map(|(_, c)| c.clone()).collect()));
+            return Some(CatalogUpdate::Changes(
+                newer.map(|(_, c)| c.clone()).collect(),
+            ));
         }
         Some(CatalogUpdate::Full(now))
     }

@@ -2,7 +2,7 @@
 
 use crate::storage::TempDir;
 use crate::wait::{DEADLINE, eventually};
-use catalog::{ChangeResult, Catalog, Change, Command, Rejected, TableId};
+use catalog::{Catalog, Change, ChangeResult, Command, Rejected, TableId};
 use meta::MetaNode;
 use meta_client::http::Http;
 use meta_client::{
@@ -408,7 +408,9 @@ async fn tls_is_required_when_configured() {
     };
     assert_eq!(request(client_config(roots)).await.unwrap()["node"], 1);
     assert!(
-        request(client_config(rustls::RootCertStore::empty())).await.is_err(),
+        request(client_config(rustls::RootCertStore::empty()))
+            .await
+            .is_err(),
         "an unknown authority"
     );
     assert!(request(http()).await.is_err(), "plain text");

@@ -33,7 +33,9 @@ fn text(name: &str) -> String {
 
 fn log_entries() -> Vec<Value> {
     let log = text("log.jsonl");
-    log.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    log.lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 /// Prepends the on-disk header to a value, without using the crate's own encoder.
@@ -51,15 +53,21 @@ fn with_header(value: &Value, format: u32) -> Vec<u8> {
 fn restore(dir: &Path, format: u32, snapshot: Option<&Value>) {
     let disk = RedbDisk::open(&dir.join("meta.redb")).unwrap();
     let put = |name: &str, value: &Value| {
-        disk.put(name, &with_header(value, format), Durable::Now).unwrap();
+        disk.put(name, &with_header(value, format), Durable::Now)
+            .unwrap();
     };
     let log = log_entries();
     let (first, last_id) = (&log[0], &log[log.len() - 1]["log_id"]);
-    put("vote", &json!({"leader_id": last_id["leader_id"], "committed": true}));
+    put(
+        "vote",
+        &json!({"leader_id": last_id["leader_id"], "committed": true}),
+    );
     put("committed", last_id);
     if let Some(state) = snapshot {
-        let members = json!({"log_id": first["log_id"], "membership": first["payload"]["Membership"]});
-        let meta = json!({"last_log_id": last_id, "last_membership": members, "snapshot_id": "fixture"});
+        let members =
+            json!({"log_id": first["log_id"], "membership": first["payload"]["Membership"]});
+        let meta =
+            json!({"last_log_id": last_id, "last_membership": members, "snapshot_id": "fixture"});
         put("snapshot", &json!({"meta": meta, "state": state}));
     }
     let encoded = log.iter().map(|entry| with_header(entry, format));
@@ -125,7 +133,9 @@ fn key(sample: &str, table: &Table) -> Option<Vec<KeyValue>> {
         ("NULL", _) => Some(KeyValue::Null),
         (_, Ok(n)) => column.kind.from_int(n, KeyUsage::Store).ok(),
         _ => {
-            let as_text = column.kind.from_text(text.as_bytes(), true, KeyUsage::Store);
+            let as_text = column
+                .kind
+                .from_text(text.as_bytes(), true, KeyUsage::Store);
             as_text
                 .or_else(|_| column.kind.from_decimal(text, KeyUsage::Store))
                 .ok()
@@ -203,7 +213,11 @@ fn check(state: &State) {
         .jobs
         .values()
         .map(|j| {
-            let progress: Vec<_> = j.progress().into_iter().map(|(_, progress)| progress).collect();
+            let progress: Vec<_> = j
+                .progress()
+                .into_iter()
+                .map(|(_, progress)| progress)
+                .collect();
             format!(
                 "{} {}: {}",
                 j.objects[0],
@@ -223,7 +237,10 @@ fn check(state: &State) {
     let users: Vec<_> = c.users.keys().map(String::as_str).collect();
     assert_eq!(users, ["ada", "bob"]);
     assert!(c.users["ada"].is_admin());
-    assert!(c.users["bob"].has_privilege(Privilege::Read, "shop") && !c.users["bob"].has_privilege(Privilege::Write, "shop"));
+    assert!(
+        c.users["bob"].has_privilege(Privilege::Read, "shop")
+            && !c.users["bob"].has_privilege(Privilege::Write, "shop")
+    );
     assert!(
         !c.users["bob"].has_any_privilege("old"),
         "the grant was dropped with its database"
@@ -233,7 +250,10 @@ fn check(state: &State) {
         .iter()
         .map(|(n, i)| (*n, i.name.as_str(), i.draining))
         .collect();
-    assert_eq!(running, [(2, "p2", true), (3, "p3", false), (4, "p4", true)]);
+    assert_eq!(
+        running,
+        [(2, "p2", true), (3, "p3", false), (4, "p4", true)]
+    );
     assert_eq!(state.setting("lease_ms"), Some("4000"));
     let next = |database: &str, table: &str| {
         let id = c.table(database, table).unwrap().id.0;
@@ -269,7 +289,9 @@ async fn log_snapshot_and_cache_match_the_fixture() {
     // One record of each shape is enough to pin the format.
     state.audit.truncate(1);
     let mut kinds = HashSet::new();
-    state.requests.retain(|(_, result)| kinds.insert(std::mem::discriminant(result)));
+    state
+        .requests
+        .retain(|(_, result)| kinds.insert(std::mem::discriminant(result)));
     let written = serde_json::to_string_pretty(&state).unwrap() + "\n";
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(fixture("state.json"), &written).unwrap();
@@ -280,9 +302,16 @@ async fn log_snapshot_and_cache_match_the_fixture() {
     assert_eq!(load_state(Some(&pinned)).await, state);
 
     let folder = TempDir::new("format-cache");
-    let (file, json) = (folder.0.join("catalog.cache"), pinned["catalog"].to_string());
+    let (file, json) = (
+        folder.0.join("catalog.cache"),
+        pinned["catalog"].to_string(),
+    );
     let crc = crc32fast::hash(json.as_bytes()).to_le_bytes();
-    std::fs::write(&file, [&b"SWCACHE2"[..], &crc[..], json.as_bytes()].concat()).unwrap();
+    std::fs::write(
+        &file,
+        [&b"SWCACHE2"[..], &crc[..], json.as_bytes()].concat(),
+    )
+    .unwrap();
     assert_eq!(meta_client::cache::read(&file).unwrap(), state.catalog);
 }
 
@@ -302,6 +331,9 @@ async fn a_node_refuses_files_of_another_format_version() {
         restore(&folder.0, format, None);
         let started = MetaNode::embedded(&folder.0).await;
         let error = started.map(drop).unwrap_err().to_string();
-        assert!(error.contains(&format!("has format version {format}")), "{error}");
+        assert!(
+            error.contains(&format!("has format version {format}")),
+            "{error}"
+        );
     }
 }

@@ -4,10 +4,10 @@
 #![allow(unreachable_pub)]
 
 mod cluster;
+mod corruption;
 mod formats;
 mod full_disk;
 mod power_loss;
 mod sim;
 mod storage;
-mod corruption;
 mod wait;

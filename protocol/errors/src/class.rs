@@ -52,9 +52,13 @@ impl ErrorClass {
             ErrorClass::Unavailable => {
                 "A shard, the metadata service or a limited resource is temporarily unavailable."
             }
-            ErrorClass::Aborted => "Execution was aborted by a deadlock, a lost connection, KILL or a \
-                similar event.",
-            ErrorClass::Internal => "There is a fault in Shardwright, a shard or their installation.",
+            ErrorClass::Aborted => {
+                "Execution was aborted by a deadlock, a lost connection, KILL or a \
+                similar event."
+            }
+            ErrorClass::Internal => {
+                "There is a fault in Shardwright, a shard or their installation."
+            }
         }
     }
 }
@@ -105,7 +109,9 @@ impl Retry {
                 "The transaction was rolled back on every shard. Retry it from the start."
             }
             Retry::Later => "The statement had no effect. Retry it after a delay.",
-            Retry::AfterCheck => "The statement may have taken effect. Check the data before you retry it.",
+            Retry::AfterCheck => {
+                "The statement may have taken effect. Check the data before you retry it."
+            }
         }
     }
 }

@@ -113,7 +113,12 @@ fn unsupported_errors_suggest_an_alternative() {
     for entry in docs::entries().filter(|e| e.class == ErrorClass::Unsupported) {
         let two_parts = entry.text.contains([';', ':']) || entry.text.contains(", not ");
         let is_server_message = entry.code.symbol == "ER_UNSUPPORTED_PS";
-        assert!(two_parts || is_server_message, "{}: {}", entry.name, entry.text);
+        assert!(
+            two_parts || is_server_message,
+            "{}: {}",
+            entry.name,
+            entry.text
+        );
         assert_eq!(entry.retry, Retry::No, "{}", entry.name);
     }
 }

@@ -3,11 +3,11 @@
 area! {
     "Cross-shard writes": WriteError
 
-    /// `proxy.allow_writes_without_where` is disabled to protect tables from a forgotten WHERE clause. The statement
-    /// was not executed.
+    /// `proxy.allow_writes_without_where` is disabled to protect tables from a forgotten WHERE clause. The
+    /// statement was not executed.
     MissingWhere = ER_UPDATE_WITHOUT_KEY_IN_SAFE_MODE, Mistake, No:
-        "This proxy rejects UPDATE and DELETE without a WHERE clause (proxy.allow_writes_without_where); to modify \
-         every row, add WHERE TRUE";
+        "This proxy rejects UPDATE and DELETE without a WHERE clause (proxy.allow_writes_without_where); to \
+         modify every row, add WHERE TRUE";
 
     /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
     /// changes are applied to the shards. Triggers would see different changes than on a single server if the

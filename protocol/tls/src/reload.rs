@@ -42,7 +42,8 @@ fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
         PrivateKeyDer::from_pem_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     let certified = CertifiedKey::from_der(certs, secret, &provider);
-    let certified = certified.map_err(|e| format!("{} and {}: {e}", cert.display(), key.display()))?;
+    let certified =
+        certified.map_err(|e| format!("{} and {}: {e}", cert.display(), key.display()))?;
     Ok(Arc::new(certified))
 }
 
@@ -78,8 +79,10 @@ impl ReloadingCert {
                     tracing::info!(file = %self.cert.display(), "reloaded the TLS certificate");
                     state.served = new;
                 }
-                Err(error) => tracing::warn!(%error, "cannot reload the TLS certificate; keeping the \
-                    previous one"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot reload the TLS certificate; keeping the \
+                    previous one")
+                }
             }
         }
         state.served.clone()

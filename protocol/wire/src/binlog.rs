@@ -170,9 +170,13 @@ fn content(kind: u8, mut r: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
         kind::PARTIAL_UPDATE => EventContent::PartialUpdate {
             table_id: table_map::table_id(&mut r)?,
         },
-        kind::TRANSACTION_PAYLOAD => EventContent::Unreadable("binlog_transaction_compression is on"),
+        kind::TRANSACTION_PAYLOAD => {
+            EventContent::Unreadable("binlog_transaction_compression is on")
+        }
         k if kind::COMPRESSED.contains(&k) => EventContent::Unreadable("log_bin_compress is on"),
-        k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => EventContent::Rows(rows(k, r)?),
+        k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => {
+            EventContent::Rows(rows(k, r)?)
+        }
         _ => EventContent::Other,
     })
 }
@@ -238,7 +242,8 @@ impl Rows<'_> {
     /// partial row images; the after image of an update then holds only the assigned columns.
     pub fn covers_columns(&self, wanted: &[usize]) -> bool {
         let count = |image: &[u8]| {
-            let is_present = |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
+            let is_present =
+                |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
             wanted.iter().filter(is_present).count()
         };
         let mut counts = self.images.iter().map(|image| count(image));

@@ -304,7 +304,9 @@ impl Framer {
                 };
                 None
             }
-            State::Infile | State::Done => return Err(Malformed("packet after the end of the response")),
+            State::Infile | State::Done => {
+                return Err(Malformed("packet after the end of the response"));
+            }
         })
     }
 

@@ -165,6 +165,10 @@ mod tests {
         let huge = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1];
         assert!(Reader::new(&huge).lenenc_bytes("s").is_err());
         assert!(Reader::new(b"abc").null_bytes("s").is_err());
-        assert!(Reader::new(&[0xfb]).lenenc("NULL is not an integer").is_err());
+        assert!(
+            Reader::new(&[0xfb])
+                .lenenc("NULL is not an integer")
+                .is_err()
+        );
     }
 }

@@ -165,7 +165,9 @@ mod tests {
         assert!(!is_trigger_side_effect(&raw, Some("shop")));
         // A trigger of another database ran.
         let trigger = b"\x01\x05\x04shop\x02\x011";
-        assert!(is_trigger_side_effect(trigger, Some("shop")) && !is_trigger_side_effect(trigger, None));
+        assert!(
+            is_trigger_side_effect(trigger, Some("shop")) && !is_trigger_side_effect(trigger, None)
+        );
         // MariaDB sends this when a connection loads a trigger for the first time.
         assert!(is_trigger_side_effect(b"\x02\x011", None) && !is_trigger_side_effect(b"", None));
         let reported = Tracking::default().report(entries(&raw).unwrap());

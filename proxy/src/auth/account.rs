@@ -36,9 +36,11 @@ impl ClientState {
     /// was dropped or that its user lost access to, but its shard account could not select it.
     fn update_access(&mut self, catalog: &Catalog) {
         let user = catalog.users.get(&self.user.name);
-        let may = |name| !self.user.is_catalog_user() || user.is_some_and(|u| u.has_any_privilege(name));
+        let may =
+            |name| !self.user.is_catalog_user() || user.is_some_and(|u| u.has_any_privilege(name));
         let name = self.database.name().unwrap_or_default();
-        let has_any_privilege = is_system_schema(name) || catalog.databases.contains_key(name) && may(name);
+        let has_any_privilege =
+            is_system_schema(name) || catalog.databases.contains_key(name) && may(name);
         self.database.update_access(has_any_privilege);
     }
 

@@ -1,6 +1,6 @@
 //! The connection phase: greeting, TLS and authentication, which COM_CHANGE_USER also uses.
 
-use super::privileges::{may_use, database_access_denied};
+use super::privileges::{database_access_denied, may_use};
 use crate::metrics::count;
 use crate::process_state::Shared;
 use crate::registry::SessionRegistration;
@@ -127,9 +127,14 @@ pub(crate) async fn log_in(
     }
     let user = authenticate(io, shared, &response, &nonce, &greeting.plugin, over_tls).await?;
     let max = shared.config.connections_per_user_max;
-    if !shared.registry.try_assign_user(&entered.info, &user.name, max) {
+    if !shared
+        .registry
+        .try_assign_user(&entered.info, &user.name, max)
+    {
         let user = user.name.clone();
-        return Err(Some(LoginError::TooManyUserConnections { user, max }.into()));
+        return Err(Some(
+            LoginError::TooManyUserConnections { user, max }.into(),
+        ));
     }
     check_collation(response.collation).map_err(|e| Some(e.into()))?;
     if let Some(database) = &response.database {
@@ -215,7 +220,8 @@ pub(crate) async fn authenticate(
     let mut auth_data = response.auth.clone();
     let mut nonce = *nonce;
     // A client that lacks the greeting's plugin names its own and waits for an auth switch.
-    let awaits_switch = requested != greeted_with && auth_data.is_empty() && !user.without_password();
+    let awaits_switch =
+        requested != greeted_with && auth_data.is_empty() && !user.without_password();
     if plugin != requested || awaits_switch {
         nonce = self::nonce()?;
         let switch = AuthSwitch {

@@ -11,7 +11,10 @@ use router::{RequiredPrivilege, RequiredPrivileges};
 impl ClientState {
     /// Returns the session's user from the catalog, or `None` for a user from the configuration file, who is
     /// a superuser. Fails if the user was dropped.
-    pub(crate) fn catalog_user(&self, catalog: &Catalog) -> Result<Option<catalog::User>, ExecError> {
+    pub(crate) fn catalog_user(
+        &self,
+        catalog: &Catalog,
+    ) -> Result<Option<catalog::User>, ExecError> {
         if !self.user.is_catalog_user() {
             return Ok(None);
         }
@@ -41,7 +44,8 @@ impl ClientState {
             return Ok(());
         };
         Err(match missing {
-            RequiredPrivilege::Enter(database) | RequiredPrivilege::In(Privilege::Admin, database) => {
+            RequiredPrivilege::Enter(database)
+            | RequiredPrivilege::In(Privilege::Admin, database) => {
                 database_access_denied(name, database).into()
             }
             RequiredPrivilege::In(privilege, database) => {
@@ -68,7 +72,11 @@ impl ClientState {
     }
 
     /// Fails if the user has no privilege on the database.
-    pub(crate) fn authorize_database(&self, catalog: &Catalog, database: &str) -> Result<(), ExecError> {
+    pub(crate) fn authorize_database(
+        &self,
+        catalog: &Catalog,
+        database: &str,
+    ) -> Result<(), ExecError> {
         match self.catalog_user(catalog)? {
             Some(user) if !may_use(catalog, &user, database) => {
                 Err(database_access_denied(&self.user.name, database).into())
@@ -98,7 +106,11 @@ impl ClientState {
     }
 
     /// Returns true if the database is visible to the user.
-    pub(crate) fn can_see_database(&self, catalog: &Catalog, database: &str) -> Result<bool, ExecError> {
+    pub(crate) fn can_see_database(
+        &self,
+        catalog: &Catalog,
+        database: &str,
+    ) -> Result<bool, ExecError> {
         let user = self.catalog_user(catalog)?;
         Ok(user.is_none_or(|u| may_use(catalog, &u, database)))
     }

@@ -2,19 +2,19 @@
 
 use super::execute::{current_plan, in_statement_database, param_refs, param_types};
 use super::malformed::malformed_execute;
-use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
-use crate::exec::backend::request::{Bulk, Request};
-use crate::exec::transaction::cross_shard_write::add_info;
+use crate::cached_plan::CachedPlan;
 use crate::exec;
 use crate::exec::Run;
+use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::backend::leased;
+use crate::exec::backend::request::{Bulk, Request};
 use crate::exec::session_state::prepare_context;
 use crate::exec::transaction::control;
-use crate::cached_plan::CachedPlan;
+use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::prepared_statements::ClientStatement;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use crate::statement;
 use catalog::{Catalog, ShardId};
 use errors::PrepareError;

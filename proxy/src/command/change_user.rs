@@ -6,7 +6,7 @@ use crate::process_state::Shared;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
-use crate::session::{ExecResult, Outcome, Session, ExecError, err_packet};
+use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
 use crate::users::LoginUser;
 use errors::{ClientError, LoginError};
 use shard::NetStream;
@@ -93,7 +93,9 @@ async fn log_in(
     let max = shared.config.connections_per_user_max;
     if !shared.registry.try_assign_user(info, &user.name, max) {
         let user = user.name.clone();
-        return Err(Some(LoginError::TooManyUserConnections { user, max }.into()));
+        return Err(Some(
+            LoginError::TooManyUserConnections { user, max }.into(),
+        ));
     }
     check_collation(response.collation).map_err(|e| Some(e.into()))?;
     Ok(user)

@@ -3,7 +3,7 @@
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::client_io::ReadEnd;
-use crate::session::{Session, ExecError, err_packet};
+use crate::session::{ExecError, Session, err_packet};
 use errors::{ClientError, ProtocolError, SessionError};
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -40,7 +40,9 @@ impl Session {
                 return self.close_with_error(dropped).await;
             }
             if self.branches.has_lost_locks(&catalog) {
-                return self.close_with_error(SessionError::SessionStateLost.into()).await;
+                return self
+                    .close_with_error(SessionError::SessionStateLost.into())
+                    .await;
             }
         }
         self.command(byte, body).await.map_err(|_| ())?;
@@ -116,7 +118,9 @@ impl Session {
         let kill = self.client.info.kill_state();
         if kill == Kill::Idle {
             self.io.seq = 0;
-            return self.close_with_error(SessionError::IdleTimeout.into()).await;
+            return self
+                .close_with_error(SessionError::IdleTimeout.into())
+                .await;
         }
         if kill == Kill::Connection {
             let error = if self.worker.shared.registry.is_draining() {

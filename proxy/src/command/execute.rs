@@ -3,13 +3,13 @@
 pub(super) mod inline_params;
 
 use super::malformed::malformed_execute;
-use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
+use crate::cached_plan::CachedPlan;
 use crate::exec;
 use crate::exec::Run;
+use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::session_state::prepare_context;
-use crate::cached_plan::CachedPlan;
 use crate::session::prepared_statements::ClientStatement;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
 use catalog::Catalog;
 use router::args::ParamRef;
@@ -25,9 +25,11 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    let done = prepare_context::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
-        execute(s, &statement, body).await
-    })
+    let done = prepare_context::with_prepare_settings(
+        s,
+        (&statement.text, &statement.settings),
+        async |s| execute(s, &statement, body).await,
+    )
     .await;
     // Discard long data even after an early failure, or it would become part of the next execution.
     s.client.statements.long.forget(statement.id);
@@ -76,7 +78,10 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
 }
 
 /// Returns the parameter types that the client sent with this execution or an earlier one.
-pub(super) fn param_types(statement: &ClientStatement, sent: Option<&[u8]>) -> Result<Vec<u8>, ExecError> {
+pub(super) fn param_types(
+    statement: &ClientStatement,
+    sent: Option<&[u8]>,
+) -> Result<Vec<u8>, ExecError> {
     if let Some(types) = sent {
         statement.types.borrow_mut().clear();
         statement.types.borrow_mut().extend_from_slice(types);

@@ -1,10 +1,10 @@
 //! COM_STMT_PREPARE: gets a statement's column and parameter definitions from a shard.
 
+use crate::cached_plan::CachedPlan;
 use crate::command::execute::inline_params;
 use crate::exec;
 use crate::exec::Run;
 use crate::exec::dispatch::prepare_metadata;
-use crate::cached_plan::CachedPlan;
 use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
@@ -30,7 +30,8 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     let mut catalog = s.worker.catalog();
     let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
-        let replanned = exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, (text, &lexed)).await?;
+        let replanned =
+            exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, (text, &lexed)).await?;
         (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
     }
     let run = Run {

@@ -2,7 +2,7 @@
 
 use crate::exec::{self, Run};
 use crate::session::statement_end::Next;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
 use router::Refusal;
 use sql::lexer::Op;
@@ -29,7 +29,11 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> Result<(), ExecError> {
 }
 
 /// Runs semicolon-separated statements in order, stopping at the first error.
-async fn run_multi_statement(s: &mut Session, text: &[u8], lexed: &Lexed) -> Result<Next, ExecError> {
+async fn run_multi_statement(
+    s: &mut Session,
+    text: &[u8],
+    lexed: &Lexed,
+) -> Result<Next, ExecError> {
     let ranges = sql::split::statements(text, &lexed.tokens);
     if ranges.is_empty() {
         let done = run_statement(s, text, &mut lexed.clone(), 0).await;

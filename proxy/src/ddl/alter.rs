@@ -7,9 +7,9 @@ pub(crate) mod revert;
 pub(crate) mod sharding_key;
 pub(crate) mod validation;
 
-use super::table::create::TargetPlacement;
-use super::job::progress::ActiveJob;
 use super::job::catalog_refresh::child_tables;
+use super::job::progress::ActiveJob;
+use super::table::create::TargetPlacement;
 use super::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -124,7 +124,8 @@ impl DdlExecutor<'_> {
             self.abandon_unless_begun(&job).await?;
             return Err(stop);
         }
-        self.validate_on_shards(&mut job, entry, actions, run).await?;
+        self.validate_on_shards(&mut job, entry, actions, run)
+            .await?;
         let is_no_wait = |t: &Token| router::statement_flags::is_word(run.text, *t, b"NOWAIT");
         let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
         self.probe_metadata_locks(&mut job, name, may_wait).await?;

@@ -1,23 +1,23 @@
 //! Dispatches a DDL statement, either to a single connection or to a job.
 
-use super::{DdlExecutor, send_ok};
 use super::alter::force;
-use super::table::{create_select, create_select_session, maintenance, temporary};
-use super::stored_object::routine;
 use super::lock::{ddl_lock, lock_tables};
-use crate::exec::session_state::statement_variables::run_with_variables;
+use super::stored_object::routine;
+use super::table::{create_select, create_select_session, maintenance, temporary};
+use super::{DdlExecutor, send_ok};
 use crate::exec;
-use crate::exec::{Run, default_shard};
 use crate::exec::backend::leased;
+use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::control;
+use crate::exec::{Run, default_shard};
 use crate::session::ddl_state::DdlState;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
 use router::analyze::unknown_call::stored_calls;
-use router::table_references::{CommonPlacement, referenced_tables};
 use router::plan::Pin;
+use router::table_references::{CommonPlacement, referenced_tables};
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::splice::Splices;

@@ -2,19 +2,19 @@
 //! replayed on later connections. The text is not interpreted: only the server knows what `=4` or
 //! `="ANSI_QUOTES"` means.
 
+mod assignments;
 mod autocommit;
-mod transaction_characteristics;
 mod cross_shard;
 mod evaluation;
-mod read_back;
 mod proxy_variables;
-mod assignments;
+mod read_back;
 mod session_tracking;
+mod transaction_characteristics;
 
 use super::Run;
-use crate::session::setting_checks::store_settings;
 use crate::session::outcome::Conditions;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::setting_checks::store_settings;
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::SettingError;
 use sql::set::{Assignment, SetTarget};
 use wire::reply::OkPacket;

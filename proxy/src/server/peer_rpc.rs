@@ -9,9 +9,9 @@ use crate::registry::Kill as KillKind;
 use meta_client::BoxFuture;
 use peers::call::epochs::EpochLag;
 use peers::call::{
-    Counters, FAILING_TASK, KillRequest, KillOutcome, POOL_STATES, SessionView, SessionsRequest,
+    Counters, FAILING_TASK, KillOutcome, KillRequest, POOL_STATES, SessionView, SessionsRequest,
 };
-use peers::{CallHandler, PeerReply, PeerCall, SessionScope};
+use peers::{CallHandler, PeerCall, PeerReply, SessionScope};
 use shard::PoolCounts;
 use stats::audit::AuditEvent;
 use std::collections::BTreeMap;
@@ -36,7 +36,9 @@ impl CallHandler for RpcHandler {
                 (PeerCall::Counters(_), Some(s)) => PeerReply::Counters(s.counters()),
                 (PeerCall::Epoch(request), Some(s)) => PeerReply::Epoch(s.epoch_lag(request).await),
                 (PeerCall::Contenders(_), Some(s)) => PeerReply::Contenders(s.contenders().await),
-                (PeerCall::AbortVictim(one), Some(s)) => PeerReply::AbortVictim(s.kill_victim(one).await),
+                (PeerCall::AbortVictim(one), Some(s)) => {
+                    PeerReply::AbortVictim(s.kill_victim(one).await)
+                }
                 (PeerCall::Commits(request), Some(s)) => {
                     PeerReply::Commits(s.recovery.local.reply(request))
                 }
@@ -57,7 +59,9 @@ impl CallHandler for RpcHandler {
                     PeerReply::KeyMoveEnded(())
                 }
                 (PeerCall::KeyMoves(_), Some(s)) => PeerReply::KeyMoves(s.key_moves.local()),
-                (PeerCall::Digests(request), Some(s)) => PeerReply::Digests(s.digests(request).await),
+                (PeerCall::Digests(request), Some(s)) => {
+                    PeerReply::Digests(s.digests(request).await)
+                }
                 (PeerCall::Slow(request), Some(s)) => PeerReply::Slow(s.slow_statements(&request)),
                 (PeerCall::Load(request), Some(s)) => {
                     PeerReply::Load(s.statistics.seconds_after(request.after_s))

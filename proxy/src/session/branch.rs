@@ -1,10 +1,10 @@
 //! A shard connection held by a session, and the reasons it is pinned.
 
+use crate::session::cancellation::kill_abandoned;
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
-use crate::session::cancellation::kill_abandoned;
 use catalog::{ShardId, TableName};
-use shard::commands::status::{StatusVariables, Scope};
+use shard::commands::status::{Scope, StatusVariables};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;
@@ -154,7 +154,10 @@ impl Branch {
     }
 
     /// Excludes from the session's counters everything that was counted since `reading`.
-    pub(crate) async fn exclude_from_counters(&mut self, reading: &StatusVariables) -> Result<(), ShardError> {
+    pub(crate) async fn exclude_from_counters(
+        &mut self,
+        reading: &StatusVariables,
+    ) -> Result<(), ShardError> {
         let now = self.idle_conn()?.counted(Scope::Session, None).await?;
         if let Some(before) = &mut self.counted_before {
             before.add(&now.since(reading));

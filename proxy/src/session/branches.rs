@@ -2,9 +2,9 @@
 
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
+use super::exec_error::{ExecError, ExecResult, without_account};
 use super::key_move_watch::MoveWatch;
 use super::multi_step::Steps;
-use super::exec_error::{ExecError, ExecResult, without_account};
 use super::transaction::Transaction;
 use crate::cached_plan::WriteSet;
 use crate::worker::Worker;
@@ -188,7 +188,10 @@ impl Branches {
         branch.note_unknown_state();
         // An in-doubt branch belongs to recovery: the session's next COMMIT must not end it.
         let is_in_doubt = branch.conn().is_ok_and(|c| c.has_prepared_branch());
-        match (branch.pins.is_empty(), branch.lease.is_dirty() || is_in_doubt) {
+        match (
+            branch.pins.is_empty(),
+            branch.lease.is_dirty() || is_in_doubt,
+        ) {
             (false, false) => self.list.push(branch),
             (_, true) => self.lost_locks |= branch.abandon(),
             (true, false) => {}
@@ -351,9 +354,8 @@ impl Branches {
         }
         let gid = match open.gid {
             Some(gid) => gid,
-            None => {
-                txn::recovery_service::new_gid(&worker.catalog(), coordinator_id).ok_or(TransactionError::NoTransactionId)?
-            }
+            None => txn::recovery_service::new_gid(&worker.catalog(), coordinator_id)
+                .ok_or(TransactionError::NoTransactionId)?,
         };
         open.gid = Some(gid);
         Ok(Some(match mode {
@@ -442,7 +444,9 @@ impl Branches {
         self.rollback_all().await;
         let cause = match cause {
             // A deadlock error already implies a full rollback.
-            ShardError::Server { err, .. } if err.code == DEADLOCK => return ExecError::Server(err),
+            ShardError::Server { err, .. } if err.code == DEADLOCK => {
+                return ExecError::Server(err);
+            }
             ShardError::Server { err, .. } => err.message,
             ShardError::Unusable(e) => without_account(e).to_string(),
         };
@@ -539,14 +543,17 @@ impl Branches {
             if let Err(e) = confirmed {
                 return Err(self.abort(e).await);
             }
-            let is_final = matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
+            let is_final =
+                matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
             let autocommit = client.settings.autocommit;
             self.check_after_error(shard, autocommit).await;
             if self.get(shard).is_none_or(|b| !b.open) {
                 // The error returned below reports the rollback and its cause.
                 self.rollback_all().await;
                 let (code, cause) = match failure {
-                    ExecError::Server(err) if is_final => return Err(ExecError::Server(err.clone())),
+                    ExecError::Server(err) if is_final => {
+                        return Err(ExecError::Server(err.clone()));
+                    }
                     ExecError::Server(err) => (err.code, err.message.clone()),
                     ExecError::Error(error) => (error.code().number, error.to_string()),
                     ExecError::Gone => (0, String::new()),
@@ -573,8 +580,7 @@ impl Branches {
             Err(failure) => {
                 let lost = self.check_aborted().await.err();
                 // An in-doubt outcome takes precedence: the client must learn of it first.
-                let is_in_doubt =
-                    matches!(&failure, ExecError::Error(e) if e.retry() == errors::Retry::AfterCheck);
+                let is_in_doubt = matches!(&failure, ExecError::Error(e) if e.retry() == errors::Retry::AfterCheck);
                 if self.lost_locks && !is_in_doubt {
                     return Err(SessionError::SessionStateLost.into());
                 }

@@ -3,11 +3,11 @@
 
 use super::counters::Counters;
 use super::current_database::CurrentDatabase;
-use super::outcome::LastStatement;
-use super::settings::SessionSettings;
-use super::prepared_statements::Statements;
-use super::exec_error::ExecError;
 use super::ddl_state::DdlState;
+use super::exec_error::ExecError;
+use super::outcome::LastStatement;
+use super::prepared_statements::Statements;
+use super::settings::SessionSettings;
 use crate::cached_plan::CachedPlan;
 use crate::registry::SessionInfo;
 use crate::statistics::recorder::RunningStatement;

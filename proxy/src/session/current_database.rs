@@ -27,7 +27,10 @@ impl CurrentDatabase {
 
     /// Selects the database on shard connections only while the user has access to it.
     pub(crate) fn update_access(&mut self, has_any_privilege: bool) {
-        self.on_servers = self.name.clone().filter(|_| has_any_privilege && !self.is_virtual);
+        self.on_servers = self
+            .name
+            .clone()
+            .filter(|_| has_any_privilege && !self.is_virtual);
     }
 
     /// Returns true for the virtual database.

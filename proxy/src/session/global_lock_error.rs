@@ -1,8 +1,8 @@
 //! Handles a statement rejected by the global row lock check (`txn::undo`). The server rolls back only the
 //! statement and keeps the row lock, which the pending undo needs, so the whole transaction must roll back.
 
-use super::outcome::{Conditions, Outcome};
 use super::exec_error::{ExecError, err_packet};
+use super::outcome::{Conditions, Outcome};
 use errors::{ClientError, TransactionError};
 use txn::undo::is_killed_by_lock_check;
 use wire::reply::ErrPacket;

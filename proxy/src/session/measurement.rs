@@ -1,7 +1,7 @@
 //! Measures each statement of a session and records its statistics.
 
 use super::Session;
-use super::exec_error::{ExecResult, ExecError};
+use super::exec_error::{ExecError, ExecResult};
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use errors::ErrorClass;
 use shard::ShardCall;

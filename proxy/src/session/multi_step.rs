@@ -3,10 +3,10 @@
 //! Instead it may start no further step, the running steps are killed on the shards, and the operation reads
 //! their responses to the end.
 
+use super::cancellation::{KILL_INTERVAL, cancellable, cancellable_by_close, grace};
 use super::client_io::ClientIo;
 use super::client_state::ClientState;
 use super::exec_error::ExecError;
-use super::cancellation::{KILL_INTERVAL, grace, cancellable, cancellable_by_close};
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
 use errors::{Cause, SessionError};
@@ -168,7 +168,10 @@ impl Steps {
             // definer.
             Ok(()) | Err(ShardError::Server { .. }) => {
                 let mut killed = self.killed.borrow_mut();
-                killed.last_mut().into_iter().for_each(|k| k.1 = was_acknowledged);
+                killed
+                    .last_mut()
+                    .into_iter()
+                    .for_each(|k| k.1 = was_acknowledged);
             }
             Err(error) => tracing::debug!(%error, "KILL QUERY did not reach the shard"),
         }
@@ -198,7 +201,9 @@ impl Steps {
         let lent_by = self.lent_by.borrow().clone();
         match &lent_by {
             Some(info) => info.kill(Kill::Query),
-            None if !self.has_branches() && self.killed.borrow().is_empty() => return Err(timed_out()),
+            None if !self.has_branches() && self.killed.borrow().is_empty() => {
+                return Err(timed_out());
+            }
             None => {}
         }
         if self.phase.get() == Phase::Running {

@@ -36,11 +36,15 @@ impl Branches {
         // Keep the list until the end, so that a timeout cannot cut this cleanup short.
         let killed = steps.killed.borrow().clone();
         for branch in self.iter_mut() {
-            let Ok(conn) = branch.idle_conn() else { continue };
+            let Ok(conn) = branch.idle_conn() else {
+                continue;
+            };
             let mut killed = killed.iter();
             let is_usable = match killed.find(|(t, _)| t.is(&conn.shard, conn.thread_id)) {
                 None => true,
-                Some((_, is_acknowledged)) => *is_acknowledged && !is_gone && conn.absorb_late_kill().await.is_ok(),
+                Some((_, is_acknowledged)) => {
+                    *is_acknowledged && !is_gone && conn.absorb_late_kill().await.is_ok()
+                }
             };
             if !is_usable {
                 branch.lease.discard();

@@ -4,8 +4,8 @@
 //! connection runs them, so ten thousand clients share a few of each.
 
 use super::current_database::CurrentDatabase;
-use super::long_data::PendingLongData;
 use super::exec_error::ExecError;
+use super::long_data::PendingLongData;
 use crate::cached_plan::CachedPlan;
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::ShardId;
@@ -155,7 +155,11 @@ impl Statements {
     }
 
     /// Looks up a statement by id. `command` is the server's name for the command, used in the error.
-    pub(crate) fn get(&self, id: u32, command: &'static str) -> Result<Rc<ClientStatement>, ExecError> {
+    pub(crate) fn get(
+        &self,
+        id: u32,
+        command: &'static str,
+    ) -> Result<Rc<ClientStatement>, ExecError> {
         let found = self.by_id.get(&self.resolve_id(id));
         found.cloned().ok_or_else(|| {
             let handler = id.to_string();

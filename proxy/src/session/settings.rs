@@ -4,7 +4,7 @@ use crate::worker::Worker;
 use errors::SettingError;
 use router::args::StringEncoding;
 use shard::Settings;
-use sql::{NonAscii, LexMode};
+use sql::{LexMode, NonAscii};
 use std::rc::Rc;
 use std::time::Duration;
 use wire::session_state::Tracking;
@@ -164,8 +164,12 @@ pub(crate) fn check_collation(number: u16) -> Result<(), SettingError> {
     };
     let name = collation.charset.to_string();
     match () {
-        () if !wire::charset::is_client_charset(&name) => Err(SettingError::InvalidClientCharacterSet { name }),
-        () if !wire::charset::is_ascii_safe(&name) => Err(SettingError::ClientCharacterSet { name }),
+        () if !wire::charset::is_client_charset(&name) => {
+            Err(SettingError::InvalidClientCharacterSet { name })
+        }
+        () if !wire::charset::is_ascii_safe(&name) => {
+            Err(SettingError::ClientCharacterSet { name })
+        }
         () => Ok(()),
     }
 }

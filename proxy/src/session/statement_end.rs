@@ -1,8 +1,8 @@
 //! The common end of every statement.
 
 use super::Session;
-use super::outcome::{Outcome, Path};
 use super::exec_error::{ExecError, err_packet};
+use super::outcome::{Outcome, Path};
 use crate::metrics::count;
 use errors::ErrorClass;
 

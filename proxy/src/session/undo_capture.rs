@@ -8,8 +8,8 @@ use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use shard::BranchName;
 use std::rc::Rc;
-use txn::undo::setup::UndoSetup;
 use txn::in_doubt::age;
+use txn::undo::setup::UndoSetup;
 
 impl Branches {
     /// Enables undo logging before the running statement changes rows on a participant. Returns the logged

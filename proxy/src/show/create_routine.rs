@@ -2,13 +2,13 @@
 //! logs in as, and to accounts that may read all routines. So the proxy uses its own account for users who
 //! may alter the routine; other users get the server's usual response.
 
-use crate::exec::backend::relay::{RelayError, RelayOptions, relay};
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::{RelayError, RelayOptions, relay};
+use crate::session::cancellation::spawn_kill;
 use crate::session::diagnostics::fetch;
 use crate::session::outcome::{Conditions, Path};
-use crate::session::cancellation::spawn_kill;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Privilege, ShardId};
 use shard::ConnClass;
 use shard::account::AccountId;

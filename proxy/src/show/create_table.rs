@@ -21,7 +21,11 @@ pub(super) fn can_modify_result(s: &Session, run: Run<'_>) -> bool {
 }
 
 /// Runs the statement on the session's own connection, since a temporary table may shadow the name.
-pub(crate) async fn run(s: &mut Session, (shard, table): (ShardId, &Table), run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    s: &mut Session,
+    (shard, table): (ShardId, &Table),
+    run: Run<'_>,
+) -> ExecResult {
     if !can_modify_result(s, run) || shard_by_clause(run.catalog, table).is_none() {
         return leased::run(s, shard, None, run).await;
     }

@@ -2,10 +2,10 @@
 //! is omitted: most of it is unreadable through the proxy, so a dump of all databases would fail on it.
 
 use super::filter_clause;
-use crate::exec::backend::relay::RelayOptions;
-use crate::exec::backend::request::Request;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::RelayOptions;
+use crate::exec::backend::request::Request;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
@@ -15,7 +15,10 @@ use sql::cursor::Cursor;
 /// Runs the statement on `shard` with an added visibility filter.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
     let mode = s.client.settings.mode;
-    let user = s.client.catalog_user(run.catalog)?.filter(|u| !u.is_admin());
+    let user = s
+        .client
+        .catalog_user(run.catalog)?
+        .filter(|u| !u.is_admin());
     let all = run.catalog.databases.keys().map(String::as_str);
     let visible = user.map(|user| all.filter(|d| user.has_any_privilege(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
@@ -36,12 +39,18 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
 
 /// Sends SHOW DATABASES LIKE unchanged and filters the rows. As a condition the pattern would ignore case,
 /// and would be missing from the column name.
-async fn like(s: &mut Session, shard: ShardId, visible: Option<Vec<&str>>, run: Run<'_>) -> ExecResult {
+async fn like(
+    s: &mut Session,
+    shard: ShardId,
+    visible: Option<Vec<&str>>,
+    run: Run<'_>,
+) -> ExecResult {
     let is_shown = |name: &String| match &visible {
         Some(visible) => name == "information_schema" || visible.contains(&name.as_str()),
         None => name != "mysql",
     };
-    let mut set = super::tables::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set =
+        super::tables::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
     set.rows.retain(|row| row.iter().flatten().all(is_shown));
     Ok(Outcome {
         conditions: Conditions::Cleared,

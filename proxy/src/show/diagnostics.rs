@@ -1,9 +1,9 @@
 //! SHOW WARNINGS, SHOW ERRORS and their counts.
 
 use crate::exec::Run;
-use crate::session::diagnostics::fetch;
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::diagnostics::fetch;
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::ReadError;
 use router::statement_flags::is_word;
 use sql::show::Diagnostics as DiagnosticsKind;
@@ -23,7 +23,10 @@ pub(crate) async fn run(s: &mut Session, request: DiagnosticsKind, run: Run<'_>)
     }
     let set = rows(s, request, limit(run))?;
     let outcome = super::send_result(s, &set, run);
-    if matches!(request, DiagnosticsKind::WarningCount | DiagnosticsKind::ErrorCount) {
+    if matches!(
+        request,
+        DiagnosticsKind::WarningCount | DiagnosticsKind::ErrorCount
+    ) {
         return Ok(outcome);
     }
     // FOUND_ROWS() keeps referring to the previous statement.
@@ -85,7 +88,11 @@ fn limit(run: Run<'_>) -> (usize, usize) {
     }
 }
 
-fn rows(s: &Session, request: DiagnosticsKind, (skip, count): (usize, usize)) -> Result<ResultSet, ExecError> {
+fn rows(
+    s: &Session,
+    request: DiagnosticsKind,
+    (skip, count): (usize, usize),
+) -> Result<ResultSet, ExecError> {
     let mut set = ResultSet::default();
     let d = &s.client.last.diagnostics;
     match request {

@@ -1,11 +1,11 @@
 //! EXPLAIN SHARD: shows the plan that the proxy would execute.
 
+use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::dispatch::admission::check_safe_update;
-use crate::cached_plan::WriteSet;
 use crate::session::{ExecResult, Session};
-use crate::show::sharding_advice::advice;
 use crate::show::send_result;
+use crate::show::sharding_advice::advice;
 use router::plan::explain::explain;
 use router::{Plan, PlannedStatement, Refusal};
 use sql::Lexed;

@@ -25,7 +25,9 @@ pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, ExecError> {
     while !c.at_end() {
         match c.next().map(|t| t.kind) {
             Some(TokenKind::Op(Op::LParen)) => depth += 1,
-            Some(TokenKind::Op(Op::RParen)) => depth = depth.checked_sub(1).ok_or_else(syntax_error)?,
+            Some(TokenKind::Op(Op::RParen)) => {
+                depth = depth.checked_sub(1).ok_or_else(syntax_error)?
+            }
             _ => {}
         }
     }

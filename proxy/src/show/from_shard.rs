@@ -2,7 +2,7 @@
 
 use super::send_result;
 use crate::exec::Run;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use errors::{ClientError, NameError, NameList, ReadError};
 use wire::resultset::ResultSet;
 

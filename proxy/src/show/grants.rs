@@ -1,13 +1,17 @@
 //! SHOW GRANTS, built from the users in the catalog.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, Privilege, PrivilegeSet};
 use errors::PrivilegeError;
 use sql::ident::quote_name;
 use wire::resultset::ResultSet;
 
 /// Lists the grants of the current user, or of the user `of`, which requires a superuser.
-pub(crate) fn rows(s: &Session, catalog: &Catalog, of: Option<&str>) -> Result<ResultSet, ExecError> {
+pub(crate) fn rows(
+    s: &Session,
+    catalog: &Catalog,
+    of: Option<&str>,
+) -> Result<ResultSet, ExecError> {
     let own = s.client.user.name.as_str();
     let name = of.unwrap_or(own);
     let current_user = s.client.catalog_user(catalog)?;

@@ -14,7 +14,12 @@ const INFO_CHARS: usize = 100;
 /// Lists the sessions that the user may see.
 pub(crate) async fn run(s: &mut Session, full: bool, run: Run<'_>) -> ExecResult {
     let asked = proxy_sessions::query_all_proxies(s, run).await?;
-    Ok(proxy_sessions::send_rows(s, rows(&asked, full), &asked, run))
+    Ok(proxy_sessions::send_rows(
+        s,
+        rows(&asked, full),
+        &asked,
+        run,
+    ))
 }
 
 fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
@@ -65,8 +70,8 @@ fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::show::proxy_sessions::tests::asked;
     use super::*;
+    use crate::show::proxy_sessions::tests::asked;
 
     #[test]
     fn unresponsive_proxy_gets_a_row() {

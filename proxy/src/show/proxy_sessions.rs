@@ -3,9 +3,9 @@
 
 use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use peers::call::{SessionView, SessionsRequest};
-use peers::{PeerReplies, PeerOutcome};
+use peers::{PeerOutcome, PeerReplies};
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 

@@ -1,6 +1,6 @@
 //! SHOW RESHARD JOBS.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use wire::resultset::ResultSet;
 
 /// Lists the unfinished resharding jobs.
@@ -8,7 +8,15 @@ pub(crate) async fn rows(s: &mut Session) -> Result<ResultSet, ExecError> {
     let state = s.worker.shared.meta.state();
     let state = s.cancellable(state).await??;
     let mut set = ResultSet::with_text_columns(&[
-        "Job", "Tables", "Operation", "Phase", "Stage", "Rows_copied", "Rows_total", "Pause_ms", "Last_error",
+        "Job",
+        "Tables",
+        "Operation",
+        "Phase",
+        "Stage",
+        "Rows_copied",
+        "Rows_total",
+        "Pause_ms",
+        "Last_error",
     ]);
     for (id, reshard) in &state.catalog.reshards {
         let progress = state.reshards.get(id).cloned().unwrap_or_default();
@@ -25,7 +33,10 @@ pub(crate) async fn rows(s: &mut Session) -> Result<ResultSet, ExecError> {
             progress.stage.clone(),
             sum(|t| t.copied),
             sum(|t| t.total),
-            progress.pause_ms.map(|ms| ms.to_string()).unwrap_or_default(),
+            progress
+                .pause_ms
+                .map(|ms| ms.to_string())
+                .unwrap_or_default(),
             progress.last_error,
         ]);
     }

@@ -1,17 +1,17 @@
 //! SHOW STATUS: the status variables of all shards summed, and the session's own counters.
 
-use super::{send_partial_result, filter_clause};
+use super::{filter_clause, send_partial_result};
 use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::{Run, default_shard};
 use crate::session::branch::Branch;
 use crate::session::counters::{CountedBy, Counters};
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
 use router::listing;
 use shard::ShardError;
-use shard::commands::status::{StatusVariables, Scope};
+use shard::commands::status::{Scope, StatusVariables};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 use wire::resultset::ResultSet;
@@ -83,8 +83,12 @@ async fn global_status(
         match result {
             Ok(part) => all.add(&part),
             Err(ExecError::Gone) => return Err(ExecError::Gone),
-            Err(ExecError::Error(why)) => missing.warn(WARNING_CODE, missing_shard_warning(name, &why.to_string())),
-            Err(ExecError::Server(err)) => missing.warn(WARNING_CODE, missing_shard_warning(name, &err.message)),
+            Err(ExecError::Error(why)) => {
+                missing.warn(WARNING_CODE, missing_shard_warning(name, &why.to_string()))
+            }
+            Err(ExecError::Server(err)) => {
+                missing.warn(WARNING_CODE, missing_shard_warning(name, &err.message))
+            }
         }
     }
     Ok(all)
@@ -94,7 +98,11 @@ fn missing_shard_warning(shard: &str, why: &str) -> String {
     format!("the totals do not include shard {shard}: {why}")
 }
 
-async fn query_shard(s: &Session, shard: ShardId, like: Option<&str>) -> Result<StatusVariables, ExecError> {
+async fn query_shard(
+    s: &Session,
+    shard: ShardId,
+    like: Option<&str>,
+) -> Result<StatusVariables, ExecError> {
     let pool = s.worker.pool(shard)?;
     let settings = &s.client.settings.plain;
     let mut lease = pool.lease(s.client.class, settings, None).await?;
@@ -181,7 +189,10 @@ fn where_text(s: &Session, all: &StatusVariables, filter: &str) -> String {
 }
 
 /// Excludes the filtering query from the session's counters: on a server, SHOW STATUS counts only itself.
-async fn leave_out(s: &mut Session, readings: &[(ShardId, StatusVariables)]) -> Result<(), ExecError> {
+async fn leave_out(
+    s: &mut Session,
+    readings: &[(ShardId, StatusVariables)],
+) -> Result<(), ExecError> {
     for branch in s.branches.iter_mut().filter(|b| b.is_counted()) {
         let before = readings.iter().find(|(shard, _)| *shard == branch.shard);
         match before {

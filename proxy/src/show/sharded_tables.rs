@@ -1,6 +1,6 @@
 //! SHOW SHARDED TABLES.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use router::plan::explain::placement_text;
 use wire::resultset::ResultSet;

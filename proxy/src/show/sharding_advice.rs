@@ -114,7 +114,11 @@ fn combinations(all: &[Vec<Candidate>]) -> Vec<Vec<&Candidate>> {
 }
 
 /// Returns a candidate for each column that the statement mentions and that is a valid sharding key.
-fn candidate_keys(catalog: &Catalog, name: &TableName, (text, lexed): (&[u8], &Lexed)) -> Vec<Candidate> {
+fn candidate_keys(
+    catalog: &Catalog,
+    name: &TableName,
+    (text, lexed): (&[u8], &Lexed),
+) -> Vec<Candidate> {
     let Some(table) = catalog.tables.get(name).filter(|t| !t.is_view()) else {
         return Vec::new();
     };

@@ -4,7 +4,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::system::table_sizes;
 use crate::session::outcome::Conditions;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::ListPlan;
@@ -47,7 +47,12 @@ pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecR
     filter_and_send(s, list, set, run).await
 }
 
-async fn filter_and_send(s: &mut Session, list: &ListPlan, mut set: ResultSet, run: Run<'_>) -> ExecResult {
+async fn filter_and_send(
+    s: &mut Session,
+    list: &ListPlan,
+    mut set: ResultSet,
+    run: Run<'_>,
+) -> ExecResult {
     let is_hidden = |name: &String| match list.of_triggers {
         // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
         true => is_undo_trigger(&name.replace('\0', "")),

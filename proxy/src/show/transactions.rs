@@ -7,7 +7,7 @@ use crate::show;
 use errors::TransactionError;
 use txn::Gid;
 use txn::in_doubt;
-use txn::in_doubt::{ShardConnections, InDoubtList};
+use txn::in_doubt::{InDoubtList, ShardConnections};
 use wire::resultset::ResultSet;
 
 /// ER_UNKNOWN_ERROR: servers have no warning code for an unreachable shard.
@@ -16,7 +16,8 @@ const WARNING_CODE: &str = "1105";
 /// Parses a global transaction id.
 pub(crate) fn gid(text: &str) -> Result<Gid, TransactionError> {
     let gid = text.to_string();
-    text.parse().map_err(|_| TransactionError::InvalidTransactionId { gid })
+    text.parse()
+        .map_err(|_| TransactionError::InvalidTransactionId { gid })
 }
 
 /// Reports the outcome of one transaction.
@@ -33,7 +34,8 @@ pub(crate) async fn status(s: &mut Session, name: &str, run: Run<'_>) -> ExecRes
         .await?;
     let retention = shared.transactions.decision_retention();
     let (status, description) = in_doubt::status(gid, &state, retention);
-    let mut set = ResultSet::with_text_columns(&["Transaction", "Coordinator", "Status", "Description"]);
+    let mut set =
+        ResultSet::with_text_columns(&["Transaction", "Coordinator", "Status", "Description"]);
     set.row([&gid.to_string(), &coordinator.name, status, description].map(str::to_string));
     Ok(show::send_result(s, &set, run))
 }
@@ -43,7 +45,10 @@ pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
     let shared = s.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
     let found = s.cancellable(in_doubt::list(&mut servers)).await?;
-    let InDoubtList { branches, unreachable } = found;
+    let InDoubtList {
+        branches,
+        unreachable,
+    } = found;
     let names = ["Transaction", "Coordinator", "Shard", "Age", "Decision"];
     let mut set = ResultSet::with_text_columns(&names);
     for branch in branches {

@@ -1,8 +1,8 @@
 //! SHOW SESSION VARIABLES. The proxy enables session tracking on server connections for its own use, so their
 //! `session_track_` values are not the client's.
 
-use super::send_result;
 use super::create_table::can_modify_result;
+use super::send_result;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::outcome::Conditions;
@@ -24,7 +24,8 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
         .iter()
         .any(|row| row.first().is_some_and(is_tracking))
     {
-        let defaults = leased::run_command(s, shard, async |conn| conn.shown_globals(TRACKING).await);
+        let defaults =
+            leased::run_command(s, shard, async |conn| conn.shown_globals(TRACKING).await);
         let defaults = match defaults.await {
             Ok(defaults) => defaults,
             Err(e) => return Err(s.branches.abort_unless_server(e).await),

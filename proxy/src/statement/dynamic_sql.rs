@@ -1,14 +1,14 @@
 //! Dynamic SQL: the PREPARE, EXECUTE, DEALLOCATE PREPARE and EXECUTE IMMEDIATE statements.
 
 use super::emulated_prepare;
-use crate::exec::dispatch::admission::{Executor, check_safe_update};
-use crate::exec::Run;
-use crate::exec::transaction::procedure_check;
-use crate::exec::backend::leased;
 use crate::cached_plan::CachedPlan;
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::dispatch::admission::{Executor, check_safe_update};
+use crate::exec::transaction::procedure_check;
 use crate::session::branch::Branch;
 use crate::session::prepared_statements::{PreparedText, TextLocation};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::ShardId;
 use errors::PrepareError;
@@ -34,7 +34,11 @@ fn lex(s: &Session, text: &str) -> Result<Lexed, ExecError> {
 }
 
 /// Returns the SQL of PREPARE ... FROM or EXECUTE IMMEDIATE: a literal, or the value of a user variable.
-async fn text_of(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> Result<String, ExecError> {
+async fn text_of(
+    s: &mut Session,
+    literal: Option<&str>,
+    run: Run<'_>,
+) -> Result<String, ExecError> {
     match literal {
         Some(text) => Ok(text.to_string()),
         None => text_in_variable(s, run).await,
@@ -139,7 +143,10 @@ pub(super) async fn execute_prepared(
         .is_some_and(|t| is_word(run.text, *t, b"EXECUTE"));
     let name = prepared_name(run, if executes { 1 } else { 2 });
     let known = name.as_ref().and_then(|n| s.client.statements.texts.get(n));
-    if let Some(known) = known.filter(|t| t.location == TextLocation::Session).cloned() {
+    if let Some(known) = known
+        .filter(|t| t.location == TextLocation::Session)
+        .cloned()
+    {
         if executes {
             return emulated_prepare::execute(s, &known, run, statement).await;
         }

@@ -3,25 +3,30 @@
 //! it as if the client had sent it.
 
 use super::parameter_conversion;
+use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::Executor;
 use crate::exec::dispatch::planned_statement::PlannedText;
-use crate::exec::{Run, default_shard};
 use crate::exec::dispatch::prepare_metadata;
-use crate::exec::backend::leased;
 use crate::exec::session_state::prepare_context;
+use crate::exec::{Run, default_shard};
 use crate::session::prepared_statements::PreparedText;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::PrepareError;
 use router::{Local, Plan, Refusal};
 use shard::ServerConn;
 use sql::cursor::Cursor;
-use sql::parameters::{self, UsingArgument, ParameterValue};
+use sql::parameters::{self, ParameterValue, UsingArgument};
 use sql::{Lexed, TokenKind};
 use wire::reply::OkPacket;
 
 /// Stores a statement under `name`, after a shard has validated its tables and columns.
-pub(super) async fn store(s: &mut Session, name: String, text: PreparedText, run: Run<'_>) -> ExecResult {
+pub(super) async fn store(
+    s: &mut Session,
+    name: String,
+    text: PreparedText,
+    run: Run<'_>,
+) -> ExecResult {
     let planned = PlannedText::new(s, run.catalog, text.text.as_bytes())?;
     let inner = planned.in_place_of(run);
     check_single_statement(inner)?;
@@ -123,7 +128,9 @@ pub(super) async fn using_values(
             UsingArgument::Value(value) => value,
             // The variable may be an OUT parameter.
             UsingArgument::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
-            UsingArgument::Variable(name) => value_of(s, &String::from_utf8_lossy(name), run).await?,
+            UsingArgument::Variable(name) => {
+                value_of(s, &String::from_utf8_lossy(name), run).await?
+            }
         });
     }
     values
@@ -162,7 +169,10 @@ pub(super) async fn value_of(
 }
 
 /// Acquires a connection that has the session's user variables, and returns its shard.
-pub(super) async fn shard_with_variables(s: &mut Session, run: Run<'_>) -> Result<ShardId, ExecError> {
+pub(super) async fn shard_with_variables(
+    s: &mut Session,
+    run: Run<'_>,
+) -> Result<ShardId, ExecError> {
     let pinned = s.branches.iter().find(|b| !b.pins.is_empty());
     let shard = match pinned {
         // Variables assigned inside a statement exist only on that connection.

@@ -2,12 +2,12 @@
 //! column names the shard. A statement that routes to a single shard is passed through unchanged.
 
 use crate::exec::backend::bound_statement::BoundStatement;
-use crate::exec::read::gather::shard_query::start;
-use crate::exec::dispatch::planned_statement::PlannedText;
-use crate::exec::{Run, any_shard};
 use crate::exec::backend::leased;
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::read::gather::shard_query::start;
+use crate::exec::{Run, any_shard};
 use crate::session::cancellation::StatementCanceller;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::{ReadError, WriteError};

@@ -1,7 +1,7 @@
 //! GET DIAGNOSTICS: copies items from the previous statement's diagnostics area into user variables.
 
 use crate::exec::Run;
-use crate::session::{ExecResult, Outcome, Session, ExecError, setting_checks};
+use crate::session::{ExecError, ExecResult, Outcome, Session, setting_checks};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
 use shard::commands::variable_literals::{hex_of, is_null_literal};

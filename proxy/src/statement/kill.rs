@@ -10,7 +10,12 @@ use sql::parameters::ParameterValue;
 use wire::reply::OkPacket;
 
 /// Kills the target's connection, or with `query` only its running statement.
-pub(super) async fn run(s: &mut Session, target: &KillTarget, query: bool, run: Run<'_>) -> ExecResult {
+pub(super) async fn run(
+    s: &mut Session,
+    target: &KillTarget,
+    query: bool,
+    run: Run<'_>,
+) -> ExecResult {
     let id = match target {
         KillTarget::Id(id) => *id,
         KillTarget::Current => s.client.info.id.into(),

@@ -1,9 +1,9 @@
 //! Converts parameter values to the types that a MySQL server infers for them, before they become literals.
 
-use crate::exec::{Run, plan};
-use crate::exec::dispatch::{prepare_metadata, cutover_buffer};
 use crate::cached_plan::CachedPlan;
-use crate::session::{Session, ExecError};
+use crate::exec::dispatch::{cutover_buffer, prepare_metadata};
+use crate::exec::{Run, plan};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use errors::PrepareError;
 use router::Refusal;

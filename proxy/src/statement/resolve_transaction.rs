@@ -7,9 +7,9 @@ use crate::session::{ExecResult, Outcome, Session};
 use crate::show::transactions::gid;
 use catalog::Change;
 use sql::resolve_transaction::Resolve;
-use txn::recovery::Decision;
-use txn::manual_resolution::validate;
 use txn::in_doubt::ShardConnections;
+use txn::manual_resolution::validate;
+use txn::recovery::Decision;
 use wire::reply::OkPacket;
 
 /// ER_UNKNOWN_ERROR: servers have no such statement, and so no warning code for it.

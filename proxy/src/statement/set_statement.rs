@@ -1,12 +1,12 @@
 //! `SET STATEMENT variable = value FOR statement`, which drivers use for timeouts and row limits.
 
+use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::{cache_values, run_with_variables};
 use crate::exec::{Run, any_shard};
-use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
 use router::{Local, Operator, Plan};
@@ -79,7 +79,11 @@ fn assignments<'a>(run: Run<'a>, at: usize) -> &'a [u8] {
 
 /// Has a server validate and evaluate the assignments. Uses a separate connection, so that the session's
 /// transaction is not affected.
-async fn evaluate_assignments(s: &mut Session, assignments: &[u8], run: Run<'_>) -> Result<Assigned, ExecError> {
+async fn evaluate_assignments(
+    s: &mut Session,
+    assignments: &[u8],
+    run: Run<'_>,
+) -> Result<Assigned, ExecError> {
     let text = String::from_utf8_lossy(assignments).into_owned();
     let sql = format!("SET SESSION {text}").into_bytes();
     let set = PlannedText::new(s, run.catalog, &sql)?;

@@ -170,8 +170,8 @@ impl Recorder {
         table.add(&keys, PARTITION_SAMPLE_RATE, *writes, rows);
     }
 
-    /// Returns true for a random one in [`PARTITION_SAMPLE_RATE`] statements. A fixed stride could always pick
-    /// the same statement of a client that repeats a short sequence.
+    /// Returns true for a random one in [`PARTITION_SAMPLE_RATE`] statements. A fixed stride could always
+    /// pick the same statement of a client that repeats a short sequence.
     pub(crate) fn counts_partitions(&self) -> bool {
         let mut rng = self.rng.get();
         // Marsaglia's xorshift.

@@ -50,7 +50,12 @@ impl ExactDefinitions {
     }
 
     /// Caches a definition. The epoch and time must be taken before the shard was queried.
-    pub(crate) fn insert(&self, shown: ShownDefinition, (epoch, requested_at): (u64, Instant), exact: &str) {
+    pub(crate) fn insert(
+        &self,
+        shown: ShownDefinition,
+        (epoch, requested_at): (u64, Instant),
+        exact: &str,
+    ) {
         let mut cache = self.cache.borrow_mut();
         let bytes = shown.text.len() + exact.len();
         if epoch < cache.epoch || bytes > BYTES_MAX {

@@ -78,7 +78,11 @@ impl Worker {
     }
 
     /// Returns an existing pipeline, unless the profile should get an additional one.
-    fn find_pipeline(&self, instance: InstanceId, wanted: &Requirements<'_>) -> Option<Rc<Pipeline>> {
+    fn find_pipeline(
+        &self,
+        instance: InstanceId,
+        wanted: &Requirements<'_>,
+    ) -> Option<Rc<Pipeline>> {
         let mut by_instance = self.pipelines.by_instance.borrow_mut();
         let all = by_instance.get_mut(&instance)?;
         let entry = all.iter_mut().find(|p| wanted.is_served_by(&p.profile))?;

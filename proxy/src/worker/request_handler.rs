@@ -3,7 +3,7 @@
 use super::Worker;
 use super::lock_waits::VictimKill;
 use crate::metrics::count;
-use crate::worker_request::{WorkerLag, EpochCheck, WorkerRequest};
+use crate::worker_request::{EpochCheck, WorkerLag, WorkerRequest};
 use peers::call::epochs::LaggingWorker;
 use std::rc::Rc;
 use tokio::sync::mpsc;
@@ -15,14 +15,22 @@ impl Worker {
             while let Some(request) = requests.recv().await {
                 // The requester may no longer be waiting.
                 let _ = match request {
-                    WorkerRequest::CheckEpoch(epoch, reply) => reply.send(self.epoch_lag(&epoch)).is_ok(),
-                    WorkerRequest::Contenders(reply) => reply.send(self.lock_waits.contenders()).is_ok(),
+                    WorkerRequest::CheckEpoch(epoch, reply) => {
+                        reply.send(self.epoch_lag(&epoch)).is_ok()
+                    }
+                    WorkerRequest::Contenders(reply) => {
+                        reply.send(self.lock_waits.contenders()).is_ok()
+                    }
                     WorkerRequest::Digests(query, reply) => {
                         let digests = self.recorder.digests(&query, &self.catalog());
                         reply.send(digests).is_ok()
                     }
-                    WorkerRequest::Partitions(reply) => reply.send(self.recorder.partitions()).is_ok(),
-                    WorkerRequest::KillVictim(number, reply) => reply.send(self.kill_victim(number)).is_ok(),
+                    WorkerRequest::Partitions(reply) => {
+                        reply.send(self.recorder.partitions()).is_ok()
+                    }
+                    WorkerRequest::KillVictim(number, reply) => {
+                        reply.send(self.kill_victim(number)).is_ok()
+                    }
                 };
                 supervisor::succeeded();
             }

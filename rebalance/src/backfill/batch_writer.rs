@@ -2,9 +2,9 @@
 //! flight on each.
 
 use crate::ReshardError;
-use crate::server::connections::ShardConns;
-use crate::model::row_placement::{Destination, RowPlacer};
 use crate::model::moving_table::MovingTable;
+use crate::model::row_placement::{Destination, RowPlacer};
+use crate::server::connections::ShardConns;
 use catalog::ShardId;
 use shard::{Batch, RowStream, ServerConn, ShardError, StreamEnd};
 use std::cell::Cell;
@@ -73,6 +73,10 @@ pub(crate) async fn copy(
 }
 
 fn replace(table: &MovingTable, rows: &RowStream) -> Batch {
-    let head = format!("REPLACE INTO {} ({}) VALUES ", table.shadow_sql(), table.columns);
+    let head = format!(
+        "REPLACE INTO {} ({}) VALUES ",
+        table.shadow_sql(),
+        table.columns
+    );
     Batch::from_parts(head.into_bytes(), Vec::new(), rows.columns().len())
 }

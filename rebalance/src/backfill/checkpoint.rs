@@ -133,7 +133,8 @@ impl Checkpoint {
         has_mismatches: bool,
     ) -> Result<(), ReshardError> {
         let stored = format!("{}/{position}", conn.server_id().await?);
-        self.write(conn, LOG, (&stored, has_mismatches.into())).await
+        self.write(conn, LOG, (&stored, has_mismatches.into()))
+            .await
     }
 
     /// Deletes the checkpoint, so that the shadow tables count as empty.

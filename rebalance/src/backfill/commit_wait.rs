@@ -43,7 +43,9 @@ pub(crate) async fn wait_for(
 impl RowLocker<'_> {
     fn lock_timeout(&self) -> ReshardError {
         let (name, shard) = (&self.table.name, &self.conn.shard);
-        ReshardError::new(format!("timed out waiting for row locks of {name} on {shard}"))
+        ReshardError::new(format!(
+            "timed out waiting for row locks of {name} on {shard}"
+        ))
     }
 
     async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, ReshardError> {

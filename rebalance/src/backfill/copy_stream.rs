@@ -9,16 +9,16 @@
 //! Some values are altered by copying, so a row that is copied again is also verified again.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers, ShardConns};
-use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
-use crate::catch_up::binlog_reader::{ChangeBatch, ChangeQueue, ChangedKeys};
-use crate::model::primary_key::{ChangedRows, Literal};
-use crate::model::table_names::{Layout, quoted};
-use crate::model::row_placement::RowPlacer;
-use crate::backfill::rate_limit::{StreamLimiter, rest_time};
 use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
+use crate::backfill::rate_limit::{StreamLimiter, rest_time};
+use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
+use crate::backfill::{batch_writer, commit_wait};
+use crate::catch_up::binlog_reader::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::moving_table::MovingTable;
-use crate::backfill::{commit_wait, batch_writer};
+use crate::model::primary_key::{ChangedRows, Literal};
+use crate::model::row_placement::RowPlacer;
+use crate::model::table_names::{Layout, quoted};
+use crate::server::connections::{Role, Servers, ShardConns};
 use catalog::{ShardId, TableName};
 use shard::{BinlogPosition, RowStream, ServerConn};
 use std::cell::{Cell, RefCell};
@@ -110,7 +110,9 @@ pub(crate) type StreamStates = BTreeMap<ShardId, Rc<StreamState>>;
 
 /// Returns the rows that differed after a stream had copied them.
 pub(crate) fn mismatches_of(streams: &StreamStates) -> impl Iterator<Item = Mismatch> {
-    streams.values().flat_map(|stream| stream.mismatches.borrow().clone())
+    streams
+        .values()
+        .flat_map(|stream| stream.mismatches.borrow().clone())
 }
 
 /// Copies the rows of one source shard.
@@ -157,8 +159,8 @@ impl CopyStream {
                 let copied = shared.checkpoint.backfill_position(conn, table.id).await?;
                 let rows = copied.as_ref().map_or(0, |(_, rows)| *rows);
                 // In the rollback window the shadow tables start out complete.
-                let is_done =
-                    shared.checkpoint.serving == Layout::New || matches!(copied, Some((BackfillPosition::Complete, _)));
+                let is_done = shared.checkpoint.serving == Layout::New
+                    || matches!(copied, Some((BackfillPosition::Complete, _)));
                 known.insert(n, (rows, is_done));
             }
         }
@@ -217,16 +219,21 @@ impl CopyStream {
         }
         self.state.applied.replace(reached.clone());
         self.state.seen.replace(seen);
-        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL && self.checkpointed_position != reached {
+        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL
+            && self.checkpointed_position != reached
+        {
             let (checkpoint, source) = (self.shared.checkpoint, self.source);
             // Skip this while statements are buffered: the cutover is about to recheck the rows.
             if !self.shared.is_renamed_away.get() {
                 self.recheck_mismatches().await?;
             }
             let state = &self.state;
-            let has_mismatches = state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
+            let has_mismatches =
+                state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
             let conn = self.readers.on(source).await?;
-            checkpoint.set_binlog_position(conn, &reached, has_mismatches).await?;
+            checkpoint
+                .set_binlog_position(conn, &reached, has_mismatches)
+                .await?;
             (self.checkpointed_at, self.checkpointed_position) = (Instant::now(), reached);
         }
         Ok(any)
@@ -282,7 +289,11 @@ impl CopyStream {
     }
 
     /// Copies again the rows whose shadow rows match one of the conditions.
-    async fn copy_by_shadow_rows(&mut self, n: usize, conditions: &[Box<str>]) -> Result<(), ReshardError> {
+    async fn copy_by_shadow_rows(
+        &mut self,
+        n: usize,
+        conditions: &[Box<str>],
+    ) -> Result<(), ReshardError> {
         let table = &self.shared.tables.clone()[n];
         let (key, met) = (&table.key, conditions.join(" OR "));
         for target in &table.targets {
@@ -381,7 +392,10 @@ impl CopyStream {
                 Err(e) => return Err(e),
             }
         }
-        Err(ReshardError::new(format!("timed out waiting for row locks of {}", table.name)))
+        Err(ReshardError::new(format!(
+            "timed out waiting for row locks of {}",
+            table.name
+        )))
     }
 
     /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
@@ -425,7 +439,9 @@ impl CopyStream {
         };
         let conn = self.readers.on(source).await?;
         let all = before + rows;
-        checkpoint.set_backfill_position(conn, table.id, (&copied, all)).await?;
+        checkpoint
+            .set_backfill_position(conn, table.id, (&copied, all))
+            .await?;
         let is_done = copied == BackfillPosition::Complete;
         self.state.tables.borrow_mut().insert(n, (all, is_done));
         Ok(Some(rows))
@@ -441,7 +457,10 @@ async fn run_with_retries(conn: &mut ServerConn, sql: &str) -> Result<(), Reshar
             Err(e) => return Err(e),
         }
     }
-    Err(ReshardError::new(format!("timed out waiting for row locks on {}", conn.shard)))
+    Err(ReshardError::new(format!(
+        "timed out waiting for row locks on {}",
+        conn.shard
+    )))
 }
 
 /// Returns the key of the last row in the chunk of `rows` rows after `low`; `None` if fewer rows remain.

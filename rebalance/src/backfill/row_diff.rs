@@ -2,8 +2,8 @@
 //! where checksums differ.
 
 use crate::ReshardError;
-use crate::server::connections::ShardConns;
 use crate::model::moving_table::MovingTable;
+use crate::server::connections::ShardConns;
 use catalog::{Placement, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,9 @@ async fn checksum(
         let conn = conns.on(*shard).await?;
         let result = conn.run(&sql).await?.text_rows()?;
         let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
-        let (count, prints) = number(0).zip(number(1)).ok_or(wire::Malformed("a checksum"))?;
+        let (count, prints) = number(0)
+            .zip(number(1))
+            .ok_or(wire::Malformed("a checksum"))?;
         sum = (sum.0 + count, sum.1 ^ prints);
     }
     Ok(sum)
@@ -101,7 +103,11 @@ pub(crate) async fn recheck(
 ) -> Result<BTreeSet<Mismatch>, ReshardError> {
     let mut out = BTreeSet::new();
     for (n, table) in tables.iter().enumerate() {
-        let rows: Vec<&str> = mismatches.iter().filter(|d| d.0 == n).map(|d| &*d.1).collect();
+        let rows: Vec<&str> = mismatches
+            .iter()
+            .filter(|d| d.0 == n)
+            .map(|d| &*d.1)
+            .collect();
         for some in rows.chunks(NAMED_MAX) {
             let (copy, rows) = (serving(table), some.join(" OR "));
             out.extend(find_mismatches(conns, (n, table), (&table.sources, &copy), &rows).await?);

@@ -2,12 +2,12 @@
 //! catch-up starts on each source.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers};
-use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::{Layout, MOVE_DATABASE};
 use crate::backfill::checkpoint::Checkpoint;
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
 use crate::ddl::{check_constraints, triggers};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::{Layout, MOVE_DATABASE};
+use crate::server::connections::{Role, Servers};
 use catalog::{SameName, ShardId};
 use shard::{BinlogPosition, ServerConn};
 use sql::Flavor;
@@ -47,7 +47,9 @@ pub(crate) async fn prepare(
         let mut conn = servers.open(shard, Role::Prepare).await?;
         checkpoint.clear(&mut conn).await?;
         let position = start_position(&mut conn).await?;
-        checkpoint.set_binlog_position(&mut conn, &position, false).await?;
+        checkpoint
+            .set_binlog_position(&mut conn, &position, false)
+            .await?;
         out.insert(shard, position);
     }
     Ok(Some(out))
@@ -74,7 +76,11 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             return Err(ReshardError::new(format!("{} {why}", table.name)));
         }
         let create = match &table.cross_engine {
-            Some(c) => format!("CREATE TABLE {} {}", table.shadow_sql(), c.translation.create),
+            Some(c) => format!(
+                "CREATE TABLE {} {}",
+                table.shadow_sql(),
+                c.translation.create
+            ),
             None => check_constraints::for_shadow_table(&create, table, flavor),
         };
         for shard in &table.targets {

@@ -1,8 +1,8 @@
 //! Throttles the backfill in favor of applications: it pauses while a server is overloaded or a replica lags.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers, ShardConns};
 use crate::backfill::copy_stream::SharedState;
+use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::replica_lag::Replicas;
 use catalog::ShardId;
 use catalog::reshard::ReshardLimits;
@@ -45,12 +45,21 @@ impl Throttle {
         if limits.paused {
             return Some("paused".to_string());
         }
-        Self::is_outside_window(limits).then(|| format!("waiting until {} UTC", limits.between.from()))
+        Self::is_outside_window(limits)
+            .then(|| format!("waiting until {} UTC", limits.between.from()))
     }
 
     /// Applies the limits and the servers' load to the copy streams.
-    pub(crate) async fn apply(&mut self, limits: &ReshardLimits, shared: &SharedState, streams: usize) {
-        if self.probed_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL) {
+    pub(crate) async fn apply(
+        &mut self,
+        limits: &ReshardLimits,
+        shared: &SharedState,
+        streams: usize,
+    ) {
+        if self
+            .probed_at
+            .is_none_or(|at| at.elapsed() >= PROBE_INTERVAL)
+        {
             self.busy = self.probe(limits).await;
             self.probed_at = Some(Instant::now());
         }

@@ -2,9 +2,9 @@
 //! from the shard when it is copied, however often it changed.
 
 use crate::ReshardError;
-use crate::model::primary_key::ChangedRows;
-use crate::model::moving_table::MovingTable;
 use crate::catch_up::statement_events;
+use crate::model::moving_table::MovingTable;
+use crate::model::primary_key::ChangedRows;
 use crate::server::settings;
 use catalog::ShardId;
 use shard::{BinlogPosition, BinlogStream, ServerConn};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
-use wire::binlog::{EventContent, Event, Rows, TableMap, event};
+use wire::binlog::{Event, EventContent, Rows, TableMap, event};
 
 /// Limit on queued keys; beyond it, reading pauses until some are copied.
 const KEYS_MAX: usize = 1_000_000;
@@ -146,7 +146,10 @@ struct BinlogReader {
 }
 
 impl BinlogReader {
-    async fn run(mut self, mut log: BinlogStream) -> Result<std::convert::Infallible, ReshardError> {
+    async fn run(
+        mut self,
+        mut log: BinlogStream,
+    ) -> Result<std::convert::Infallible, ReshardError> {
         loop {
             let bytes = log.next().await?;
             let event = event(&bytes, log.checksummed)?;

@@ -2,8 +2,8 @@
 //! but a direct writer may do otherwise, and then the binlog does not identify the changed rows.
 
 use crate::ReshardError;
-use crate::model::table_names::MOVE_DATABASE;
 use crate::model::moving_table::MovingTable;
+use crate::model::table_names::MOVE_DATABASE;
 use catalog::{SameName, TableName};
 use router::IdentifierSet;
 use router::statement_flags::is_word;
@@ -70,7 +70,8 @@ impl<'t> LoggedStatement<'t> {
         let read = |mode| Some((Lexed::new(bytes, mode, flavor).ok()?, mode));
         let modes = MODES.into_iter().map(LexMode::from_sql_mode);
         let readings: Vec<_> = modes.filter_map(read).collect();
-        let names = |(lexed, _): &(Lexed, _)| IdentifierSet::of(Some(database), bytes, &lexed.tokens);
+        let names =
+            |(lexed, _): &(Lexed, _)| IdentifierSet::of(Some(database), bytes, &lexed.tokens);
         let mentions = readings.iter().map(names).collect();
         let statements = readings
             .into_iter()

@@ -43,7 +43,8 @@ pub(crate) async fn run_attempt(
     tables: &mut impl BufferedTables,
 ) -> Result<AttemptOutcome, ReshardError> {
     let (updates, mut buffered_since) = (cx.meta.watch(), None);
-    let reply_to = |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);
+    let reply_to =
+        |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);
     loop {
         let reply = match task {
             Task::Propose { step, epoch } => propose(cx, step, epoch).await,

@@ -1,8 +1,8 @@
 //! Carries `AUTO_INCREMENT` counters over at cutover, so that the ids of deleted rows are not reused.
 
 use crate::ReshardError;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
 use crate::model::moving_table::MovingTable;
+use crate::model::table_names::{MOVE_DATABASE, quoted};
 use catalog::{ShardId, TableName};
 use shard::ServerConn;
 use sql::ident::quote_string;

@@ -4,7 +4,7 @@
 use crate::ReshardError;
 use catalog::JobId;
 use peers::Peers;
-use peers::call::{KillRequest, KillOutcome, SessionsRequest, SessionScope};
+use peers::call::{KillOutcome, KillRequest, SessionScope, SessionsRequest};
 use std::time::Duration;
 
 /// Younger transactions are not reported: they are likely to end soon.

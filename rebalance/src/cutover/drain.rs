@@ -4,7 +4,7 @@ use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::TableName;
 use catalog::reshard::claims_on;
-use peers::{BarrierError, BarrierTimeouts, Peers, BarrierTarget};
+use peers::{BarrierError, BarrierTarget, BarrierTimeouts, Peers};
 use router::views::Views;
 use tokio::time::Instant;
 
@@ -53,9 +53,9 @@ pub(crate) async fn wait_for_claims(
     };
     let reached = peers.wait_for_epoch(&wanted, timeouts).await;
     reached.map_err(|e| match e {
-        BarrierError::InUse { proxy, .. } => {
-            ReshardError::in_use(format!("a transaction on proxy {proxy} still uses the tables"))
-        }
+        BarrierError::InUse { proxy, .. } => ReshardError::in_use(format!(
+            "a transaction on proxy {proxy} still uses the tables"
+        )),
         e => ReshardError::new(e.to_string()),
     })
 }

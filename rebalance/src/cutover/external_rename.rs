@@ -3,10 +3,10 @@
 //! attempt would lose those writes. No proxy serves these tables, so no statement waits for the rename.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers};
 use crate::ddl::foreign_keys;
 use crate::model::table_names::{Layout, quoted};
 use crate::progress::ProgressReporter;
+use crate::server::connections::{Role, Servers};
 use catalog::record::PlacementRecord;
 use catalog::{Catalog, Reshard, ShardId, Table, TableName};
 use schema::size::table_size;
@@ -26,7 +26,8 @@ fn pending_renames<'c>(
 ) -> Vec<(&'c Table, TableName)> {
     let mut out = Vec::new();
     for moved in &reshard.spec.tables {
-        let is_there = |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
+        let is_there =
+            |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
         let table = catalog.tables.get(&moved.name).map(|t| &**t);
         let copy = match moved.after == PlacementRecord::Single(external) {
             true => Layout::New,
@@ -58,7 +59,8 @@ pub(crate) async fn rename_on(
     }
     let copies: Vec<_> = waiting.iter().map(|(t, copy)| (&t.name, copy)).collect();
     for (table, copy) in &waiting {
-        foreign_keys::add_before_rename(conn, copy, &table.definition.foreign_keys, &copies).await?;
+        foreign_keys::add_before_rename(conn, copy, &table.definition.foreign_keys, &copies)
+            .await?;
     }
     let pairs = copies.iter();
     let pairs = pairs.map(|(name, copy)| format!("{} TO {}", quoted(copy), quoted(name)));
@@ -74,7 +76,10 @@ pub(crate) async fn rename_on(
 }
 
 /// Renames the pending tables on every external server that has any.
-pub(crate) async fn rename_on_all(of: (&Servers, &Catalog), reshard: &Reshard) -> Result<(), ReshardError> {
+pub(crate) async fn rename_on_all(
+    of: (&Servers, &Catalog),
+    reshard: &Reshard,
+) -> Result<(), ReshardError> {
     let (servers, catalog) = of;
     for external in catalog.external_servers.keys() {
         if !pending_renames(of, reshard, *external).is_empty() {
@@ -87,7 +92,11 @@ pub(crate) async fn rename_on_all(of: (&Servers, &Catalog), reshard: &Reshard) -
 
 /// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, and
 /// ends immediately after a rollback, so a short outage must not leave the tables without their names.
-pub(crate) async fn rename_with_retries(of: (&Servers, &Catalog), reshard: &Reshard, report: &ProgressReporter) {
+pub(crate) async fn rename_with_retries(
+    of: (&Servers, &Catalog),
+    reshard: &Reshard,
+    report: &ProgressReporter,
+) {
     let until = Instant::now() + EXTERNAL_TIMEOUT;
     while let Err(error) = rename_on_all(of, reshard).await {
         report.publish_error(&error).await;

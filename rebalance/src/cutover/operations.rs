@@ -6,20 +6,20 @@
 //! bypasses the proxies finds no table to write to.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers};
-use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, mismatches_of};
-use crate::model::copy_plan::CopyPlan;
-use crate::cutover::auto_increment::Counters;
-use crate::backfill::row_diff::Mismatch;
-use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
-use crate::server::fencing::Fence;
-use crate::server::table_locks::{no_wait, try_lock, wait_briefly};
-use crate::model::table_names::quoted;
 use crate::backfill::checkpoint::Checkpoint;
-use crate::model::moving_table::MovingTable;
-use crate::verify::Verifier;
+use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, mismatches_of};
+use crate::backfill::row_diff::Mismatch;
+use crate::cutover::auto_increment::Counters;
+use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
 use crate::cutover::{auto_increment, undo_capture};
 use crate::ddl::{foreign_keys, triggers};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::model::table_names::quoted;
+use crate::server::connections::{Role, Servers};
+use crate::server::fencing::Fence;
+use crate::server::table_locks::{no_wait, try_lock, wait_briefly};
+use crate::verify::Verifier;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use peers::Peers;
@@ -67,7 +67,9 @@ where
 }
 
 /// Returns the results by shard, or the first error.
-fn collect_results<T>(results: Vec<(ShardId, Result<T, ReshardError>)>) -> Result<BTreeMap<ShardId, T>, ReshardError> {
+fn collect_results<T>(
+    results: Vec<(ShardId, Result<T, ReshardError>)>,
+) -> Result<BTreeMap<ShardId, T>, ReshardError> {
     let results = results.into_iter();
     results.map(|(shard, a)| a.map(|a| (shard, a))).collect()
 }
@@ -95,10 +97,17 @@ enum RenameHook {
 
 impl RenameHook {
     /// Statements are buffered, so tables that are to have no foreign keys or triggers are skipped.
-    async fn run(self, plan: &CopyPlan, shard: ShardId, conn: &mut ServerConn) -> Result<(), ReshardError> {
+    async fn run(
+        self,
+        plan: &CopyPlan,
+        shard: ShardId,
+        conn: &mut ServerConn,
+    ) -> Result<(), ReshardError> {
         let tables: Vec<_> = match self {
             RenameHook::BeforeAway | RenameHook::AfterAway => outgoing(plan, shard).collect(),
-            RenameHook::BeforeIn | RenameHook::AfterIn => incoming(plan, shard, conn.is_external).collect(),
+            RenameHook::BeforeIn | RenameHook::AfterIn => {
+                incoming(plan, shard, conn.is_external).collect()
+            }
         };
         let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.shadow)).collect();
         for table in &tables {
@@ -111,7 +120,9 @@ impl RenameHook {
                     triggers::drop_known(conn, table).await?;
                 }
                 RenameHook::AfterAway => foreign_keys::drop_all(conn, table, &table.away).await?,
-                RenameHook::BeforeIn => foreign_keys::add_before_rename(conn, &table.shadow, keys, &copies).await?,
+                RenameHook::BeforeIn => {
+                    foreign_keys::add_before_rename(conn, &table.shadow, keys, &copies).await?
+                }
                 RenameHook::AfterIn => {
                     if !keys.is_empty() {
                         foreign_keys::sync(conn, name, keys).await?;
@@ -134,7 +145,11 @@ fn outgoing(plan: &CopyPlan, shard: ShardId) -> impl Iterator<Item = &MovingTabl
 
 /// Returns the tables that a shard renames in during the attempt. For external servers see
 /// [`crate::cutover::external_rename`].
-fn incoming(plan: &CopyPlan, shard: ShardId, is_external: bool) -> impl Iterator<Item = &MovingTable> {
+fn incoming(
+    plan: &CopyPlan,
+    shard: ShardId,
+    is_external: bool,
+) -> impl Iterator<Item = &MovingTable> {
     let tables = plan.tables.iter();
     tables.filter(move |t| t.targets.contains(&shard) && !is_external)
 }
@@ -190,7 +205,9 @@ impl<'r> Cutover<'r> {
         wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
         self.wait_until_unused(unused_by).await?;
         let plan = self.plan;
-        let ended = run_on_all(&mut self.conns, |_, conn| undo_capture::stop_capture(conn, plan, until));
+        let ended = run_on_all(&mut self.conns, |_, conn| {
+            undo_capture::stop_capture(conn, plan, until)
+        });
         collect_results(ended.await).map(drop)
     }
 
@@ -211,7 +228,9 @@ impl<'r> Cutover<'r> {
         let mut mismatches = mismatches.clone();
         mismatches.extend(mismatches_of(self.streams));
         match verifier.recheck(&mismatches).await?.first() {
-            Some((n, row)) => Err(ReshardError::new(self.shared.tables[*n].mismatch_message(row))),
+            Some((n, row)) => Err(ReshardError::new(
+                self.shared.tables[*n].mismatch_message(row),
+            )),
             None => Ok(()),
         }
     }
@@ -230,7 +249,9 @@ impl<'r> Cutover<'r> {
                 });
                 collect_results(unlocked.await)?;
             }
-            let is_in_use = |r: &Result<(), ReshardError>| r.as_ref().is_err_and(ReshardError::is_lock_conflict);
+            let is_in_use = |r: &Result<(), ReshardError>| {
+                r.as_ref().is_err_and(ReshardError::is_lock_conflict)
+            };
             let in_use = locked.iter().find(|(_, r)| is_in_use(r));
             let in_use = in_use.map(|(shard, _)| *shard);
             let others = locked.into_iter().filter(|(_, r)| !is_in_use(r));
@@ -285,7 +306,9 @@ impl<'r> Cutover<'r> {
         collect_results(done.await).map(drop)
     }
 
-    async fn log_positions(&mut self) -> Result<BTreeMap<ShardId, Option<BinlogPosition>>, ReshardError> {
+    async fn log_positions(
+        &mut self,
+    ) -> Result<BTreeMap<ShardId, Option<BinlogPosition>>, ReshardError> {
         let asked = run_on_all(&mut self.conns, |_, conn| async move {
             Ok(conn.binlog_position().await?)
         });
@@ -321,8 +344,8 @@ impl<'r> Cutover<'r> {
                 return Ok(());
             }
             if is_late {
-                let why =
-                    "rows change faster than they are copied: statements would be buffered for too long";
+                let why = "rows change faster than they are copied: statements would be buffered for too \
+                    long";
                 return Err(ReshardError::new(why));
             }
         }
@@ -361,7 +384,9 @@ impl<'r> Cutover<'r> {
                     return Err(error);
                 }
                 if Instant::now() > until {
-                    return Err(ReshardError::new("the final changes were not copied in time"));
+                    return Err(ReshardError::new(
+                        "the final changes were not copied in time",
+                    ));
                 }
                 tokio::time::sleep(CATCH_UP_POLL).await;
             }
@@ -371,7 +396,9 @@ impl<'r> Cutover<'r> {
 
     async fn raise_counters(&mut self) -> Result<(), ReshardError> {
         let tables = &self.plan.tables;
-        let known = run_on_all(&mut self.conns, |_, conn| auto_increment::read(conn, tables));
+        let known = run_on_all(&mut self.conns, |_, conn| {
+            auto_increment::read(conn, tables)
+        });
         let known = collect_results(known.await)?;
         for (copy, next) in known.values().flatten() {
             let largest = self.counters.entry(copy.clone()).or_default();
@@ -415,7 +442,11 @@ impl<'r> Cutover<'r> {
     }
 
     /// Returns the next unused id of a table whose ids come from the metadata service after the cutover.
-    pub(crate) async fn next_id(&mut self, name: &TableName, column: &str) -> Result<u64, ReshardError> {
+    pub(crate) async fn next_id(
+        &mut self,
+        name: &TableName,
+        column: &str,
+    ) -> Result<u64, ReshardError> {
         let Some(table) = self.plan.tables.iter().find(|t| t.name == *name) else {
             return Ok(1);
         };

@@ -1,13 +1,13 @@
 //! Reverts an aborted cutover on the shards: table names, foreign keys and triggers.
 
 use crate::ReshardError;
-use crate::server::connections::{Role, Servers};
-use crate::model::copy_plan::CopyPlan;
 use crate::cutover::operations::has_foreign_keys;
-use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
-use crate::model::table_names::quoted;
-use crate::model::moving_table::MovingTable;
 use crate::ddl::{foreign_keys, triggers};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::model::table_names::quoted;
+use crate::server::connections::{Role, Servers};
+use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use schema::size::table_size;
@@ -46,7 +46,11 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
             CutoverName::Away => quoted(&table.away),
             CutoverName::Shadow => table.shadow_sql(),
         };
-        back.extend(pairs.contains(&(CutoverName::Away, CutoverName::Own)).then_some(table));
+        back.extend(
+            pairs
+                .contains(&(CutoverName::Away, CutoverName::Own))
+                .then_some(table),
+        );
         renames.extend(
             pairs
                 .iter()
@@ -55,7 +59,8 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
     }
     let copies: Vec<_> = back.iter().map(|t| (&t.name, &t.away)).collect();
     for table in &back {
-        foreign_keys::add_before_rename(&mut conn, &table.away, &table.foreign_keys, &copies).await?;
+        foreign_keys::add_before_rename(&mut conn, &table.away, &table.foreign_keys, &copies)
+            .await?;
     }
     if !renames.is_empty() {
         // A single statement, so that direct writers find either all of the tables or none.

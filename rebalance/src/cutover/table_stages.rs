@@ -1,14 +1,14 @@
 //! Maps the stages of a cutover attempt to operations on the moving tables, and cleans up after an abort.
 
 use crate::ReshardError;
-use crate::cutover::attempt::BufferedTables;
-use crate::context::JobContext;
-use crate::model::copy_plan::CopyPlan;
-use crate::cutover::operations::Cutover;
 use crate::backfill::row_diff::Mismatch;
-use crate::state_machine::Stage;
-use crate::model::table_names::Layout;
+use crate::context::JobContext;
+use crate::cutover::attempt::BufferedTables;
+use crate::cutover::operations::Cutover;
 use crate::cutover::revert::revert_cutover;
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::Layout;
+use crate::state_machine::Stage;
 use crate::verify::Verifier;
 use catalog::record::PlacementRecord;
 use catalog::{Change, Reshard};
@@ -42,7 +42,9 @@ impl BufferedTables for TableCutover<'_> {
             Stage::Fence => cutover.fence().await,
             Stage::RenameAway => cutover.rename_away(until).await,
             Stage::CatchUp => {
-                cutover.apply_final_changes(until, verifier, self.mismatches).await?;
+                cutover
+                    .apply_final_changes(until, verifier, self.mismatches)
+                    .await?;
                 match cutover.shared.needs_verification.get() {
                     true => Err(ReshardError::new(
                         "a row may have been altered or dropped while being copied: all rows are verified \

@@ -27,7 +27,9 @@ pub(crate) async fn stop_capture(
                 UndoSetup::Busy(why) if Instant::now() < until => why,
                 UndoSetup::Busy(why) | UndoSetup::Refused(why) => {
                     let name = &table.name;
-                    return Err(ReshardError::new(format!("before images of {name} are still needed: {why}")));
+                    return Err(ReshardError::new(format!(
+                        "before images of {name} are still needed: {why}"
+                    )));
                 }
                 _ => break,
             };

@@ -3,11 +3,11 @@
 //! their table; user-defined names are not.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
-use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::MOVE_DATABASE;
-use crate::model::moving_table::MovingTable;
 use crate::ddl::table_definition::shadow_definition;
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::model::table_names::MOVE_DATABASE;
+use crate::server::connections::Servers;
 use catalog::SameName;
 use router::statement_flags::is_word;
 use shard::ServerConn;
@@ -68,7 +68,10 @@ async fn existing_checks(conn: &mut ServerConn) -> Result<Vec<Vec<String>>, Resh
 }
 
 /// Describes each user-defined CHECK name that would occur twice among the shadow tables of a shard.
-pub(crate) async fn find_name_conflicts(servers: &Servers, plan: &CopyPlan) -> Result<Vec<String>, ReshardError> {
+pub(crate) async fn find_name_conflicts(
+    servers: &Servers,
+    plan: &CopyPlan,
+) -> Result<Vec<String>, ReshardError> {
     let (mut found, mut seen) = (Vec::new(), Vec::<(_, String, String)>::new());
     for table in &plan.tables {
         let Some(model) = table.sources.first().or(table.holders.first()) else {
@@ -78,13 +81,17 @@ pub(crate) async fn find_name_conflicts(servers: &Servers, plan: &CopyPlan) -> R
         let create = shadow_definition(&mut conn, table).await?;
         let all = name_ranges(&create, Flavor::from_version(&conn.version)).into_iter();
         let all = all.map(|at| &create[at]);
-        let chosen = Vec::from_iter(all.filter(|n| generated_suffix(n, &table.name.table).is_none()));
+        let chosen =
+            Vec::from_iter(all.filter(|n| generated_suffix(n, &table.name.table).is_none()));
         if chosen.is_empty() {
             continue;
         }
         let outgoing = table.holders.iter().filter(|_| !table.keeps_source);
         // A cross-engine target gets a translated definition instead.
-        let incoming = table.targets.iter().filter(|_| table.cross_engine.is_none());
+        let incoming = table
+            .targets
+            .iter()
+            .filter(|_| table.cross_engine.is_none());
         for shard in outgoing.chain(incoming) {
             let others = existing_checks(&mut servers.connect(*shard).await?).await?;
             for check in &chosen {
@@ -101,7 +108,8 @@ pub(crate) async fn find_name_conflicts(servers: &Servers, plan: &CopyPlan) -> R
                     Some((.., other)) if *other == own => Some("its shadow table".to_string()),
                     Some((.., other)) => Some(format!("{other}, which moves in the same job")),
                     None => others.iter().any(is_taken).then(|| {
-                        "the shadow tables of another resharding job that is not finished".to_string()
+                        "the shadow tables of another resharding job that is not finished"
+                            .to_string()
                     }),
                 };
                 found.extend(conflict.map(|conflict| {

@@ -3,15 +3,15 @@
 //! read back and dropped.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
+use crate::ddl::table_definition::exact_definition;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::{MOVE_DATABASE, quoted};
-use crate::ddl::table_definition::exact_definition;
+use crate::server::connections::Servers;
 use catalog::external_server::Translation;
 use catalog::{Catalog, JobId, ShardId, Table, TableDefinition, TableName};
 use meta_client::MetaService;
-use schema::translate::{CollationMap, TranslatedTable, TranslatedItem, obstacles, mismatches};
 use schema::collation_weights::charset_of;
+use schema::translate::{CollationMap, TranslatedItem, TranslatedTable, mismatches, obstacles};
 use schema::{difference, read};
 use shard::{ServerConn, ShardDirectory, ShardError};
 use sql::Flavor;
@@ -88,7 +88,10 @@ pub async fn translate(
 }
 
 /// Returns the table's `CREATE TABLE` statement and its default collation.
-async fn read_definition(conn: &mut ServerConn, name: &TableName) -> Result<(String, String), ReshardError> {
+async fn read_definition(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<(String, String), ReshardError> {
     let create = exact_definition(conn, name).await?;
     let sql = format!(
         "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
@@ -174,7 +177,10 @@ impl TrialTable {
 
     /// Lists the columns, keys and checks that the server refuses. Each is tested together with the columns
     /// accepted so far.
-    async fn refused_items(&mut self, draft: &TranslatedTable) -> Result<Vec<String>, ReshardError> {
+    async fn refused_items(
+        &mut self,
+        draft: &TranslatedTable,
+    ) -> Result<Vec<String>, ReshardError> {
         let (mut columns, mut out) = (Vec::<&TranslatedItem>::new(), Vec::new());
         for item in draft.in_dependency_order() {
             let with_item = TranslatedTable::trial_table(columns.iter().copied().chain([item]));
@@ -216,7 +222,10 @@ pub(crate) async fn find_obstacles(
 }
 
 /// Describes how the server's table differs from its definition in the catalog, if it does.
-async fn schema_drift(conn: &mut ServerConn, known: &Table) -> Result<Option<String>, ReshardError> {
+async fn schema_drift(
+    conn: &mut ServerConn,
+    known: &Table,
+) -> Result<Option<String>, ReshardError> {
     let name = &known.name;
     let (found, at) = (read::table(conn, name).await?, &conn.shard);
     let what = found.and_then(|f| difference(&f.definition, &known.definition, "the catalog"));

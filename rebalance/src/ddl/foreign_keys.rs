@@ -3,10 +3,10 @@
 //! keys before it is renamed in and loses them after it is renamed away.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
 use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
 use crate::model::moving_table::MovingTable;
+use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::server::connections::Servers;
 use catalog::definition::{Action, ForeignKey};
 use catalog::{SameName, TableName};
 use schema::read::{ForeignKeyReference, own_foreign_keys, references};
@@ -112,14 +112,24 @@ pub(crate) async fn restore(
 
 /// Describes foreign keys from tables outside the job to moving tables: they would keep referencing the
 /// renamed-away table.
-pub(crate) async fn inbound_foreign_keys(servers: &Servers, plan: &CopyPlan) -> Result<Vec<String>, ReshardError> {
-    let moves = |name: &TableName| plan.tables.iter().any(|t| !t.keeps_source && t.name == *name);
+pub(crate) async fn inbound_foreign_keys(
+    servers: &Servers,
+    plan: &CopyPlan,
+) -> Result<Vec<String>, ReshardError> {
+    let moves = |name: &TableName| {
+        plan.tables
+            .iter()
+            .any(|t| !t.keeps_source && t.name == *name)
+    };
     let mut found = Vec::new();
     for shard in plan.affected_shards() {
         let all = references(&mut servers.connect(shard).await?).await?;
-        for ForeignKeyReference { key, child, parent } in all.iter().filter(|r| moves(&r.parent) && !moves(&r.child)) {
+        for ForeignKeyReference { key, child, parent } in
+            all.iter().filter(|r| moves(&r.parent) && !moves(&r.child))
+        {
             found.push(format!(
-                "the foreign key {key} of {child} refers to {parent}, and {child} does not move with it: drop it first"
+                "the foreign key {key} of {child} refers to {parent}, and {child} does not move with it: \
+                 drop it first"
             ));
         }
     }

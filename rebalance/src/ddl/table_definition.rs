@@ -46,7 +46,8 @@ pub(crate) async fn shadow_definition(
     let create = exact_definition(conn, &table.name).await?;
     let name = format!("CREATE TABLE {} ", quote_name(&table.name.table));
     let rest = create.strip_prefix(&name);
-    let rest = rest.ok_or_else(|| ReshardError::new(format!("{} is not a base table", table.name)))?;
+    let rest =
+        rest.ok_or_else(|| ReshardError::new(format!("{} is not a base table", table.name)))?;
     let own = without_foreign_keys(rest).ok_or_else(|| {
         let text = format!("the definition of {} could not be read", table.name);
         ReshardError::new(text)

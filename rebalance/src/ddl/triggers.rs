@@ -2,13 +2,13 @@
 //! values.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
 use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::MOVE_DATABASE;
 use crate::model::moving_table::MovingTable;
+use crate::model::table_names::MOVE_DATABASE;
+use crate::server::connections::Servers;
 use catalog::definition::Trigger;
 use catalog::{Catalog, ShardId, TableName};
-use schema::trigger::{sync_triggers, definer_of, names};
+use schema::trigger::{definer_of, names, sync_triggers};
 use shard::ServerConn;
 use shard::account::{Definer, ManagementConn};
 
@@ -23,18 +23,29 @@ pub(crate) async fn sync(
 
 /// Creates the triggers on the empty shadow table and drops them again, so that errors surface before any
 /// statement is buffered.
-pub(crate) async fn validate(conn: &mut ServerConn, table: &MovingTable) -> Result<(), ReshardError> {
+pub(crate) async fn validate(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+) -> Result<(), ReshardError> {
     if table.triggers.is_empty() {
         return Ok(());
     }
     let made = sync(conn, &table.shadow, &table.triggers).await;
     sync(conn, &table.shadow, &[]).await?;
-    made.map_err(|e| ReshardError::new(format!("the triggers of {} cannot be moved: {e}", table.name)))
+    made.map_err(|e| {
+        ReshardError::new(format!(
+            "the triggers of {} cannot be moved: {e}",
+            table.name
+        ))
+    })
 }
 
 /// Drops the triggers of a serving table before it is renamed away. Fails if one is not in the catalog,
 /// because it would be lost.
-pub(crate) async fn drop_known(conn: &mut ServerConn, table: &MovingTable) -> Result<(), ReshardError> {
+pub(crate) async fn drop_known(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+) -> Result<(), ReshardError> {
     let there = names(conn, &table.name).await?;
     let unknown = there
         .iter()
@@ -69,7 +80,10 @@ pub(crate) async fn restore(
 }
 
 /// Drops a table's triggers, if it has any: a table with triggers cannot be renamed into another database.
-pub(crate) async fn drop_all(conn: &mut ServerConn, table: &MovingTable) -> Result<(), ReshardError> {
+pub(crate) async fn drop_all(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+) -> Result<(), ReshardError> {
     match table.triggers.is_empty() {
         true => Ok(()),
         false => sync(conn, &table.name, &[]).await,

@@ -1,11 +1,11 @@
 //! Removes what a finished or cancelled job has left on the shards.
 
 use crate::ReshardError;
+use crate::backfill::checkpoint::Checkpoint;
 use crate::cutover::external_rename;
-use crate::server::connections::{Role, Servers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::{Layout, quoted};
-use crate::backfill::checkpoint::Checkpoint;
+use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, Reshard, ShardId};
 
 /// Drops the job's shadow tables and checkpoints.
@@ -22,7 +22,10 @@ pub(crate) async fn clean_up(
     for shard in shards {
         match clean_up_on(servers, catalog, reshard, shard).await {
             // A shard whose joining was cancelled may be gone, and so may an external server.
-            Err(e) if catalog.joining.contains_key(&shard) || is_unreachable_external(servers, shard, &e) => {
+            Err(e)
+                if catalog.joining.contains_key(&shard)
+                    || is_unreachable_external(servers, shard, &e) =>
+            {
                 tracing::warn!(shard = servers.name(shard), error = %e, "shadow tables are left on a shard");
             }
             done => done?,

@@ -1,18 +1,18 @@
 //! Runs one resharding job: reads its state from the catalog and performs the next action.
 
 use crate::ReshardError;
-use crate::cutover::external_rename;
-use crate::cutover::attempt::{BufferedTables, propose, run_attempt};
-use crate::job::cleanup::clean_up;
 use crate::clock::now_ms;
-use crate::server::connections::Servers;
 use crate::context::JobContext;
-use crate::model::copy_plan::CopyPlan;
-use crate::job::shard_removal::remove_shards;
-use crate::state_machine::{CutoverMachine, JobAction, Reply, Stage, should_end};
-use crate::model::table_names::Layout;
+use crate::cutover::attempt::{BufferedTables, propose, run_attempt};
+use crate::cutover::external_rename;
 use crate::cutover::revert::revert_cutover;
+use crate::job::cleanup::clean_up;
+use crate::job::shard_removal::remove_shards;
 use crate::job::workflow::Workflow;
+use crate::model::copy_plan::CopyPlan;
+use crate::model::table_names::Layout;
+use crate::server::connections::Servers;
+use crate::state_machine::{CutoverMachine, JobAction, Reply, Stage, should_end};
 use catalog::{ReshardPhase, ReshardStep};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -28,10 +28,12 @@ pub(crate) async fn run(cx: JobContext) -> Result<(), ReshardError> {
     while let Some((catalog, reshard)) = cx.current() {
         let plan = || CopyPlan::of(&catalog, cx.job(), &reshard).map_err(ReshardError::new);
         match JobAction::of(&reshard, now_ms()) {
-            JobAction::End => match propose(&cx, ReshardStep::StartCleanup, Some(catalog.epoch)).await {
-                Reply::Done | Reply::Stale => {}
-                Reply::Failed(why) | Reply::Unknown(why) => return Err(why),
-            },
+            JobAction::End => {
+                match propose(&cx, ReshardStep::StartCleanup, Some(catalog.epoch)).await {
+                    Reply::Done | Reply::Stale => {}
+                    Reply::Failed(why) | Reply::Unknown(why) => return Err(why),
+                }
+            }
             JobAction::Recover => {
                 let machine = CutoverMachine::recover(cx.job(), &reshard);
                 let mut tables = AbandonedAttempt(&cx.servers, plan()?);
@@ -48,7 +50,9 @@ pub(crate) async fn run(cx: JobContext) -> Result<(), ReshardError> {
             JobAction::Work => match cx.copying.clone().try_acquire_owned() {
                 Ok(permit) => work(&cx, plan()?, Some(permit)).await?,
                 Err(_) => {
-                    cx.report.publish_stage("waiting for other resharding jobs").await;
+                    cx.report
+                        .publish_stage("waiting for other resharding jobs")
+                        .await;
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
             },
@@ -79,7 +83,10 @@ async fn work(
     permit: Option<tokio::sync::OwnedSemaphorePermit>,
 ) -> Result<(), ReshardError> {
     // The previous driver may have stopped right after a cutover.
-    if let Some((catalog, reshard)) = cx.current().filter(|(_, reshard)| !reshard.phase.is_buffering()) {
+    if let Some((catalog, reshard)) = cx
+        .current()
+        .filter(|(_, reshard)| !reshard.phase.is_buffering())
+    {
         external_rename::rename_on_all((&cx.servers, &catalog), &reshard).await?;
     }
     let is_rollback = plan.serving == Layout::New;

@@ -1,9 +1,9 @@
 //! The resharding scheduler: every proxy looks for jobs without a driver and takes them over.
 
-use crate::server::connections::Servers;
 use crate::context::JobContext;
 use crate::job::execution::run;
 use crate::progress::ProgressReporter;
+use crate::server::connections::Servers;
 use catalog::{Command, JobId, ReshardStep};
 use meta_client::MetaService;
 use peers::Peers;

@@ -3,18 +3,18 @@
 //! sessions on the shard are killed before the catalog drops it.
 
 use crate::ReshardError;
-use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
+use crate::backfill::throttle::Throttle;
 use crate::clock::now_ms;
-use crate::server::connections::Servers;
 use crate::context::JobContext;
+use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
+use crate::cutover::backoff::AttemptSchedule;
 use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
-use crate::server::fencing::{Fence, find_unfenceable};
+use crate::model::table_names::quoted;
 use crate::preflight::local_objects::{default_databases, find_local_objects};
+use crate::server::connections::Servers;
+use crate::server::fencing::{Fence, find_unfenceable};
 use crate::server::table_locks::try_lock;
 use crate::state_machine::{CutoverMachine, Stage, should_end};
-use crate::model::table_names::quoted;
-use crate::cutover::backoff::AttemptSchedule;
-use crate::backfill::throttle::Throttle;
 use catalog::reshard::named_locks;
 use catalog::{Catalog, Reshard, ReshardPhase, ShardId, TableName};
 use shard::ServerConn;
@@ -44,7 +44,9 @@ pub(crate) async fn remove_shards(cx: &JobContext) -> Result<(), ReshardError> {
         if let Some(reason) = Throttle::pause_reason(&reshard.spec.limits) {
             cx.report.publish_stage(&reason).await;
         } else if cx.should_cut_over() && attempts.is_due() {
-            cx.report.publish_stage("waiting for sessions that use the shard").await;
+            cx.report
+                .publish_stage("waiting for sessions that use the shard")
+                .await;
             match attempt(cx, (&catalog, &reshard), &mut attempts).await? {
                 Ok(()) => return Ok(()),
                 Err(error) => cx.report.publish_error(&error).await,
@@ -76,7 +78,14 @@ async fn attempt(
         all,
         transactions_wait: attempts.transactions_wait(pause),
     };
-    match run_attempt(cx, CutoverMachine::begin(cx.job(), reshard), pause, &mut shards).await? {
+    match run_attempt(
+        cx,
+        CutoverMachine::begin(cx.job(), reshard),
+        pause,
+        &mut shards,
+    )
+    .await?
+    {
         AttemptOutcome::Committed(waited) => {
             tracing::info!(job = cx.job().0, ?waited, "removed a shard");
             cx.report.record_cutover(waited);
@@ -137,7 +146,11 @@ impl BufferedTables for ShardRemoval<'_> {
 
 /// Checks that every proxy that could use the shards can be fenced, and that no transaction or object depends
 /// on them.
-async fn check_removable(cx: &JobContext, catalog: &Catalog, reshard: &Reshard) -> Result<(), ReshardError> {
+async fn check_removable(
+    cx: &JobContext,
+    catalog: &Catalog,
+    reshard: &Reshard,
+) -> Result<(), ReshardError> {
     let leaves = &reshard.spec.leaves;
     if let Some(unfenceable) = find_unfenceable(&cx.servers, leaves, None).await? {
         return Err(ReshardError::new(unfenceable.why));
@@ -151,7 +164,10 @@ async fn check_removable(cx: &JobContext, catalog: &Catalog, reshard: &Reshard) 
         if let Some(why) = unresolved_transaction(&cx.servers, catalog, (*shard, STUCK)).await {
             return Err(ReshardError::new(why));
         }
-        if let Some(why) = find_local_objects(&cx.servers, catalog, *shard).await?.first() {
+        if let Some(why) = find_local_objects(&cx.servers, catalog, *shard)
+            .await?
+            .first()
+        {
             return Err(ReshardError::new(why));
         }
     }

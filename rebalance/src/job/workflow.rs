@@ -1,30 +1,30 @@
 //! The resharding workflow in one direction: backfill, catch-up, verification, and cutover when requested.
 
 use crate::ReshardError;
-use crate::cutover::attempt::{AttemptOutcome, run_attempt};
-use crate::cutover::table_stages::TableCutover;
-use crate::clock::now_ms;
-use crate::server::connections::Role;
-use crate::context::JobContext;
-use crate::backfill::copy_stream::{CopyStream, SharedState, StreamStates, mismatches_of};
-use crate::model::copy_plan::CopyPlan;
-use crate::cutover::operations::Cutover;
-use crate::backfill::row_diff::Mismatch;
-use crate::preflight::job_checks::server_obstacles;
-use crate::server::fencing::{Unfenceable, find_unfenceable};
-use crate::catch_up::binlog_reader::{ChangeQueue, read_binlog};
-use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
-use crate::model::table_names::Layout;
-use crate::cutover::backoff::AttemptSchedule;
-use crate::model::row_placement::RowPlacer;
-use crate::backfill::setup::prepare;
-use crate::progress::STAGE_READY;
-use crate::backfill::rate_limit::rest_time;
 use crate::backfill::checkpoint::Checkpoint;
-use crate::model::moving_table::MovingTable;
+use crate::backfill::copy_stream::{CopyStream, SharedState, StreamStates, mismatches_of};
+use crate::backfill::rate_limit::rest_time;
+use crate::backfill::row_diff::Mismatch;
+use crate::backfill::setup::prepare;
 use crate::backfill::throttle::Throttle;
+use crate::catch_up::binlog_reader::{ChangeQueue, read_binlog};
+use crate::clock::now_ms;
+use crate::context::JobContext;
+use crate::cutover::attempt::{AttemptOutcome, run_attempt};
+use crate::cutover::backoff::AttemptSchedule;
+use crate::cutover::operations::Cutover;
+use crate::cutover::table_stages::TableCutover;
+use crate::cutover::{blockers, external_rename};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::model::row_placement::RowPlacer;
+use crate::model::table_names::Layout;
+use crate::preflight::job_checks::server_obstacles;
+use crate::progress::STAGE_READY;
+use crate::server::connections::Role;
+use crate::server::fencing::{Unfenceable, find_unfenceable};
+use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
 use crate::verify::{PassProgress, Verifier, VerifyPass};
-use crate::cutover::{external_rename, blockers};
 use catalog::reshard::ReshardLimits;
 use catalog::{Reshard, ShardId};
 use futures_util::future::try_join_all;
@@ -117,7 +117,8 @@ impl<'c> Workflow<'c> {
             work_percent: Cell::new(100),
             relocation_lock: tokio::sync::Mutex::default(),
         });
-        let (mut streams, mut all, mut tasks) = (StreamStates::new(), BTreeMap::new(), JoinSet::new());
+        let (mut streams, mut all, mut tasks) =
+            (StreamStates::new(), BTreeMap::new(), JoinSet::new());
         for (source, position) in from {
             let changes = Rc::new(ChangeQueue::default());
             let log = cx.servers.open(source, Role::Binlog(source)).await?;
@@ -158,7 +159,10 @@ impl<'c> Workflow<'c> {
     }
 
     fn check(&self) -> Result<(), ReshardError> {
-        let failed = self.streams.values().find_map(|s| s.failed.borrow().clone());
+        let failed = self
+            .streams
+            .values()
+            .find_map(|s| s.failed.borrow().clone());
         failed.map_or(Ok(()), Err)
     }
 
@@ -171,7 +175,10 @@ impl<'c> Workflow<'c> {
                 return Ok(());
             };
             // A late proposal to buffer statements may predate this workflow.
-            if reshard.phase != self.began.phase || reshard.phase.is_buffering() || should_end(&reshard, now_ms()) {
+            if reshard.phase != self.began.phase
+                || reshard.phase.is_buffering()
+                || should_end(&reshard, now_ms())
+            {
                 self.tasks.shutdown().await;
                 return Ok(());
             }
@@ -183,7 +190,9 @@ impl<'c> Workflow<'c> {
                 }
                 None => self.throttle.stop(),
             }
-            report.update(&self.shared, &self.streams, &self.changes).await;
+            report
+                .update(&self.shared, &self.streams, &self.changes)
+                .await;
             self.check_fencing().await;
             let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
             self.restart_verification(&reshard);
@@ -259,7 +268,9 @@ impl<'c> Workflow<'c> {
         }
         self.fencing = match (unfenceable, before) {
             (Ok(None), _) => Fencing::All(now),
-            (Ok(Some(unfenceable)), _) | (Err(_), Some(unfenceable)) => Fencing::NotAll(now, unfenceable),
+            (Ok(Some(unfenceable)), _) | (Err(_), Some(unfenceable)) => {
+                Fencing::NotAll(now, unfenceable)
+            }
             (Err(e), None) => Fencing::Unknown(e.to_string()),
         };
     }
@@ -290,7 +301,10 @@ impl<'c> Workflow<'c> {
     }
 
     /// Returns a known obstacle to the cutover, without buffering any statement.
-    async fn obstacle(&self, attempts: &AttemptSchedule) -> Result<Option<ReshardError>, ReshardError> {
+    async fn obstacle(
+        &self,
+        attempts: &AttemptSchedule,
+    ) -> Result<Option<ReshardError>, ReshardError> {
         let cx = self.cx;
         if let Fencing::Unknown(why) | Fencing::NotAll(_, Unfenceable { why, .. }) = &self.fencing {
             return Ok(Some(ReshardError::new(why.clone())));
@@ -299,7 +313,9 @@ impl<'c> Workflow<'c> {
             && blockers::any(&cx.peers, cx.job(), age).await
         {
             let error = ReshardError::new("a transaction still uses the tables");
-            return Ok(Some(blockers::with_blocker(&cx.peers, cx.job(), error).await));
+            return Ok(Some(
+                blockers::with_blocker(&cx.peers, cx.job(), error).await,
+            ));
         }
         let Some((catalog, reshard)) = cx.current() else {
             return Ok(None);
@@ -309,7 +325,11 @@ impl<'c> Workflow<'c> {
     }
 
     /// Attempts a cutover; returns false if it was aborted and nothing has changed.
-    async fn attempt(&mut self, reshard: &Reshard, attempts: &mut AttemptSchedule) -> Result<bool, ReshardError> {
+    async fn attempt(
+        &mut self,
+        reshard: &Reshard,
+        attempts: &mut AttemptSchedule,
+    ) -> Result<bool, ReshardError> {
         let (cx, shared) = (self.cx, self.shared.clone());
         if let Some(obstacle) = self.obstacle(attempts).await? {
             cx.report.record_abort(&obstacle);
@@ -350,7 +370,12 @@ impl<'c> Workflow<'c> {
                 cx.report.record_cutover(waited);
                 self.tasks.shutdown().await;
                 if let Some((catalog, reshard)) = cx.current() {
-                    external_rename::rename_with_retries((&cx.servers, &catalog), &reshard, &cx.report).await;
+                    external_rename::rename_with_retries(
+                        (&cx.servers, &catalog),
+                        &reshard,
+                        &cx.report,
+                    )
+                    .await;
                 }
                 Ok(true)
             }
@@ -375,10 +400,14 @@ impl<'c> Workflow<'c> {
         let again = Workflow::begin(self.cx, self.plan.clone(), None).await?;
         let again = again.ok_or_else(|| ReshardError::new("the binary log has lost changes"))?;
         let is_rollback = self.plan.serving == Layout::New;
-        let is_unsure = |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
+        let is_unsure =
+            |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
         if !self.plan.tables.iter().any(is_unsure) {
             // Interrupted writes are repeated, and the server repeats its warnings.
-            again.shared.needs_verification.set(self.shared.needs_verification.get());
+            again
+                .shared
+                .needs_verification
+                .set(self.shared.needs_verification.get());
         }
         // The tables were verified before the attempt, and still are unless the backfill restarts.
         let is_backfilled = again.streams.values().all(|s| s.is_backfilled());

@@ -2,11 +2,15 @@
 
 use catalog::group::Bounds;
 use catalog::slot::SLOTS;
-use catalog::{FunctionKind, Placement, ShardId, Sharding, BoundLiteral};
+use catalog::{BoundLiteral, FunctionKind, Placement, ShardId, Sharding};
 use std::collections::BTreeSet;
 
 /// Returns the shards whose rows differ between two placements of a table; `all` lists the cluster's shards.
-pub fn affected_shards(before: &Placement, after: &Placement, all: &[ShardId]) -> BTreeSet<ShardId> {
+pub fn affected_shards(
+    before: &Placement,
+    after: &Placement,
+    all: &[ShardId],
+) -> BTreeSet<ShardId> {
     if before == after {
         return BTreeSet::new();
     }
@@ -138,7 +142,10 @@ mod tests {
 
     fn of(before: &Placement, after: &Placement) -> Vec<u32> {
         let all = [1, 2, 3, 4].map(ShardId);
-        affected_shards(before, after, &all).iter().map(|s| s.0).collect()
+        affected_shards(before, after, &all)
+            .iter()
+            .map(|s| s.0)
+            .collect()
     }
 
     #[test]

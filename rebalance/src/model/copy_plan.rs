@@ -1,9 +1,9 @@
 //! The copy plan of a job: its moving tables and the shards involved, in the current direction.
 
-use crate::model::foreign_key_rules::{check_foreign_keys, register_cascades};
 use crate::model::affected_shards::shards_with;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::foreign_key_rules::{check_foreign_keys, register_cascades};
 use crate::model::moving_table::{MovingTable, moving_table};
+use crate::model::table_names::{Layout, quoted};
 use catalog::reshard::TableMove;
 use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
 use router::views::Views;

@@ -52,7 +52,10 @@ impl CrossEngine {
         if c.generated.is_some() && self.is_rollback && (!is_stored_generated(c) || has_json()) {
             return None;
         }
-        let next = self.translation.definition(!self.is_rollback).column(&c.name);
+        let next = self
+            .translation
+            .definition(!self.is_rollback)
+            .column(&c.name);
         if c.base_type() != "json" && next.is_some_and(|n| n.base_type() == "json") {
             // MySQL stores the parsed document rather than its text, as it would have for the original
             // writer.

@@ -1,14 +1,17 @@
 //! Validates the foreign keys among a job's tables, and records the cascades that catch-up must track.
 
 use crate::model::cascade::Cascade;
-use crate::model::primary_key::PrimaryKey;
 use crate::model::moving_table::MovingTable;
+use crate::model::primary_key::PrimaryKey;
 use catalog::definition::{Action, ForeignKey};
 use catalog::{Catalog, Placement, SameName, TableName};
 use std::mem::discriminant;
 
 /// Records each cascading foreign key at its parent table. Fails if catch-up could not track a cascade.
-pub(crate) fn register_cascades(catalog: &Catalog, tables: &mut [MovingTable]) -> Result<(), String> {
+pub(crate) fn register_cascades(
+    catalog: &Catalog,
+    tables: &mut [MovingTable],
+) -> Result<(), String> {
     for n in 0..tables.len() {
         let keys = tables[n].foreign_keys.clone();
         for key in keys.iter().filter(|k| k.changes_rows()) {
@@ -23,14 +26,18 @@ pub(crate) fn register_cascades(catalog: &Catalog, tables: &mut [MovingTable]) -
             if actions.contains(&Action::SetDefault) {
                 return Err(refused("and SET DEFAULT cannot be tracked".to_string()));
             }
-            let parent = tables.iter().position(|t| t.name == key.table && !t.keeps_source);
+            let parent = tables
+                .iter()
+                .position(|t| t.name == key.table && !t.keeps_source);
             let parent = parent.filter(|p| move_together(catalog, &tables[*p], &tables[n]));
             let Some(parent) = parent else {
                 let why = format!("and {} does not move in the same way", key.table);
                 return Err(refused(why));
             };
             if let Some(next) = chained_cascade(tables, &tables[n].name, key) {
-                return Err(refused(format!("and the change cascades further through {next}")));
+                return Err(refused(format!(
+                    "and the change cascades further through {next}"
+                )));
             }
             let its = catalog.tables.get(&key.table);
             let its = its.ok_or_else(|| format!("there is no table {}", key.table))?;
@@ -76,7 +83,9 @@ pub(crate) fn check_foreign_keys(catalog: &Catalog, tables: &[MovingTable]) -> R
             continue;
         }
         for key in &child.foreign_keys {
-            let parent = tables.iter().find(|t| t.name == key.table && !t.keeps_source);
+            let parent = tables
+                .iter()
+                .find(|t| t.name == key.table && !t.keeps_source);
             let holders = parent.map_or(&[][..], |p| &p.holders);
             if !holders.iter().all(|s| child.holders.contains(s)) {
                 return Err(format!(

@@ -1,9 +1,9 @@
 //! Describes a table that a job moves, in the direction in which rows are currently copied.
 
+use crate::model::affected_shards::affected_shards;
 use crate::model::cascade::Cascade;
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
-use crate::model::affected_shards::affected_shards;
 use crate::model::table_names::{Layout, quoted};
 use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::reshard::TableMove;
@@ -59,11 +59,7 @@ pub(crate) struct MovingTable {
 }
 
 /// Returns the affected shards that have the table under this placement.
-fn holders(
-    catalog: &Catalog,
-    placement: &Placement,
-    affected: &BTreeSet<ShardId>,
-) -> Vec<ShardId> {
+fn holders(catalog: &Catalog, placement: &Placement, affected: &BTreeSet<ShardId>) -> Vec<ShardId> {
     let has = |s: &&ShardId| match placement {
         Placement::Single(own) | Placement::View(own) => *s == own,
         Placement::Reference | Placement::Sharded(_) => !catalog.external_servers.contains_key(s),
@@ -133,7 +129,12 @@ pub(crate) fn moving_table(
     };
     let column = |name: &str| {
         let found = stored.iter().position(|c| c.is_name(name));
-        found.ok_or_else(|| format!("{}: the sharding column {name} is not a stored column", moved.name))
+        found.ok_or_else(|| {
+            format!(
+                "{}: the sharding column {name} is not a stored column",
+                moved.name
+            )
+        })
     };
     let sharding_columns = sharding.iter().map(|k| column(&k.name));
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
@@ -175,7 +176,10 @@ impl MovingTable {
 
     /// Returns the message for a row whose mismatch prevents the cutover.
     pub(crate) fn mismatch_message(&self, row: &str) -> String {
-        let text = format!("the serving and shadow tables of {} differ in the row {row}", self.name);
+        let text = format!(
+            "the serving and shadow tables of {} differ in the row {row}",
+            self.name
+        );
         match self.stored_generated.is_empty() {
             true => text,
             false => format!(

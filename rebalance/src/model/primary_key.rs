@@ -149,7 +149,9 @@ impl PartKind {
                 format!("'{}'", Ipv4Addr::from(zero_padded::<4>(b)?))
             }
             // The binlog has display order, not the byte order in which some UUID versions are stored.
-            (PartKind::Uuid, FieldValue::Bytes(b)) => format!("'{}'", hex(&zero_padded::<16>(b)?, 0)),
+            (PartKind::Uuid, FieldValue::Bytes(b)) => {
+                format!("'{}'", hex(&zero_padded::<16>(b)?, 0))
+            }
             (PartKind::Signed, FieldValue::Integer { raw, bytes }) => {
                 let unused = 64 - 8 * u32::from(bytes);
                 ((raw << unused) as i64 >> unused).to_string()

@@ -28,7 +28,11 @@ pub(crate) enum Destination {
 
 impl RowPlacer {
     /// Returns the destination of the stream's current row.
-    pub(crate) fn of(&self, table: &MovingTable, rows: &RowStream) -> Result<Destination, ReshardError> {
+    pub(crate) fn of(
+        &self,
+        table: &MovingTable,
+        rows: &RowStream,
+    ) -> Result<Destination, ReshardError> {
         let sharding = match &table.to {
             Placement::Sharded(sharding) => sharding,
             _ => return Ok(Destination::To(table.targets.iter().copied().collect())),

@@ -24,14 +24,20 @@ pub fn spread(
             let names = parts.iter().map(|p| (p.name.as_str(), p.shard));
             let assignments = spread_partitions(names, shards, weights);
             let mut parts = parts.clone();
-            parts.iter_mut().zip(assignments).for_each(|(p, s)| p.shard = s);
+            parts
+                .iter_mut()
+                .zip(assignments)
+                .for_each(|(p, s)| p.shard = s);
             Ok(Function::Range(parts))
         }
         Function::List(parts) => {
             let names = parts.iter().map(|p| (p.name.as_str(), p.shard));
             let assignments = spread_partitions(names, shards, weights);
             let mut parts = parts.clone();
-            parts.iter_mut().zip(assignments).for_each(|(p, s)| p.shard = s);
+            parts
+                .iter_mut()
+                .zip(assignments)
+                .for_each(|(p, s)| p.shard = s);
             Ok(Function::List(parts))
         }
     }
@@ -123,7 +129,8 @@ fn spread_partitions<'p>(
             break;
         };
         let gap = most - load[&to];
-        let here = (0..parts.len()).filter(|n| assignments[*n] == from && weight(parts[*n].0) < gap);
+        let here =
+            (0..parts.len()).filter(|n| assignments[*n] == from && weight(parts[*n].0) < gap);
         let best = here.min_by_key(|n| gap.abs_diff(2 * weight(parts[*n].0)));
         let Some(best) = best else { break };
         assignments[best] = to;
@@ -181,7 +188,11 @@ mod tests {
         assert_eq!(moved(&four, &back), 2 * quarter);
         let three = spread(&four, &[1, 3, 4].map(ShardId), &PartitionWeights::new()).unwrap();
         assert_eq!(sizes(&three).values().sum::<usize>(), usize::from(SLOTS));
-        assert_eq!(moved(&four, &three), quarter, "only the necessary slots move");
+        assert_eq!(
+            moved(&four, &three),
+            quarter,
+            "only the necessary slots move"
+        );
         assert_eq!(
             spread(&three, &[1, 3, 4].map(ShardId), &PartitionWeights::new()),
             Ok(three)

@@ -3,7 +3,7 @@
 
 use catalog::function::{HashPartition, ListPartition, RangePartition};
 use catalog::slot::SLOTS;
-use catalog::{Function, KeyType, KeyValue, ShardId, Sharding, BoundLiteral};
+use catalog::{BoundLiteral, Function, KeyType, KeyValue, ShardId, Sharding};
 use std::ops::{Range, RangeInclusive};
 
 /// Returns the partition function with one key moved to shard `to`, and a message suffix that says which
@@ -198,7 +198,11 @@ mod tests {
         };
         assert_eq!(parts(0, 9), [(1, 9), (16_384, 1)]);
         assert_eq!(parts(16_383, 9), [(16_383, 1), (16_384, 9)]);
-        assert_eq!(parts(7, 1), [(16_384, 1)], "the slot is already on that shard");
+        assert_eq!(
+            parts(7, 1),
+            [(16_384, 1)],
+            "the slot is already on that shard"
+        );
     }
 
     #[test]

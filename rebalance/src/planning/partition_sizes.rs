@@ -2,10 +2,10 @@
 //! sample of the sharding keys shows how that divides.
 
 use crate::ReshardError;
+use crate::model::row_placement::RowPlacer;
+use crate::model::table_names::quoted;
 use crate::planning::balancing::PartitionWeights;
 use crate::server::connections::Servers;
-use crate::model::table_names::quoted;
-use crate::model::row_placement::RowPlacer;
 use catalog::{FunctionKind, JobId, Sharding, Table};
 use futures_util::future::try_join_all;
 use meta_client::MetaService;

@@ -2,16 +2,16 @@
 //! anything.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
-use crate::model::copy_plan::CopyPlan;
 use crate::cutover::operations::lock_tables;
+use crate::model::copy_plan::CopyPlan;
 use crate::preflight::job_checks::server_obstacles;
+use crate::progress::STAGE_READY;
+use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::table_locks::wait_briefly;
-use crate::progress::STAGE_READY;
 use catalog::{Catalog, JobId, ShardId};
 use meta_client::MetaService;
-use peers::{Peers, BarrierTarget};
+use peers::{BarrierTarget, Peers};
 use shard::ShardDirectory;
 use std::sync::Arc;
 use std::time::Duration;

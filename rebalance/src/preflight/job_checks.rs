@@ -2,24 +2,24 @@
 //! anything changes.
 
 use crate::ReshardError;
-use crate::server::connections::Servers;
-use crate::model::copy_plan::CopyPlan;
-use crate::server::fencing::find_unfenceable;
 use crate::ddl::foreign_keys::inbound_foreign_keys;
-use crate::preflight::local_objects::find_local_objects;
-use crate::model::affected_shards::affected_shards;
-use crate::model::moving_table::MovingTable;
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
-use crate::ddl::{cross_engine, check_constraints, triggers};
+use crate::ddl::{check_constraints, cross_engine, triggers};
+use crate::model::affected_shards::affected_shards;
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::preflight::local_objects::find_local_objects;
+use crate::server::connections::Servers;
+use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
 use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
+use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
 use schema::foreign_key::{cross_shard_message, stays_on_one_shard};
 use schema::side_effects;
-use schema::temp_table::LOSSY_CHARSETS;
 use schema::size::table_size;
-use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
+use schema::temp_table::LOSSY_CHARSETS;
 use shard::ShardDirectory;
 use sql::Flavor;
 use std::collections::BTreeMap;
@@ -143,9 +143,7 @@ pub(crate) async fn server_obstacles(
     found.extend(cross_engine::find_obstacles(servers, catalog, plan).await?);
     let older = catalog.jobs.keys().find(|id| **id < servers.job);
     found.extend(older.map(|JobId(id)| {
-        format!(
-            "an earlier schema change is not finished: see job {id} in SHOW DDL JOBS"
-        )
+        format!("an earlier schema change is not finished: see job {id} in SHOW DDL JOBS")
     }));
     for moved in &reshard.spec.tables {
         found.extend(dependent_routine(servers, catalog, moved).await?);
@@ -166,7 +164,13 @@ async fn dependent_routine(
         return Ok(None);
     };
     let mut conn = servers.connect(*shard).await?;
-    let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Replicated, &SearchScope::Server).await?;
+    let found = blocking_dependents(
+        &mut conn,
+        &moved.name,
+        TableDistribution::Replicated,
+        &SearchScope::Server,
+    )
+    .await?;
     Ok(found.first().map(|first| {
         let (name, shard) = (&moved.name, &conn.shard);
         format!("the {first} uses {name} on {shard}: drop it first")
@@ -195,7 +199,13 @@ async fn unknown_view(
     };
     for shard in shards {
         let mut conn = servers.connect(shard).await?;
-        let found = blocking_dependents(&mut conn, &moved.name, TableDistribution::Sharded, &SearchScope::Server).await?;
+        let found = blocking_dependents(
+            &mut conn,
+            &moved.name,
+            TableDistribution::Sharded,
+            &SearchScope::Server,
+        )
+        .await?;
         if let Some(view) = found.iter().find(|object| !is_known(object)) {
             let (name, shard) = (&moved.name, &conn.shard);
             return Ok(Some(format!(
@@ -219,7 +229,9 @@ async fn estimate(
             (rows, bytes) = (rows + size.rows, bytes + size.bytes);
             let engine = size.engine;
             if !engine.eq_ignore_ascii_case("innodb") {
-                obstacles.push(format!("{name} uses the storage engine {engine}: use InnoDB"));
+                obstacles.push(format!(
+                    "{name} uses the storage engine {engine}: use InnoDB"
+                ));
             }
         }
     }
@@ -261,7 +273,8 @@ async fn check_server(
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
     let mut conn = servers.connect(shard).await?;
-    out.obstacles.extend(settings::check_variables(&mut conn).await?);
+    out.obstacles
+        .extend(settings::check_variables(&mut conn).await?);
     let user = servers.login(shard)?.user;
     let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
     let lacking = privileges::missing_privileges(&mut conn, &user, &names).await?;

@@ -98,15 +98,20 @@ impl Servers {
     }
 
     pub(crate) fn is_external(&self, shard: ShardId) -> bool {
-        self.meta.watch().borrow().external_servers.contains_key(&shard)
+        self.meta
+            .watch()
+            .borrow()
+            .external_servers
+            .contains_key(&shard)
     }
 
     /// Returns the most privileged login for a shard.
     pub(crate) fn login(&self, shard: ShardId) -> Result<Login, ReshardError> {
         let name = self.name(shard);
         let handle = self.shards.shard_or_external(&name);
-        let handle =
-            handle.ok_or_else(|| ReshardError::new(format!("this proxy has no account for shard {name}")))?;
+        let handle = handle.ok_or_else(|| {
+            ReshardError::new(format!("this proxy has no account for shard {name}"))
+        })?;
         Ok(handle.privileged_login().clone())
     }
 
@@ -140,7 +145,11 @@ impl Servers {
     }
 
     /// Opens the connection for a role, first killing any connection that has that role.
-    pub(crate) async fn open(&self, shard: ShardId, role: Role) -> Result<ServerConn, ReshardError> {
+    pub(crate) async fn open(
+        &self,
+        shard: ShardId,
+        role: Role,
+    ) -> Result<ServerConn, ReshardError> {
         let mut conn = self.connect(shard).await?;
         let get = format!("SELECT GET_LOCK({}, 0)", role.lock(self.job));
         if conn.run(&get).await?.number() != Some(1) {
@@ -160,7 +169,11 @@ impl Servers {
 
     /// Kills all connections of a previous driver or an aborted attempt on a shard, so that a stale row
     /// cannot overwrite a newer one.
-    pub(crate) async fn kill_all(&self, shard: ShardId, sources: &[ShardId]) -> Result<(), ReshardError> {
+    pub(crate) async fn kill_all(
+        &self,
+        shard: ShardId,
+        sources: &[ShardId],
+    ) -> Result<(), ReshardError> {
         let mut conn = self.connect(shard).await?;
         self.kill_others(&mut conn, &Role::all(sources)).await
     }

@@ -86,7 +86,10 @@ impl Fence {
     }
 
     /// Terminates the accounts of deregistered proxies.
-    pub(crate) async fn fence_deregistered(&mut self, servers: &Servers) -> Result<(), ReshardError> {
+    pub(crate) async fn fence_deregistered(
+        &mut self,
+        servers: &Servers,
+    ) -> Result<(), ReshardError> {
         let mut seen = Vec::new();
         for (n, manager) in self.managers.iter_mut().enumerate() {
             let mut there: Vec<u64> = manager

@@ -71,7 +71,11 @@ impl Replicas {
     }
 
     /// Lists a primary's replicas. They accept the primary's login, because accounts are replicated.
-    async fn list(&self, shard: ShardId, conn: &mut ServerConn) -> Result<Vec<Replica>, ReshardError> {
+    async fn list(
+        &self,
+        shard: ShardId,
+        conn: &mut ServerConn,
+    ) -> Result<Vec<Replica>, ReshardError> {
         let primary = self.servers.login(shard)?;
         let sql = match conn.version.contains("MariaDB") {
             true => "SHOW SLAVE HOSTS",

@@ -13,7 +13,11 @@ const REQUIRED: [(&str, &str, &str); 6] = [
         "ROW",
         "statement-based logging does not identify the changed rows",
     ),
-    ("log_bin_compress", "OFF", "a compressed binary log cannot be read"),
+    (
+        "log_bin_compress",
+        "OFF",
+        "a compressed binary log cannot be read",
+    ),
     (
         "binlog_transaction_compression",
         "OFF",

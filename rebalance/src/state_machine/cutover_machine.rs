@@ -156,9 +156,7 @@ impl CutoverMachine {
                 Some(next) => self.run(next),
                 None => self.commit(at, now_ms, 0),
             },
-            (State::Running(Stage::Drain(_) | Stage::Fence), Failed(why)) => {
-                self.abort(why, false)
-            }
+            (State::Running(Stage::Drain(_) | Stage::Fence), Failed(why)) => self.abort(why, false),
             (State::Running(_) | State::Committing { .. }, Failed(why)) => self.abort(why, true),
             (State::Committing { tries }, Stale) if tries < TRIES_MAX => {
                 self.commit(at, now_ms, tries)
@@ -196,7 +194,10 @@ impl CutoverMachine {
     fn commit(&mut self, (job, epoch): (&Reshard, u64), at_ms: u64, tries: u32) -> Task {
         // The commit is bound to the epoch, so no cutover follows an acknowledged pause.
         if job.spec.limits.paused {
-            return self.abort(ReshardError::new("the job was paused before the cutover was committed"), true);
+            return self.abort(
+                ReshardError::new("the job was paused before the cutover was committed"),
+                true,
+            );
         }
         self.state = State::Committing { tries: tries + 1 };
         let (step, epoch) = (ReshardStep::Cutover { at_ms }, Some(epoch));

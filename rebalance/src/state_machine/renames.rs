@@ -24,8 +24,12 @@ pub struct ExistingNames {
 
 /// Returns the (from, to) pairs of one `RENAME TABLE`; empty if nothing was renamed. In the cutover the shard
 /// `gives` up a serving table, `gets` a new one, or both.
-pub fn revert_renames(there: ExistingNames, gives: bool, gets: bool) -> &'static [(CutoverName, CutoverName)] {
-    use CutoverName::{Away, Shadow, Own};
+pub fn revert_renames(
+    there: ExistingNames,
+    gives: bool,
+    gets: bool,
+) -> &'static [(CutoverName, CutoverName)] {
+    use CutoverName::{Away, Own, Shadow};
     match gives {
         true if there.away && there.own => &[(Own, Shadow), (Away, Own)],
         true if there.away => &[(Away, Own)],

@@ -1,5 +1,5 @@
-//! Models a proxy that drives the job, one request at a time: the counterpart of `rebalance/src/job/execution.rs` and
-//! `rebalance/src/cutover/attempt.rs`.
+//! Models a proxy that drives the job, one request at a time: the counterpart of
+//! `rebalance/src/job/execution.rs` and `rebalance/src/cutover/attempt.rs`.
 
 use crate::Bug;
 use crate::rng::Delivery;
@@ -8,7 +8,9 @@ use crate::shards::{Rename, SHARDS};
 use crate::world::{Late, Proxy, World};
 use catalog::ReshardStep;
 use meta_client::MetaError;
-use rebalance::state_machine::{JobAction, CutoverName, Reply, Stage, CutoverMachine, Task, wants_cutover, revert_renames};
+use rebalance::state_machine::{
+    CutoverMachine, CutoverName, JobAction, Reply, Stage, Task, revert_renames, wants_cutover,
+};
 
 pub(crate) struct Attempt {
     machine: CutoverMachine,
@@ -40,7 +42,9 @@ impl World {
             Task::Run(_) if self.rng.fault_once_in(16) => Some(reply(false)),
             Task::Run(stage) => self.run(stage, &mut attempt),
             Task::Abort { needs_revert: true } => self.revert(n, &mut attempt),
-            Task::Abort { needs_revert: false } => Some(Reply::Done),
+            Task::Abort {
+                needs_revert: false,
+            } => Some(Reply::Done),
             Task::End(_) => return Ok(()),
         };
         if let Some(reply) = reply {
@@ -126,7 +130,9 @@ impl World {
         }
         let response = match delivery {
             Delivery::Fine | Delivery::Twice => self.service.apply(&proposal)?,
-            _ if is_last && self.bug == Some(Bug::TakesTimeoutForRefusal) => return Ok(reply(false)),
+            _ if is_last && self.bug == Some(Bug::TakesTimeoutForRefusal) => {
+                return Ok(reply(false));
+            }
             Delivery::RequestLost | Delivery::ResponseLost => Err(no_response()),
             Delivery::Late => {
                 self.late.push(Late::Proposal(proposal));
@@ -201,7 +207,12 @@ impl World {
     }
 
     /// Sends a RENAME; returns true if an OK was received.
-    fn rename(&mut self, shard: usize, attempt: &Attempt, pairs: &'static [(CutoverName, CutoverName)]) -> bool {
+    fn rename(
+        &mut self,
+        shard: usize,
+        attempt: &Attempt,
+        pairs: &'static [(CutoverName, CutoverName)],
+    ) -> bool {
         let rename = Rename {
             shard,
             conn: attempt.conns[shard],

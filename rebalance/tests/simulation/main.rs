@@ -1,5 +1,5 @@
-//! Simulates resharding on model shards with the real catalog and the real [`rebalance::state_machine`], while
-//! applications write, a DBA changes the goal, proxies freeze and are fenced, and messages are lost,
+//! Simulates resharding on model shards with the real catalog and the real [`rebalance::state_machine`],
+//! while applications write, a DBA changes the goal, proxies freeze and are fenced, and messages are lost,
 //! duplicated or delayed. `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and
 //! `SHARDWRIGHT_SEED=n` runs it alone.
 #![allow(clippy::unwrap_used, clippy::panic)]
@@ -51,7 +51,11 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
     };
     until(&mut world, is_at_goal, "the job does not reach its goal")?;
     world.admin_command(ReshardStep::SetGoal(Goal::Finished))?;
-    until(&mut world, |w| w.service.job().is_none(), "the job does not end")?;
+    until(
+        &mut world,
+        |w| w.service.job().is_none(),
+        "the job does not end",
+    )?;
     world.check_end()?;
     Ok(world.service.switches)
 }

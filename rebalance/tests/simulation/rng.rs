@@ -22,7 +22,10 @@ impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         let state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
         let faults_disabled = false;
-        Self { state, faults_disabled }
+        Self {
+            state,
+            faults_disabled,
+        }
     }
 
     pub(crate) fn below(&mut self, n: usize) -> usize {
@@ -38,7 +41,7 @@ impl Rng {
     }
 
     pub(crate) fn delivery(&mut self) -> Delivery {
-        use Delivery::{ResponseLost, Fine, Late, RequestLost, Twice};
+        use Delivery::{Fine, Late, RequestLost, ResponseLost, Twice};
         match self.fault_once_in(4) {
             true => [RequestLost, ResponseLost, Late, Late, Twice][self.below(5)],
             false => Fine,

@@ -1,6 +1,6 @@
 //! Models the metadata service: the real catalog, with its history of epochs.
 
-use catalog::reshard::{Goal, TableMove, NewReshard, ReshardLimits};
+use catalog::reshard::{Goal, NewReshard, ReshardLimits, TableMove};
 use catalog::{
     Catalog, Command, JobId, Placement, Rejected, Reshard, ReshardStep, ShardId, Table,
     TableDefinition, TableId, TableName,
@@ -105,9 +105,15 @@ impl Service {
             }
             ReshardStep::Cutover { .. } => self.switches += 1,
             ReshardStep::StartCleanup
-                if !matches!(JobAction::of(&before, self.now_ms), JobAction::End | JobAction::CleanUp) =>
+                if !matches!(
+                    JobAction::of(&before, self.now_ms),
+                    JobAction::End | JobAction::CleanUp
+                ) =>
             {
-                return Err(format!("the job ended while its goal was {:?}", before.spec.goal));
+                return Err(format!(
+                    "the job ended while its goal was {:?}",
+                    before.spec.goal
+                ));
             }
             _ => {}
         }

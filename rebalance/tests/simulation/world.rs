@@ -105,10 +105,14 @@ impl World {
             10..16 if self.proxies[n].is_frozen && self.proxies[n].is_registered => self.replace(n),
             16..20 => self.service.next_epoch(),
             20..26 => {
-                use Goal::{Finished, Ready, CutOver, RolledBack};
+                use Goal::{CutOver, Finished, Ready, RolledBack};
                 let goals = [Ready, CutOver, CutOver, RolledBack, RolledBack];
                 let goal = goals[self.rng.below(goals.len())];
-                let goal = if self.rng.fault_once_in(30) { Finished } else { goal };
+                let goal = if self.rng.fault_once_in(30) {
+                    Finished
+                } else {
+                    goal
+                };
                 self.admin_command(ReshardStep::SetGoal(goal))?;
             }
             26..30 => {
@@ -179,7 +183,10 @@ impl World {
         let proxy = &mut self.proxies[n];
         let Some(statement) = proxy.statement.take() else {
             let (catalog, key) = (&proxy.catalog, self.rng.below(KEYS));
-            let is_held = catalog.reshards.values().any(|job| job.phase.is_buffering());
+            let is_held = catalog
+                .reshards
+                .values()
+                .any(|job| job.phase.is_buffering());
             proxy.statement = (!is_held).then(|| Statement {
                 key,
                 shard: self.shards.place(key, serves_new(catalog)),

@@ -208,7 +208,9 @@ fn users_with_passwords(c: &mut Cursor<'_>) -> ParseResult<Vec<(NamedUser, Secre
 fn secret(c: &mut Cursor<'_>) -> ParseResult<Secret> {
     if c.eat("BY") {
         let hashed = c.eat("PASSWORD");
-        let text = c.string().ok_or("passwords that are not plain string literals")?;
+        let text = c
+            .string()
+            .ok_or("passwords that are not plain string literals")?;
         return Ok(if hashed {
             Secret::Hash(text)
         } else {
@@ -219,7 +221,9 @@ fn secret(c: &mut Cursor<'_>) -> ParseResult<Secret> {
     let plugin = c.name_or_string().ok_or(SYNTAX)?;
     let plugins = ["mysql_native_password", "caching_sha2_password"];
     if !plugins.iter().any(|p| plugin.eq_ignore_ascii_case(p)) {
-        return Err("authentication plugins other than mysql_native_password and caching_sha2_password");
+        return Err(
+            "authentication plugins other than mysql_native_password and caching_sha2_password",
+        );
     }
     if c.eat("BY") {
         return c.string().map(Secret::Password).ok_or(SYNTAX);
@@ -296,7 +300,8 @@ fn grant_or_revoke(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountState
     }
     let with_grant_option = !revoke && c.eat_all(&["WITH", "GRANT", "OPTION"]);
     // A superuser can always grant privileges, so only there is the option accepted.
-    if with_grant_option && !(granted == GrantedPrivileges::All && database.as_deref() == Some("*")) {
+    if with_grant_option && !(granted == GrantedPrivileges::All && database.as_deref() == Some("*"))
+    {
         return Err("WITH GRANT OPTION other than with ALL PRIVILEGES ON *.*");
     }
     let statement = AccountStatement::Privileges {

@@ -103,17 +103,23 @@ fn kinds(list: &[u8]) -> impl Iterator<Item = Option<Kind>> {
 
 fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str> {
     const TYPE_MISMATCH: &str = "the value types reported by the server do not match its text";
-    let tree = str::from_utf8(text).ok().and_then(Tree::of).ok_or(TYPE_MISMATCH)?;
+    let tree = str::from_utf8(text)
+        .ok()
+        .and_then(Tree::of)
+        .ok_or(TYPE_MISMATCH)?;
     let mut lists = types.map(kinds);
     let (mut sql, mut tables_cost) = (String::new(), 0);
     for (n, list) in tree.in_wildcard_order() {
         let (kind, value) = (lists[list].next().flatten(), tree.text_of(n));
-        let kind = kind.filter(|k| k.matches_text(value)).ok_or(TYPE_MISMATCH)?;
+        let kind = kind
+            .filter(|k| k.matches_text(value))
+            .ok_or(TYPE_MISMATCH)?;
         if kind.round_trips(value) {
             continue;
         }
         let exact = kind.expression(value);
-        let (exact, cost) = exact.ok_or("it contains a value that no SQL expression can reproduce")?;
+        let (exact, cost) =
+            exact.ok_or("it contains a value that no SQL expression can reproduce")?;
         let path = scalar::hex(tree.path_of(n).as_bytes());
         sql += &format!(",_utf8mb4 x'{path}',{exact}");
         tables_cost += cost;
@@ -139,7 +145,12 @@ mod tests {
 
     /// Returns the form of a document. `types` uses type names in place of the numbers that a server sends.
     fn form(types: &str, text: &str) -> DocumentForm {
-        let number = |name: &str| TYPE_NAMES.iter().position(|n| n.0 == name).map_or(0, |n| n + 1);
+        let number = |name: &str| {
+            TYPE_NAMES
+                .iter()
+                .position(|n| n.0 == name)
+                .map_or(0, |n| n + 1)
+        };
         let list = |list: &str| {
             let names = list.split(',').filter(|n| !n.is_empty());
             format!("{:?}", Vec::from_iter(names.map(number)))

@@ -35,7 +35,9 @@ pub(crate) fn parse(mut c: Cursor<'_>) -> Statement {
     let is_enclosed = c.eat_op(Op::LParen);
     let target = target(&mut c).filter(|_| !is_enclosed || c.eat_op(Op::RParen));
     match target {
-        Some(_) => expect_end(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause),
+        Some(_) => {
+            expect_end(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause)
+        }
         None => Statement::Kill { query, target },
     }
 }

@@ -7,7 +7,7 @@ mod error;
 
 pub use error::LexError;
 
-use crate::mode::{NonAscii, CLAUSE_VERSION, Flavor, LexMode};
+use crate::mode::{CLAUSE_VERSION, Flavor, LexMode, NonAscii};
 
 /// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

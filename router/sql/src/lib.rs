@@ -6,7 +6,6 @@
 //! AST: rewrites are spliced into the original text.
 
 pub mod account;
-pub mod status_counter;
 pub mod cursor;
 pub mod ddl;
 pub mod diagnostics;
@@ -32,11 +31,12 @@ pub mod show;
 pub mod splice;
 pub mod split;
 pub mod statement;
+pub mod status_counter;
 pub mod transaction;
 pub mod user_variable;
 
 pub use ident::ObjectName;
 pub use lexer::{LexError, Lexed, Op, Token, TokenKind};
-pub use mode::{NonAscii, Flavor, LexMode};
+pub use mode::{Flavor, LexMode, NonAscii};
 pub use outline::{Outline, TokenRange};
 pub use statement::{Statement, classify};

@@ -66,7 +66,9 @@ impl LexMode {
                 "NO_BACKSLASH_ESCAPES" => mode.no_backslash_escapes = true,
                 "PIPES_AS_CONCAT" => mode.pipes_as_concat = true,
                 "IGNORE_SPACE" => mode.ignore_space = true,
-                "STRICT_TRANS_TABLES" | "STRICT_ALL_TABLES" | "TRADITIONAL" => mode.non_strict = false,
+                "STRICT_TRANS_TABLES" | "STRICT_ALL_TABLES" | "TRADITIONAL" => {
+                    mode.non_strict = false
+                }
                 "ANSI" | "MSSQL" | "DB2" | "POSTGRESQL" | "MAXDB" => {
                     mode.ansi_quotes = true;
                     mode.pipes_as_concat = true;

@@ -27,7 +27,13 @@ fn lower_case(c: char) -> char {
 /// Folds a name to lower case. Letters that servers may fold differently are left unchanged, so that such a
 /// name matches nothing in the catalog.
 pub fn folded(name: &str) -> String {
-    let fold = |c: char| if folds_consistently(c) { lower_case(c) } else { c };
+    let fold = |c: char| {
+        if folds_consistently(c) {
+            lower_case(c)
+        } else {
+            c
+        }
+    };
     name.chars().map(fold).collect()
 }
 

@@ -44,7 +44,9 @@ pub fn parse_using(mut c: Cursor<'_>) -> Option<Vec<UsingArgument<'_>>> {
             TokenKind::Int | TokenKind::Decimal | TokenKind::Float => as_written(),
             _ if is_signed => return None,
             TokenKind::UserVar => UsingArgument::Variable(written),
-            TokenKind::Str => UsingArgument::Value(ParameterValue::Text(unescape(written, c.mode)?.into())),
+            TokenKind::Str => {
+                UsingArgument::Value(ParameterValue::Text(unescape(written, c.mode)?.into()))
+            }
             _ if is_null => as_written(),
             _ => return None,
         });

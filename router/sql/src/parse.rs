@@ -5,15 +5,15 @@
 //! known to parse differently from MySQL. A statement with a hazard may be sent unchanged to a shard that has
 //! all its tables, but nothing is inferred from its conditions.
 
-mod update_delete;
 mod hazard;
+mod locking_clause;
 mod oracle_mode;
 mod prefix_operator;
-mod locking_clause;
+mod update_delete;
 
-pub use update_delete::verb_at;
 pub use hazard::ParseHazard;
 pub use oracle_mode::is_plain_select;
+pub use update_delete::verb_at;
 
 use self::hazard::hazard;
 use self::prefix_operator::{Prefix, operand_end};
@@ -22,11 +22,11 @@ use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
 use crate::name_case::stored_name;
-use update_delete::{joining_commas, parser_order, target_stars};
 use sqlparser::ast::Statement as Ast;
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
+use update_delete::{joining_commas, parser_order, target_stars};
 
 /// Maximum number of chained operators. These limits keep the recursive parser within its stack.
 const OPERATORS_MAX: usize = 5_000;
@@ -85,7 +85,10 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
     // Prefix operators whose operand is still open, each with the index of the operand's last token.
     let mut open: Vec<(Prefix, usize)> = Vec::new();
     for i in parser_order(text, tokens) {
-        if is_modifier(text, tokens, i) || stars.contains(&i) || locking_clause::is_dropped(text, tokens, i) {
+        if is_modifier(text, tokens, i)
+            || stars.contains(&i)
+            || locking_clause::is_dropped(text, tokens, i)
+        {
             continue;
         }
         let span = span(tokens[i]);
@@ -100,7 +103,8 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
         } else if is_mod_operator(text, tokens, i) {
             out.push(placed(Pt::Mod));
         } else {
-            let token = convert_reserved_word(text, tokens, i).or_else(|| convert(text, tokens[i], mode));
+            let token =
+                convert_reserved_word(text, tokens, i).or_else(|| convert(text, tokens[i], mode));
             out.extend(token.map(placed));
         }
         if let Some((prefix, _)) = open.pop_if(|(_, end)| *end == i) {

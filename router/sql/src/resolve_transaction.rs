@@ -1,7 +1,7 @@
 //! Parser for RESOLVE TRANSACTION, by which an operator decides an outcome that no server can determine.
 
 use crate::cursor::Cursor;
-use crate::shard_by::{ClauseError, require, expect_some};
+use crate::shard_by::{ClauseError, expect_some, require};
 
 /// `RESOLVE TRANSACTION 'name' UNDO | KEEP`.
 #[derive(Debug, Clone, PartialEq, Eq)]

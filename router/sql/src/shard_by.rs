@@ -134,7 +134,11 @@ pub(crate) fn expect_some<T>(
     })
 }
 
-pub(crate) fn require(c: &Cursor<'_>, matched: bool, expected: &'static str) -> Result<(), ClauseError> {
+pub(crate) fn require(
+    c: &Cursor<'_>,
+    matched: bool,
+    expected: &'static str,
+) -> Result<(), ClauseError> {
     expect_some(c, matched.then_some(()), expected)
 }
 
@@ -178,7 +182,11 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
     let has_key = !matches!(by, ShardBy::Reference | ShardBy::Single { .. });
     if has_key && c.eat("WITH") {
         let name = c.object_name();
-        with = Some(expect_some(c, name, "WITH must be followed by the table whose table group to join")?);
+        with = Some(expect_some(
+            c,
+            name,
+            "WITH must be followed by the table whose table group to join",
+        )?);
     }
     require(c, c.at_end(), "nothing may follow the SHARD BY clause")?;
     Ok(Rule { by, with })
@@ -291,7 +299,11 @@ fn tuple(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
             return Ok(out);
         }
         let matched = c.eat_op(Op::Comma);
-        require(c, matched, "a comma or the closing parenthesis of the values")?;
+        require(
+            c,
+            matched,
+            "a comma or the closing parenthesis of the values",
+        )?;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;
-use crate::shard_by::{ClauseError, require, expect_some};
+use crate::shard_by::{ClauseError, expect_some, require};
 use crate::{Op, TokenKind};
 
 /// A SHOW statement, classified by where its result comes from.
@@ -158,7 +158,11 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
         || c.eat_all(&["OPEN", "TABLES"])
     {
         let has_database = c.eat_one(&["FROM", "IN"]).is_some();
-        return Some(Show::Database(if has_database { Some(c.name()?) } else { None }));
+        return Some(Show::Database(if has_database {
+            Some(c.name()?)
+        } else {
+            None
+        }));
     }
     const SERVER_STATE: [&str; 10] = [
         "MASTER", "SLAVE", "REPLICA", "BINARY", "BINLOG", "RELAYLOG", "EXPLAIN", "ANALYZE",

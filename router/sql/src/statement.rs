@@ -2,7 +2,7 @@
 
 use crate::account::AccountStatement;
 use crate::cursor::Cursor;
-use crate::ddl::{Ddl, object_list, expect_end};
+use crate::ddl::{Ddl, expect_end, object_list};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
 use crate::kill::KillTarget;
@@ -282,7 +282,8 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
     }
     if at.eat("UNLOCK") {
         let has_tables = at.eat_one(&["TABLES", "TABLE"]).is_some();
-        let unlock = require(&at, has_tables, "TABLES").and(expect_end(at, Statement::UnlockTables));
+        let unlock =
+            require(&at, has_tables, "TABLES").and(expect_end(at, Statement::UnlockTables));
         return Some(unlock.unwrap_or_else(Statement::BadClause));
     }
     None

@@ -102,7 +102,12 @@ impl<'a> Builder<'a> {
     }
 
     /// Collects key constraints from the ON condition of a join of the tables `joined`.
-    pub(super) fn collect_on(&mut self, e: Option<&Expr>, side: Side<'_>, joined: &[TableInstanceId]) {
+    pub(super) fn collect_on(
+        &mut self,
+        e: Option<&Expr>,
+        side: Side<'_>,
+        joined: &[TableInstanceId],
+    ) {
         self.collect_constraints(e, side, Some(joined), false);
     }
 

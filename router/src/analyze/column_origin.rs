@@ -1,7 +1,7 @@
 //! Traces the columns of derived tables and CTEs to their origin.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{ItemKind, AnalyzedExpr, QueryId};
+use crate::analyze::block::{AnalyzedExpr, ItemKind, QueryId};
 use crate::analyze::instance::{HasColumn, Relation, TableInstanceId};
 use catalog::SameName;
 

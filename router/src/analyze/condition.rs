@@ -1,8 +1,8 @@
 //! Derives sharding key constraints from conditions with =, IN, BETWEEN, comparisons, AND and OR. Only
 //! certain constraints are derived.
 
-use crate::analyze::key_constraints::{Domain, KeyConstraints, KeyColumnRef, POINTS_MAX};
 use crate::analyze::instance::TableInstanceId;
+use crate::analyze::key_constraints::{Domain, KeyColumnRef, KeyConstraints, POINTS_MAX};
 use crate::analyze::scope::Scope;
 use crate::args::ValueSource;
 use smallvec::SmallVec;
@@ -162,8 +162,10 @@ impl ConstraintExtractor<'_, '_> {
         }
         let equal = matches!(op, BinaryOperator::Eq | BinaryOperator::Spaceship);
         if equal
-            && let (Some(a), Some(b)) =
-                (self.scope.constraint_column(left), self.scope.constraint_column(right))
+            && let (Some(a), Some(b)) = (
+                self.scope.constraint_column(left),
+                self.scope.constraint_column(right),
+            )
         {
             // Edges lead from the preserved side to the nullable side; in an inner join, both ways.
             let usable = *op == BinaryOperator::Eq && self.scope.is_compatible(a, b);

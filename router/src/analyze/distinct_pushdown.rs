@@ -4,7 +4,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{
-    Block, BlockId, Body, FromItem, Binding, ColumnRef, AnalyzedExpr, QueryPosition, Query, QueryId,
+    AnalyzedExpr, Binding, Block, BlockId, Body, ColumnRef, FromItem, Query, QueryId, QueryPosition,
 };
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::is_quiet;
@@ -48,10 +48,12 @@ impl<'a> Analysis<'a> {
         if matches!(query.body, Body::Block(_)) {
             expressions.extend(query.order_by.iter().map(|o| &o.value));
         }
-        let has_groups =
-            !block.group_by.is_empty() || expressions.iter().any(|p| self.properties(p).has_aggregate);
+        let has_groups = !block.group_by.is_empty()
+            || expressions.iter().any(|p| self.properties(p).has_aggregate);
         // An expression that is evaluated per row would raise its warning once per row.
-        let may_warn = |p: &&AnalyzedExpr<'a>| !self.properties(p).has_aggregate && !is_warning_free(p, definition);
+        let may_warn = |p: &&AnalyzedExpr<'a>| {
+            !self.properties(p).has_aggregate && !is_warning_free(p, definition)
+        };
         let repeats = !has_groups && (!block.having.is_empty() || !self.is_deduplicated(block, id));
         if repeats || expressions.iter().any(may_warn) || self.is_sorted_from_outside(query) {
             return None;
@@ -100,7 +102,8 @@ impl<'a> Analysis<'a> {
         out: &mut Vec<(String, bool)>,
     ) -> Option<()> {
         let properties = self.properties(expression);
-        let is_unknown = properties.has_window || properties.has_unknown_call || properties.is_unrecognized;
+        let is_unknown =
+            properties.has_window || properties.has_unknown_call || properties.is_unrecognized;
         if is_unknown || expression.has_unresolved || !expression.queries.is_empty() {
             return None;
         }
@@ -197,7 +200,8 @@ fn removes_duplicates(body: &Body<'_>, is_operand: &impl Fn(&Body<'_>) -> bool) 
         Body::Set {
             all, left, right, ..
         } => {
-            let below = removes_duplicates(left, is_operand).or_else(|| removes_duplicates(right, is_operand))?;
+            let below = removes_duplicates(left, is_operand)
+                .or_else(|| removes_duplicates(right, is_operand))?;
             Some(below || !all)
         }
         body => is_operand(body).then_some(false),

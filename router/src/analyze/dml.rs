@@ -154,7 +154,10 @@ fn record_dml_obstacles(
 }
 
 /// Checks that a write to a reference table has the same effect on every shard.
-pub(crate) fn check_reference_write(a: &Analysis<'_>, flags: StatementFlags) -> Result<(), Refusal> {
+pub(crate) fn check_reference_write(
+    a: &Analysis<'_>,
+    flags: StatementFlags,
+) -> Result<(), Refusal> {
     if a.any_placement(|p| !matches!(p, Placement::Reference)) {
         return Err(WriteError::ReferenceSources.into());
     }

@@ -1,6 +1,6 @@
 //! Analyzes expressions: their column references, calls, subqueries and token ranges.
 
-use crate::analyze::block::{Binding, ColumnRef, OrderItem, AnalyzedExpr, QueryPosition};
+use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, OrderItem, QueryPosition};
 use crate::analyze::builder::Builder;
 use crate::analyze::calls::Call;
 use crate::analyze::expr_children::{Part, boolean_searches, parts};
@@ -12,7 +12,11 @@ use sqlparser::tokenizer::Span;
 
 impl<'a> Builder<'a> {
     /// Analyzes an expression and its subqueries.
-    pub(super) fn expression(&mut self, expr: &'a Expr, tokens: Option<TokenRange>) -> AnalyzedExpr<'a> {
+    pub(super) fn expression(
+        &mut self,
+        expr: &'a Expr,
+        tokens: Option<TokenRange>,
+    ) -> AnalyzedExpr<'a> {
         self.expression_except(expr, tokens, &[])
     }
 
@@ -61,7 +65,11 @@ impl<'a> Builder<'a> {
             }
         }
         self.out.has_unknown_syntax |= expression.is_unrecognized;
-        let names = expression.columns.iter().flat_map(|c| &c.name).map(|i| i.span);
+        let names = expression
+            .columns
+            .iter()
+            .flat_map(|c| &c.name)
+            .map(|i| i.span);
         let spans = names.chain(values);
         expression.tokens = tokens.filter(|t| !t.is_empty() && self.covers(*t, spans));
         expression
@@ -127,7 +135,10 @@ impl<'a> Builder<'a> {
         if let Some(expr) = expr {
             self.split_conjuncts(expr, tokens, &mut conjuncts);
         }
-        conjuncts.into_iter().map(|(e, t)| self.predicate(e, t)).collect()
+        conjuncts
+            .into_iter()
+            .map(|(e, t)| self.predicate(e, t))
+            .collect()
     }
 
     /// Splits a condition into conjuncts, in both the AST and the tokens. AND chains can be long and are
@@ -184,7 +195,11 @@ impl<'a> Builder<'a> {
     }
 
     /// Analyzes a list of expressions.
-    pub(super) fn list(&mut self, list: &'a [Expr], content: Option<TokenRange>) -> Vec<AnalyzedExpr<'a>> {
+    pub(super) fn list(
+        &mut self,
+        list: &'a [Expr],
+        content: Option<TokenRange>,
+    ) -> Vec<AnalyzedExpr<'a>> {
         let ranges = self.ranges(content, list.len());
         list.iter()
             .zip(ranges)

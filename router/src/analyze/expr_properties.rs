@@ -1,7 +1,7 @@
 //! Properties of an expression that decide whether a shard can evaluate it row by row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Block};
 use crate::functions::Effects;
 
 /// The kinds of constructs that an expression contains.
@@ -55,7 +55,9 @@ impl<'a> Analysis<'a> {
 
     /// True if an aggregate or window function may combine rows of the block.
     pub(crate) fn combines_rows(&self, block: &Block<'a>) -> bool {
-        let may = |c: ExprProperties| c.has_aggregate || c.has_window || c.has_unknown_call || c.is_unrecognized;
+        let may = |c: ExprProperties| {
+            c.has_aggregate || c.has_window || c.has_unknown_call || c.is_unrecognized
+        };
         self.blocks.iter().any(|b| b.has_outer_aggregate)
             || self.block_properties(block).into_iter().any(may)
     }

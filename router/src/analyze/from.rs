@@ -5,8 +5,8 @@ use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, QueryPosition};
 use crate::analyze::builder::Builder;
 use crate::analyze::condition::Side;
 use crate::analyze::expr_children::is_name;
-use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::instance::{HasColumn, Relation, TableInstance, TableInstanceId};
+use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
@@ -37,7 +37,11 @@ impl<'a> Builder<'a> {
 
     /// Analyzes one item of a FROM list, or a parenthesized join.
     fn list_item(&mut self, item: &'a TableWithJoins, tokens: Option<TokenRange>) -> FromItem<'a> {
-        let ranges = self.outline.as_ref().zip(tokens).map(|(o, t)| o.join_parts(t));
+        let ranges = self
+            .outline
+            .as_ref()
+            .zip(tokens)
+            .map(|(o, t)| o.join_parts(t));
         let outer = std::mem::replace(&mut self.ranges, FromRanges::of(ranges.unwrap_or_default()));
         let first = std::mem::replace(&mut self.first_of_item, self.out.instances.len());
         let out = self.joined(item);

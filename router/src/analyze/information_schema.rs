@@ -3,8 +3,8 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::key_constraints::Domain;
 use crate::analyze::instance::{Relation, TableInstanceId};
+use crate::analyze::key_constraints::Domain;
 use crate::args::{Args, ParamRef, ValueSource};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use errors::ReadError;
@@ -108,7 +108,9 @@ impl SchemaLookup {
         analysis: Option<&Analysis<'_>>,
     ) -> Option<SchemaLookup> {
         let parts = match analysis.filter(|a| a.is_understood) {
-            Some(a) => (0..a.instances.len()).filter_map(|i| table_filter(a, i)).collect(),
+            Some(a) => (0..a.instances.len())
+                .filter_map(|i| table_filter(a, i))
+                .collect(),
             None => everything(),
         };
         (!parts.is_empty()).then(|| SchemaLookup {
@@ -125,8 +127,9 @@ impl SchemaLookup {
 
     /// True if the shard depends on the current database at execution time.
     pub fn depends_on_database(&self) -> bool {
-        let sources =
-            |list: &Option<Vec<ValueSource>>| list.iter().flatten().any(|s| *s == ValueSource::Database);
+        let sources = |list: &Option<Vec<ValueSource>>| {
+            list.iter().flatten().any(|s| *s == ValueSource::Database)
+        };
         self.parts
             .iter()
             .any(|p| sources(&p.databases) || sources(&p.tables))
@@ -137,15 +140,26 @@ impl SchemaLookup {
         let mut candidates = catalog.shard_ids();
         let mut prefer = self.database.clone();
         for table_filter in &self.parts {
-            let databases = table_filter.databases.as_ref().and_then(|s| self.texts(s, args));
-            let tables = table_filter.tables.as_ref().and_then(|s| self.texts(s, args));
+            let databases = table_filter
+                .databases
+                .as_ref()
+                .and_then(|s| self.texts(s, args));
+            let tables = table_filter
+                .tables
+                .as_ref()
+                .and_then(|s| self.texts(s, args));
             if let Some([one]) = databases.as_deref() {
                 prefer = Some(one.clone());
             }
             if table_filter.routines {
                 narrow_to_databases(catalog, databases.as_deref(), &mut candidates)?;
             } else {
-                narrow_to_tables(catalog, databases.as_deref(), tables.as_deref(), &mut candidates)?;
+                narrow_to_tables(
+                    catalog,
+                    databases.as_deref(),
+                    tables.as_deref(),
+                    &mut candidates,
+                )?;
             }
         }
         let fitting = match self.within {
@@ -155,16 +169,25 @@ impl SchemaLookup {
                 .filter(|s| candidates.contains(s))
                 .or_else(|| candidates.first().copied()),
         };
-        fitting.ok_or_else(|| split_error("the statement's other tables", "the objects it looks up"))
+        fitting
+            .ok_or_else(|| split_error("the statement's other tables", "the objects it looks up"))
     }
 
     /// The sharded tables whose sizes the query may report.
     pub(crate) fn tables_with_sizes(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
         let mut out = Vec::new();
-        let shows = |p: &&TableFilter| p.has_sizes && crate::table_sizes::may_be_shown(args.text, args.tokens);
+        let shows = |p: &&TableFilter| {
+            p.has_sizes && crate::table_sizes::may_be_shown(args.text, args.tokens)
+        };
         for table_filter in self.parts.iter().filter(shows) {
-            let databases = table_filter.databases.as_ref().and_then(|s| self.texts(s, args));
-            let tables = table_filter.tables.as_ref().and_then(|s| self.texts(s, args));
+            let databases = table_filter
+                .databases
+                .as_ref()
+                .and_then(|s| self.texts(s, args));
+            let tables = table_filter
+                .tables
+                .as_ref()
+                .and_then(|s| self.texts(s, args));
             let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
             let asked = sharded.map(|t| &t.name).filter(|name| {
                 is_among(&name.database, databases.as_deref())

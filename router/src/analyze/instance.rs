@@ -127,7 +127,9 @@ impl TableInstance {
                 false if !t.definition.has_column_types() || is_pseudo(column) => HasColumn::Maybe,
                 false => HasColumn::No,
             },
-            Relation::InformationSchema(_) if self.constraint_column(column).is_some() => HasColumn::Yes,
+            Relation::InformationSchema(_) if self.constraint_column(column).is_some() => {
+                HasColumn::Yes
+            }
             Relation::Dual => HasColumn::No,
             _ => HasColumn::Maybe,
         }

@@ -58,7 +58,11 @@ impl KeyConstraints {
     }
 
     /// The disjunction of two constraint sets: the union of the whole keys that each specifies.
-    pub fn or(&self, other: &KeyConstraints, widths: impl Fn(TableInstanceId) -> usize) -> KeyConstraints {
+    pub fn or(
+        &self,
+        other: &KeyConstraints,
+        widths: impl Fn(TableInstanceId) -> usize,
+    ) -> KeyConstraints {
         let mut out = KeyConstraints::default();
         for i in self.instances() {
             let n = widths(i);
@@ -113,7 +117,11 @@ impl KeyConstraints {
     }
 
     /// The possible whole keys of instance `i`, whose key has `width` columns; `None` if unknown.
-    pub fn points(&self, i: TableInstanceId, width: usize) -> Option<Vec<SmallVec<[ValueSource; 2]>>> {
+    pub fn points(
+        &self,
+        i: TableInstanceId,
+        width: usize,
+    ) -> Option<Vec<SmallVec<[ValueSource; 2]>>> {
         if let Some(t) = self.tuples.get(&i) {
             return Some(t.clone());
         }

@@ -3,9 +3,9 @@
 //! data.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, AnalyzedExpr, QueryPosition};
-use crate::analyze::limit_pushdown::LimitPushdown;
+use crate::analyze::block::{AnalyzedExpr, Block, QueryPosition};
 use crate::analyze::instance::TableInstanceId;
+use crate::analyze::limit_pushdown::LimitPushdown;
 use sql::TokenRange;
 
 /// The leading table of a join with LIMIT.
@@ -32,7 +32,10 @@ impl<'a> Analysis<'a> {
         if !is_whole || !self.uses_each_table_once() || self.instances.len() < 2 {
             return None;
         }
-        let mut preserved = block.instances.iter().filter(|i| !self.is_on_nullable_side(**i));
+        let mut preserved = block
+            .instances
+            .iter()
+            .filter(|i| !self.is_on_nullable_side(**i));
         let (instance, first) = preserved.find_map(|i| Some((*i, self.limit_of(block, *i)?)))?;
         if self.limit_pushdown(instance).is_some() || !self.pushes_own_conditions(block, instance) {
             return None;

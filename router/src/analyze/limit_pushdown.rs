@@ -2,7 +2,7 @@
 //! whose conditions and order refer to one table, and to EXISTS, which needs one row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, FromItem, JoinKind, Binding, OrderItem, AnalyzedExpr, Query};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, OrderItem, Query};
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::ValueSource;

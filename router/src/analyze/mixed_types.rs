@@ -3,7 +3,7 @@
 //! `number = enum` as true in an UPDATE and as false in a SELECT.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{FromItem, ItemKind, Join, Binding, ColumnRef, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, FromItem, ItemKind, Join};
 use crate::analyze::instance::TableInstanceId;
 use catalog::SameName;
 use catalog::definition::Column;
@@ -14,7 +14,8 @@ impl<'a> Analysis<'a> {
     pub(super) fn joins_compatible_types(&self) -> bool {
         self.blocks.iter().all(|block| {
             let mut conditions = block.conditions.iter().chain(&block.having);
-            conditions.all(|p| self.has_compatible_operands(p)) && block.from.iter().all(|f| self.has_compatible_joins(f))
+            conditions.all(|p| self.has_compatible_operands(p))
+                && block.from.iter().all(|f| self.has_compatible_joins(f))
         })
     }
 
@@ -51,7 +52,9 @@ impl<'a> Analysis<'a> {
     }
 
     fn has_compatible_operands(&self, expression: &AnalyzedExpr<'a>) -> bool {
-        let is_own = expression.queries.is_empty() && expression.instances.len() < 2 && !expression.has_unresolved;
+        let is_own = expression.queries.is_empty()
+            && expression.instances.len() < 2
+            && !expression.has_unresolved;
         if is_own || matches!(expression.expr, Expr::Exists { .. }) {
             return true;
         }

@@ -68,7 +68,9 @@ impl Analysis<'_> {
             uses.add(&self.finish_expression(&mut item.value));
         }
         let mut body = std::mem::replace(&mut self.queries[id].body, Body::Unknown);
-        rows_mut(&mut body, &mut |expression| uses.add(&self.finish_expression(expression)));
+        rows_mut(&mut body, &mut |expression| {
+            uses.add(&self.finish_expression(expression))
+        });
         let query = &mut self.queries[id];
         (query.order_by, query.body) = (order_by, body);
         uses.instances

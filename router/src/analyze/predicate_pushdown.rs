@@ -5,15 +5,15 @@
 //! Other single-row conditions need the session's settings and time, and are valid only if no shard raises a
 //! warning or an error. Omitting a predicate is always correct.
 
-mod type_check;
 mod row_local;
+mod type_check;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{FromItem, Join, JoinKind, Binding, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, FromItem, Join, JoinKind};
 use crate::analyze::instance::TableInstanceId;
 use crate::args::ValueSource;
-use type_check::TypeChecker;
 use sql::TokenRange;
+use type_check::TypeChecker;
 
 pub use type_check::ComparedKind;
 
@@ -73,9 +73,15 @@ impl<'a> Analysis<'a> {
         !from.any(|item| collect_filtering_joins(item, i, &mut Vec::new()) == Some(false))
     }
 
-    fn pushdown_predicate(&self, i: TableInstanceId, expression: &AnalyzedExpr<'_>) -> Option<PushdownPredicate> {
+    fn pushdown_predicate(
+        &self,
+        i: TableInstanceId,
+        expression: &AnalyzedExpr<'_>,
+    ) -> Option<PushdownPredicate> {
         let tokens = expression.tokens?;
-        let is_self_contained = expression.queries.is_empty() && !expression.reads_variables && !expression.is_unrecognized;
+        let is_self_contained = expression.queries.is_empty()
+            && !expression.reads_variables
+            && !expression.is_unrecognized;
         if !is_self_contained {
             return None;
         }

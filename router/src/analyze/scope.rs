@@ -1,8 +1,8 @@
 //! Resolves key column names to table instances through nested blocks, and classifies system databases.
 
 use crate::analyze::block::{Block, BlockId};
-use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
+use crate::analyze::key_constraints::KeyColumnRef;
 use crate::virtual_tables::is_own;
 use catalog::{Catalog, KeyType};
 use sql::ident::name_of;
@@ -165,6 +165,8 @@ impl<'s, 'a> Scope<'s, 'a> {
 
     /// The number of an instance's columns for which constraints are collected.
     pub(super) fn constraint_width(self, i: TableInstanceId) -> usize {
-        self.instances.get(i).map_or(0, TableInstance::constraint_width)
+        self.instances
+            .get(i)
+            .map_or(0, TableInstance::constraint_width)
     }
 }

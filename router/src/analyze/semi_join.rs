@@ -7,7 +7,7 @@
 mod base_columns;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Join, Binding, ColumnRef, AnalyzedExpr, QueryId};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, ColumnRef, Join, QueryId};
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::{HasColumn, TableInstanceId};
 use catalog::SameName;
@@ -104,7 +104,10 @@ impl<'a> Analysis<'a> {
     }
 
     fn semi_join(&self, (from, to): (InstanceColumn<'a>, InstanceColumn<'a>)) -> Option<SemiJoin> {
-        let (from, to) = (self.value_source_column(from)?, self.filter_target_column(to)?);
+        let (from, to) = (
+            self.value_source_column(from)?,
+            self.filter_target_column(to)?,
+        );
         let (source, target) = (self.stored_column(from)?, self.stored_column(to)?);
         let kind = JoinKeyType::of_both(source, target)?;
         (from.0 != to.0).then(|| SemiJoin {
@@ -128,7 +131,10 @@ impl<'a> Analysis<'a> {
     }
 
     /// The pairs (from, to) that a condition implies: where it is true, `to` has a value of `from`.
-    fn implied_pairs(&self, expression: &AnalyzedExpr<'a>) -> Vec<(InstanceColumn<'a>, InstanceColumn<'a>)> {
+    fn implied_pairs(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+    ) -> Vec<(InstanceColumn<'a>, InstanceColumn<'a>)> {
         if let Some((a, b)) = self.equal_columns(expression) {
             return vec![(a, b), (b, a)];
         }
@@ -142,7 +148,10 @@ impl<'a> Analysis<'a> {
                 negated: false,
                 ..
             } if is_name(expr) => {
-                let outer = expression.columns.first().and_then(|c| self.instance_column(c));
+                let outer = expression
+                    .columns
+                    .first()
+                    .and_then(|c| self.instance_column(c));
                 self.only_item(query).zip(outer).into_iter().collect()
             }
             _ => Vec::new(),
@@ -150,12 +159,18 @@ impl<'a> Analysis<'a> {
     }
 
     /// The semi-join implied by `i.column = (SELECT column FROM table ...)`.
-    fn scalar_semi_join(&self, expression: &AnalyzedExpr<'a>, i: TableInstanceId) -> Option<SemiJoin> {
-        let ((Expr::Subquery(_), column) | (column, Expr::Subquery(_))) = operands(expression.expr)?
+    fn scalar_semi_join(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        i: TableInstanceId,
+    ) -> Option<SemiJoin> {
+        let ((Expr::Subquery(_), column) | (column, Expr::Subquery(_))) =
+            operands(expression.expr)?
         else {
             return None;
         };
-        let outer = self.instance_column(expression.columns.first().filter(|_| is_name(column))?)?;
+        let outer =
+            self.instance_column(expression.columns.first().filter(|_| is_name(column))?)?;
         let query = *expression.queries.first()?;
         let (block, inner) = (self.block_of(query)?, self.only_item(query)?);
         let is_of_one_table =
@@ -171,8 +186,13 @@ impl<'a> Analysis<'a> {
 
     /// The pair implied by `i.column IN (SELECT ...)`: subquery rows whose values do not occur in `i` are
     /// irrelevant.
-    fn in_subquery_pair(&self, expression: &AnalyzedExpr<'a>, i: TableInstanceId) -> Option<(InstanceColumn<'a>, InstanceColumn<'a>)> {
-        let (Expr::InSubquery { expr, negated, .. }, [query]) = (expression.expr, &expression.queries[..])
+    fn in_subquery_pair(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        i: TableInstanceId,
+    ) -> Option<(InstanceColumn<'a>, InstanceColumn<'a>)> {
+        let (Expr::InSubquery { expr, negated, .. }, [query]) =
+            (expression.expr, &expression.queries[..])
         else {
             return None;
         };
@@ -204,7 +224,10 @@ impl<'a> Analysis<'a> {
 
     /// The column pairs that USING compares, in both directions, if exactly one table on each side has the
     /// column.
-    fn using<'s>(&'s self, join: &'s Join<'a>) -> impl Iterator<Item = (InstanceColumn<'a>, InstanceColumn<'a>)> + 's {
+    fn using<'s>(
+        &'s self,
+        join: &'s Join<'a>,
+    ) -> impl Iterator<Item = (InstanceColumn<'a>, InstanceColumn<'a>)> + 's {
         let equal = join.using.iter().filter_map(|column| {
             let name = &*column.value;
             let left = self.owner(&join.left.instances(), name)?;
@@ -222,10 +245,15 @@ impl<'a> Analysis<'a> {
     }
 
     /// The columns of `a = b`.
-    fn equal_columns(&self, expression: &AnalyzedExpr<'a>) -> Option<(InstanceColumn<'a>, InstanceColumn<'a>)> {
+    fn equal_columns(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+    ) -> Option<(InstanceColumn<'a>, InstanceColumn<'a>)> {
         let (left, right) = operands(expression.expr)?;
         match &expression.columns[..] {
-            [a, b] if is_name(left) && is_name(right) => self.instance_column(a).zip(self.instance_column(b)),
+            [a, b] if is_name(left) && is_name(right) => {
+                self.instance_column(a).zip(self.instance_column(b))
+            }
             _ => None,
         }
     }

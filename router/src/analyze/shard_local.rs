@@ -2,17 +2,17 @@
 //! rows with the same sharding key value. A shard has all rows of its keys, so each shard can execute such a
 //! statement independently.
 
-mod key_equalities;
-mod joins;
 mod distribution;
+mod joins;
+mod key_equalities;
 mod windows;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, BlockId, Body, QueryPosition, Query};
+use crate::analyze::block::{Block, BlockId, Body, Query, QueryPosition};
 use crate::analyze::calls::Call;
+use distribution::{Distribution, DistributionCache};
 use errors::Obstacle;
 use joins::ShardedSources;
-use distribution::{DistributionCache, Distribution};
 use sqlparser::ast::SetOperator;
 
 /// Marks a statement whose rows each shard can compute independently.
@@ -142,7 +142,10 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
 
     /// True if all rows of a group have the same key.
     fn is_grouped_by_key(&self, block: &Block<'a>, sources: &ShardedSources<'s>) -> bool {
-        let groups = block.group_by.iter().filter_map(|p| self.group_column(block, p));
+        let groups = block
+            .group_by
+            .iter()
+            .filter_map(|p| self.group_column(block, p));
         !block.has_rollup && self.has_key(groups, sources)
     }
 

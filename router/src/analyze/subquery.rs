@@ -1,7 +1,7 @@
 //! Classifies a subquery as scalar or set-valued by the keyword that precedes it.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{QueryPosition, Query};
+use crate::analyze::block::{Query, QueryPosition};
 use sql::Op;
 
 /// Keywords after which a subquery is a set of rows.
@@ -10,7 +10,8 @@ const SET_KEYWORDS: [&str; 5] = ["IN", "ANY", "SOME", "ALL", "EXISTS"];
 impl Analysis<'_> {
     /// True for a subquery that is certainly a scalar or row subquery.
     pub(crate) fn is_scalar_subquery(&self, query: &Query<'_>) -> bool {
-        self.preceding_keyword(query).is_some_and(|(of_set, _)| !of_set)
+        self.preceding_keyword(query)
+            .is_some_and(|(of_set, _)| !of_set)
     }
 
     /// True for a subquery that is certainly a set. In double parentheses it may be a scalar in a list.

@@ -276,8 +276,10 @@ fn find(
         let keyword = keyword && !is_dropped && is_modifier_in_place(text, tokens, i, &name);
         let is_stored_form = needs_no_space(&name) && tokens[i + 1].start != t.end;
         let empty = is(i + 2, Op::RParen);
-        let is_stored_form = is_stored_form || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
-        let known = !qualified && !is_stored_form && functions::find(&name, quoted, flavor).is_some();
+        let is_stored_form =
+            is_stored_form || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
+        let known =
+            !qualified && !is_stored_form && functions::find(&name, quoted, flavor).is_some();
         // Some of these keywords need features that temporary tables lack.
         let base_table_keywords = ["AGAINST", "OF"]
             .iter()

@@ -30,7 +30,9 @@ impl StringEncoding {
     pub(super) fn preserves_bytes(self, bytes: &[u8]) -> bool {
         match self {
             StringEncoding::Utf8mb4 | StringEncoding::Utf8mb3 | StringEncoding::Stored => true,
-            StringEncoding::FromUtf8mb3 => std::str::from_utf8(bytes).is_ok() && !has_four_bytes(bytes),
+            StringEncoding::FromUtf8mb3 => {
+                std::str::from_utf8(bytes).is_ok() && !has_four_bytes(bytes)
+            }
             StringEncoding::Other => bytes.is_ascii(),
         }
     }

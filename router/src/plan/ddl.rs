@@ -3,17 +3,17 @@
 pub mod alter;
 pub mod check;
 pub mod create_select;
-pub mod table_maintenance;
-pub mod validation;
 pub mod rename;
 pub mod steps;
+pub mod table_maintenance;
 pub mod text;
+pub mod validation;
 
 use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};
 use crate::Refusal;
-use crate::table_references::CommonPlacement;
 use crate::plan::{PlannedStatement, Planner};
+use crate::table_references::CommonPlacement;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};
 use sql::ObjectName;
@@ -266,7 +266,9 @@ fn describe(ddl: &Ddl) -> String {
         Ddl::CreateView { view, .. } => format!("create view {view}"),
         Ddl::DropView { views, .. } => format!("drop view {}", list(views)),
         Ddl::Routine(name) => {
-            format!("define {name} on its database's default shard, or on the shards of a trigger's table")
+            format!(
+                "define {name} on its database's default shard, or on the shards of a trigger's table"
+            )
         }
         Ddl::Maintain(list_of) => format!("run table maintenance on {}", list(list_of)),
     }

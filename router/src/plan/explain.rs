@@ -1,12 +1,14 @@
 //! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
 use crate::Refusal;
-use crate::plan::select::gather::fetch::TableFetch;
-use crate::plan::select::gather::{GatherTableRoute, GatherRoute};
 use crate::plan::dml::insert::{InsertPlan, PartSql};
-use crate::plan::select::merge::{MergeRoute, PartialRoute};
 use crate::plan::dml::staged_write::StagedEffect;
-use crate::plan::{Access, QueryPlan, ListPlan, Operator, Pin, Plan, PlannedStatement, RouteContext, Target};
+use crate::plan::select::gather::fetch::TableFetch;
+use crate::plan::select::gather::{GatherRoute, GatherTableRoute};
+use crate::plan::select::merge::{MergeRoute, PartialRoute};
+use crate::plan::{
+    Access, ListPlan, Operator, Pin, Plan, PlannedStatement, QueryPlan, RouteContext, Target,
+};
 use catalog::{Catalog, Placement, ShardId, TableName};
 
 type Lines = Vec<(String, String)>;
@@ -49,7 +51,11 @@ pub fn explain(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Lines {
         Plan::Definition(shard, _) => {
             put(&mut out, "kind", "single shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
-            put(&mut out, "rows", "the table definition with its sharding rule");
+            put(
+                &mut out,
+                "rows",
+                "the table definition with its sharding rule",
+            );
         }
         Plan::Routine(shard, _) | Plan::Variables(shard) => {
             put(&mut out, "kind", "single shard");
@@ -107,7 +113,11 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
         // Ids are generated at execution, and they may determine the shards.
         put(out, "rows", p.row_count().to_string());
-        return put(out, "shards", "determined by the ids generated at execution");
+        return put(
+            out,
+            "shards",
+            "determined by the ids generated at execution",
+        );
     }
     let generated: Vec<u64> = (1..=ids.generate).collect();
     let route = match p.route(cx, &ids, &generated) {
@@ -115,11 +125,19 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
         Ok(route) => route,
     };
     if route.replicated {
-        put(out, "effect", "the same rows are inserted on every shard and counted once");
+        put(
+            out,
+            "effect",
+            "the same rows are inserted on every shard and counted once",
+        );
     }
     for rows in &route.existing {
         let shard = cx.catalog.shard_name(rows.shard);
-        put(out, &format!("must exist on {shard}"), rows.locking.as_str());
+        put(
+            out,
+            &format!("must exist on {shard}"),
+            rows.locking.as_str(),
+        );
     }
     for part in &route.parts {
         let shard = cx.catalog.shard_name(part.shard);
@@ -193,7 +211,11 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
             for subquery in &both.0.subqueries {
                 put(out, "sql", String::from_utf8_lossy(&subquery.select));
             }
-            put(out, "then", "replan the statement with the subquery results as constants");
+            put(
+                out,
+                "then",
+                "replan the statement with the subquery results as constants",
+            );
         }
         Operator::Lookup(both) => {
             put(out, "sql", both.0.select.as_str());
@@ -214,7 +236,11 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
             let names: Vec<_> = names.collect();
             put(out, "effect", format!("{what} {}", names.join(", ")));
         }
-        Operator::LockByKeys(_) => put(out, "locks", "the reference table rows that it uses, on every shard"),
+        Operator::LockByKeys(_) => put(
+            out,
+            "locks",
+            "the reference table rows that it uses, on every shard",
+        ),
         Operator::One(_) | Operator::Any | Operator::LockAllShards(_) => {}
     }
 }
@@ -225,11 +251,7 @@ fn remarks(f: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
         put(out, "sizes", "summed across shards for sharded tables");
     }
     if f.flags.uses_session_values() && runs {
-        put(
-            out,
-            "sql",
-            "session functions are replaced by their values",
-        );
+        put(out, "sql", "session functions are replaced by their values");
     }
     if let Some(pin) = f.pin {
         put(out, "connection", pinned(pin));
@@ -269,7 +291,10 @@ fn merged(route: &MergeRoute, out: &mut Lines) {
         None => how.push(format!("merge sort on {}", columns(route.keys.len()))),
     }
     if !route.output_order.is_empty() {
-        how.push(format!("then sort by {}", columns(route.output_order.len())));
+        how.push(format!(
+            "then sort by {}",
+            columns(route.output_order.len())
+        ));
     }
     if route.offset > 0 {
         how.push(format!("offset {}", route.offset));
@@ -348,7 +373,8 @@ fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -
         what += &format!("; only the first rows, until the join yields {wanted}");
     }
     for link in &fetch.links {
-        let has_values = |t: &&GatherTableRoute| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
+        let has_values =
+            |t: &&GatherTableRoute| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
         if let Some(source) = route.tables.iter().find(has_values) {
             let (to, table, from) = (&link.to.1, &source.table.name.table, &link.from.1);
             what += &format!("; lookup join possible on {to} = {table}.{from}");

@@ -4,13 +4,15 @@ use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::information_schema::SchemaLookup;
 use crate::args::{Args, ValueSource};
-use crate::plan::select::gather::{Gather, GatherRoute};
-use crate::plan::locking::key_locks::KeyLockRoute;
-use crate::plan::select::merge::{Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries};
-use crate::plan::routing::lookup::{LookupRoute, RowLookup};
-use crate::plan::routing::impossible_where::ImpossibleCondition;
-use crate::plan::locking::reference_locks::DirectLockPlan;
 use crate::plan::dml::staged_write::{StageRoute, StagedWrite};
+use crate::plan::locking::key_locks::KeyLockRoute;
+use crate::plan::locking::reference_locks::DirectLockPlan;
+use crate::plan::routing::impossible_where::ImpossibleCondition;
+use crate::plan::routing::lookup::{LookupRoute, RowLookup};
+use crate::plan::select::gather::{Gather, GatherRoute};
+use crate::plan::select::merge::{
+    Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries,
+};
 use crate::statement_flags::StatementFlags;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{NameList, Obstacle, ReadError, WriteError};
@@ -271,7 +273,9 @@ impl QueryPlan {
         match &self.target {
             Target::Fixed(s) => Ok(Operator::One(*s)),
             Target::Any => Ok(Operator::Any),
-            Target::AllShards if self.may_find_other_rows(cx) => self.gather_operator(cx, &[], None),
+            Target::AllShards if self.may_find_other_rows(cx) => {
+                self.gather_operator(cx, &[], None)
+            }
             Target::AllShards => self.replicate_operator(cx),
             Target::Each(shards) => Ok(match shards.as_slice() {
                 [one] => Operator::One(*one),
@@ -299,7 +303,8 @@ impl QueryPlan {
                         .map_or(Operator::Any, Operator::One)),
                     ([one], _) => Ok(Operator::One(*one)),
                     (several, _)
-                        if unsharded_on.is_none() && impossible.as_ref().is_some_and(|n| n.hold(&cx.args)) =>
+                        if unsharded_on.is_none()
+                            && impossible.as_ref().is_some_and(|n| n.hold(&cx.args)) =>
                     {
                         let has_all = |s: &&ShardId| tables.iter().all(|t| t.is_on(**s));
                         let one = several.iter().find(has_all).copied();
@@ -341,7 +346,8 @@ impl QueryPlan {
     /// True if, when routed to a single shard, the statement is sent verbatim and needs no work by the proxy.
     pub fn is_sent_unchanged(&self) -> bool {
         let t = self.flags;
-        self.pin.is_none() && !(t.uses_session_values() || t.runs_statements || t.loads || t.may_show_sizes)
+        self.pin.is_none()
+            && !(t.uses_session_values() || t.runs_statements || t.loads || t.may_show_sizes)
     }
 
     /// The sharded tables whose sizes the statement may read from information_schema.
@@ -361,7 +367,11 @@ impl QueryPlan {
         let partial = || cross_shard.partial.as_ref()?.route(cx, shards);
         // Each shard would lock LIMIT rows, which other sessions would then skip.
         if merge.as_ref().is_some_and(|m| m.first_locked.is_none())
-            && let Some(route) = cross_shard.gather.as_ref().ok().and_then(|g| g.skip_locked_route(cx))
+            && let Some(route) = cross_shard
+                .gather
+                .as_ref()
+                .ok()
+                .and_then(|g| g.skip_locked_route(cx))
         {
             return Some(Operator::Gather(Box::new(route)));
         }
@@ -436,7 +446,14 @@ impl QueryPlan {
                 _,
             ) => None,
             // Without values any key is possible; every shard of the table knows its columns.
-            (Err(_), Target::Keyed { tables, unsharded_on, .. }) => unsharded_on.or_else(|| {
+            (
+                Err(_),
+                Target::Keyed {
+                    tables,
+                    unsharded_on,
+                    ..
+                },
+            ) => unsharded_on.or_else(|| {
                 let s = tables.first()?.table.sharding()?;
                 s.shards().first().copied()
             }),

@@ -256,7 +256,8 @@ fn statement_lexed_with_stale_name_case_is_refused() {
         mode,
         flavor: Flavor::default().with_lower_case_names(true),
     };
-    let plan = |flavor| crate::PlannedStatement::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
+    let plan =
+        |flavor| crate::PlannedStatement::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
     assert_eq!(plan(ctx.flavor).privileges.only_reading(), Some("bank"));
     let stale = plan(Flavor::default());
     assert!(matches!(&stale.plan, crate::Plan::Refuse(why) if why.code().number == 1615));

@@ -4,7 +4,7 @@
 
 use super::{analyzed, divides, is_materialized};
 use crate::analyze::Analysis;
-use crate::analyze::block::{Binding, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::plan::PlanContext;
 use catalog::definition::Column;
 use catalog::{SameName, Table};
@@ -33,8 +33,10 @@ impl TypeLoss {
             TypeLoss::Fraction => {
                 "a view computes a DOUBLE with fixed decimals, which would lose digits in a temporary table"
             }
-            TypeLoss::Boolean => "it uses JSON with a boolean column of a view, which would become a number \
-                in a temporary table",
+            TypeLoss::Boolean => {
+                "it uses JSON with a boolean column of a view, which would become a number \
+                in a temporary table"
+            }
             TypeLoss::Number => {
                 "it computes with a hexadecimal literal of a view, which would become a binary string in a \
                  temporary table"

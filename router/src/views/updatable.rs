@@ -7,7 +7,7 @@
 use super::analyzed;
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{BlockKind, ItemKind, Binding};
+use crate::analyze::block::{Binding, BlockKind, ItemKind};
 use crate::analyze::dml::changed_columns;
 use crate::plan::{InsertPlan, PlanContext};
 use catalog::definition::{Column, UniqueKey};
@@ -46,8 +46,8 @@ impl UpdatableView {
             _ => false,
         };
         let found = found.filter(is_alike);
-        let found =
-            found.ok_or_else(|| refusal(view, "it does not map one-to-one to the rows of one table"))?;
+        let found = found
+            .ok_or_else(|| refusal(view, "it does not map one-to-one to the rows of one table"))?;
         if found.table.name.database != view.name.database {
             // Privileges are per database, and the proxy checks only the names in the statement.
             return Err(refusal(view, "its base table is in another database"));
@@ -135,7 +135,8 @@ impl UpdatableView {
             })
         });
         let columns = columns.collect::<Option<Vec<_>>>();
-        let columns = columns.ok_or_else(|| refused("it has a computed column, or exposes a column twice"))?;
+        let columns = columns
+            .ok_or_else(|| refused("it has a computed column, or exposes a column twice"))?;
         let hidden = || refused("it does not expose the sharding key or the AUTO_INCREMENT column");
         let keys = self.table.sharding().zip(self.view.sharding());
         let mut keys = keys
@@ -148,7 +149,8 @@ impl UpdatableView {
             None => None,
             // The row that received the id is looked up afterwards, and the view may hide it.
             Some(_) if insert.ignore || insert.on_duplicate.is_some() => {
-                let why = "it uses IGNORE or ON DUPLICATE KEY UPDATE on a table with AUTO_INCREMENT";
+                let why =
+                    "it uses IGNORE or ON DUPLICATE KEY UPDATE on a table with AUTO_INCREMENT";
                 return Err(refused(why));
             }
             Some(id) => Some(AutoIncrement {

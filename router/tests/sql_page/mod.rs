@@ -24,13 +24,7 @@ const SECTIONS: [(&str, &[&str], &str); 10] = [
     ),
     (
         "Scatter queries and cross-shard writes",
-        &[
-            "scatter",
-            "write",
-            "replicate",
-            "insert",
-            "lock all shards",
-        ],
+        &["scatter", "write", "replicate", "insert", "lock all shards"],
         "The statement is pushed down, and each shard processes its own rows. There is no size limit, \
          and\nwrites are atomic across shards.",
     ),
@@ -74,7 +68,11 @@ const SECTIONS: [(&str, &[&str], &str); 10] = [
         &["staged write"],
         "The write runs on temporary tables, and its changes are then applied to the shards atomically.",
     ),
-    ("Not supported", &["refuse"], "The statement fails without being executed."),
+    (
+        "Not supported",
+        &["refuse"],
+        "The statement fails without being executed.",
+    ),
 ];
 
 /// Renders the page. `plan` returns the EXPLAIN SHARD lines of a statement. The comment before each statement

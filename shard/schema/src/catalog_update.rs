@@ -2,7 +2,7 @@
 
 use crate::foreign_key::{cross_shard_message, stays_on_one_shard};
 use crate::{difference, key, side_effects};
-use catalog::{Catalog, Placement, DefinitionUpdate, Table, TableDefinition};
+use catalog::{Catalog, DefinitionUpdate, Placement, Table, TableDefinition};
 use std::sync::Arc;
 
 /// Returns the catalog update for a table, given each shard's name and definition. Fails if the shards
@@ -101,7 +101,8 @@ mod tests {
     #[test]
     fn definition_is_adopted_when_shards_agree() {
         let d = definition("tinyint");
-        let r = definition_update(&Catalog::default(), &table(), &[("s1", &d), ("s2", &d)]).unwrap();
+        let r =
+            definition_update(&Catalog::default(), &table(), &[("s1", &d), ("s2", &d)]).unwrap();
         assert_eq!(*r.definition, d);
         assert_eq!(r.auto_increment.unwrap().column, "n");
     }

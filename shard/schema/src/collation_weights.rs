@@ -30,7 +30,8 @@ pub async fn canonical(
     collation: &str,
     texts: &[Box<[u8]>],
 ) -> Result<Vec<CanonicalString>, ShardError> {
-    const UNKNOWN_FORMAT: &str = "the server returned collation weights for it in an unknown format";
+    const UNKNOWN_FORMAT: &str =
+        "the server returned collation weights for it in an unknown format";
     let unknown = || vec![Err(UNKNOWN_FORMAT); texts.len()];
     let (Some(charset), Some(rule)) = (charset_of(collation), TextRule::of_collation(collation))
     else {

@@ -132,7 +132,10 @@ mod tests {
         assert_eq!(Extra::of("VIRTUAL GENERATED").stored, Some(false));
         let mysql = Extra::of("DEFAULT_GENERATED on update CURRENT_TIMESTAMP(3)");
         assert!(mysql.default_is_expression);
-        assert_eq!(mysql.stored, None, "a default expression does not make a generated column");
+        assert_eq!(
+            mysql.stored, None,
+            "a default expression does not make a generated column"
+        );
         assert_eq!(mysql.on_update.as_deref(), Some("CURRENT_TIMESTAMP(3)"));
     }
 

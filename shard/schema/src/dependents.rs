@@ -160,7 +160,10 @@ pub async fn blocking_dependents(
             Some(String::from_utf8_lossy(bytes).into_owned())
         };
         let text = |n| field(n).unwrap_or_default();
-        if text(0) == "view" && distribution == TableDistribution::Replicated && !text(3).contains(" for update") {
+        if text(0) == "view"
+            && distribution == TableDistribution::Replicated
+            && !text(3).contains(" for update")
+        {
             continue;
         }
         let mode = LexMode::from_sql_mode(&text(4));

@@ -13,9 +13,7 @@ pub fn difference(here: &TableDefinition, there: &TableDefinition, other: &str) 
     if out.is_empty() && !same_order(here, there) {
         let theirs: Vec<_> = there.columns.iter().map(|c| c.name.as_str()).collect();
         let theirs = theirs.join(", ");
-        out.push(format!(
-            "column order differs, {other} has: {theirs}"
-        ));
+        out.push(format!("column order differs, {other} has: {theirs}"));
     }
     let (a, b) = (unique_keys(here), unique_keys(there));
     out.extend(compare("unique key", a, b, other));

@@ -4,8 +4,8 @@
 //! (MariaDB) and in expressions (MySQL), and MariaDB prints binary defaults as raw bytes. This module queries
 //! the real values and writes them as hexadecimal literals.
 
-use crate::temp_table::Definition;
 use crate::show_create::{is_permanent_table, is_temporary_table};
+use crate::temp_table::Definition;
 use crate::{read, with_backticks};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
@@ -62,7 +62,8 @@ pub async fn definition(conn: &mut ServerConn, name: &TableName) -> Result<Strin
     let (_, rows) = response?.rows().map_err(|e| conn.broken(e))?;
     let raw = rows.into_iter().flatten().nth(1).flatten();
     let text = raw.and_then(|raw| decode_definition(&raw));
-    let text = text.ok_or_else(|| conn.broken(format!("the definition of {name} is not valid UTF-8")))?;
+    let text =
+        text.ok_or_else(|| conn.broken(format!("the definition of {name} is not valid UTF-8")))?;
     with_exact_literals(conn, name, &with_backticks(text)).await
 }
 
@@ -155,7 +156,9 @@ async fn values(
     let select = format!("SELECT 0 AS n, {column} AS v FROM {table} LIMIT 0");
     let create = format!("CREATE TEMPORARY TABLE {probe} (PRIMARY KEY (n)) {select}");
     conn.run(&create).await?;
-    let rows = suspect_literals.iter().map(|(at, value)| format!("({at}, {value})"));
+    let rows = suspect_literals
+        .iter()
+        .map(|(at, value)| format!("({at}, {value})"));
     let rows = Vec::from_iter(rows).join(", ");
     let result = async {
         conn.run(&format!("INSERT INTO {probe} (n, v) VALUES {rows}"))

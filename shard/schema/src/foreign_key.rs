@@ -164,7 +164,10 @@ mod tests {
         assert!(!stays(&single(2), &["n"], "one", &["id"]));
         assert!(!stays(&Placement::Reference, &["n"], "one", &["id"]));
         assert!(stays(&Placement::Reference, &["n"], "city", &["id"]));
-        assert!(stays(&own, &["user_id"], "t", &["user_id"]), "self-reference");
+        assert!(
+            stays(&own, &["user_id"], "t", &["user_id"]),
+            "self-reference"
+        );
         assert!(!stays(&own, &["parent"], "t", &["user_id"]));
     }
 }

@@ -194,7 +194,8 @@ fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
             let collation = c.collation.clone();
             // These character sets lack or remap ASCII characters, or have one code for two characters.
             let is_unsupported = matches!(charset_of(&collation), Some("swe7" | "sjis" | "cp932"));
-            let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_unsupported) else {
+            let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_unsupported)
+            else {
                 return Err(RuleObstacle::Collation { column, collation });
             };
             // CHAR strips trailing spaces, regardless of the collation's pad attribute.

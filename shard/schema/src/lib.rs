@@ -2,7 +2,10 @@
 //!
 //! Layer 1. DDL, imports and the drift check read definitions only through this crate.
 
+mod catalog_update;
+pub mod collation_weights;
 mod column;
+pub mod dependents;
 pub mod difference;
 pub mod exact_definition;
 pub mod foreign_key;
@@ -10,21 +13,18 @@ pub mod indexes;
 pub mod key;
 mod quoting;
 pub mod read;
-mod catalog_update;
 pub mod reverse_alter;
 pub mod rule;
-pub mod side_effects;
-pub mod temp_table;
+pub mod rule_clause;
 pub mod show_create;
+pub mod side_effects;
 pub mod size;
 pub mod staging;
+pub mod temp_table;
 pub mod translate;
 pub mod trigger;
-pub mod dependents;
-pub mod collation_weights;
-pub mod rule_clause;
 
+pub use catalog_update::{definition_update, is_current};
 pub use difference::difference;
 pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};
-pub use catalog_update::{is_current, definition_update};

@@ -77,7 +77,10 @@ pub async fn database(conn: &mut ServerConn, name: &str) -> Result<TableInfos, S
 }
 
 /// Returns the names of the foreign keys by which other tables, in any database, reference a table.
-pub async fn referencing_foreign_keys(conn: &mut ServerConn, name: &TableName) -> Result<Vec<String>, ShardError> {
+pub async fn referencing_foreign_keys(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<Vec<String>, ShardError> {
     let (db, table) = (
         quote_string(&name.database, false),
         quote_string(&name.table, false),

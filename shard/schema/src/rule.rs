@@ -3,7 +3,7 @@
 use crate::key::sharding_key;
 use catalog::definition::TableDefinition;
 use catalog::function::{ListPartition, RangePartition};
-use catalog::{Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding, BoundLiteral};
+use catalog::{BoundLiteral, Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding};
 use errors::{NameError, RuleObstacle};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
@@ -123,7 +123,9 @@ fn function<'r>(
             let parts: Result<Vec<_>, RuleObstacle> = parts.iter().map(part).collect();
             Ok((columns, Function::List(parts?)))
         }
-        ShardBy::Reference | ShardBy::Single { .. } => Err(invalid_rule("it has no sharding function")),
+        ShardBy::Reference | ShardBy::Single { .. } => {
+            Err(invalid_rule("it has no sharding function"))
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Formats a table's sharding rule as a SHARD BY clause for SHOW CREATE TABLE, so that dumps include it.
 
 use catalog::group::Bounds;
-use catalog::{Catalog, Placement, ShardId, Sharding, Table, BoundLiteral};
+use catalog::{BoundLiteral, Catalog, Placement, ShardId, Sharding, Table};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
 /// A version that no server has, so that only proxies read the contents of `/*!999990 ... */`.

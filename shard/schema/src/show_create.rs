@@ -49,7 +49,10 @@ fn without_check_names(create: &str) -> String {
 /// parenthesis at the start of a line.
 pub fn without_auto_increment_counter(create: &str) -> String {
     let options = create.rfind("\n)").unwrap_or(0);
-    let Some(at) = create[options..].find(COUNTER_OPTION).map(|at| at + options) else {
+    let Some(at) = create[options..]
+        .find(COUNTER_OPTION)
+        .map(|at| at + options)
+    else {
         return create.to_string();
     };
     let rest = create[at + COUNTER_OPTION.len()..].trim_start_matches(|c: char| c.is_ascii_digit());

@@ -89,7 +89,8 @@ pub fn check_trigger(
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }
     let own = (&**sharding, definition);
-    if let Err((table, why)) = check_colocated((catalog, &name.database), own, &analysis.statements) {
+    if let Err((table, why)) = check_colocated((catalog, &name.database), own, &analysis.statements)
+    {
         let table = table.to_string();
         return Err(RuleObstacle::TriggerBeyondShard {
             trigger,
@@ -218,7 +219,10 @@ mod tests {
             check_defaults(placement, &definition).err()
         };
         let differs = of("concat('a',uuid())", &Placement::Reference);
-        assert!(matches!(differs, Some(RuleObstacle::NondeterministicDefault { .. })));
+        assert!(matches!(
+            differs,
+            Some(RuleObstacle::NondeterministicDefault { .. })
+        ));
         assert_eq!(of("uuid()", &sharded("id")), None);
         for default in ["'uuid()'", "current_timestamp()", "5"] {
             assert_eq!(of(default, &Placement::Reference), None, "{default}");
@@ -226,7 +230,10 @@ mod tests {
     }
 
     /// Checks a BEFORE INSERT trigger on a table that has the AUTO_INCREMENT column `n`.
-    fn of_trigger(placement: &Placement, analysis: Option<TriggerAnalysis>) -> Option<RuleObstacle> {
+    fn of_trigger(
+        placement: &Placement,
+        analysis: Option<TriggerAnalysis>,
+    ) -> Option<RuleObstacle> {
         let mut definition = TableDefinition::default();
         definition.columns.push(Column {
             name: "N".into(),
@@ -266,6 +273,9 @@ mod tests {
             assert!(why.contains(part), "{why}");
         }
         let on_reference = of_trigger(&Placement::Reference, Some(sets("v"))).unwrap();
-        assert!(matches!(on_reference, RuleObstacle::TriggerOnReference { .. }));
+        assert!(matches!(
+            on_reference,
+            RuleObstacle::TriggerOnReference { .. }
+        ));
     }
 }

@@ -6,7 +6,7 @@ use crate::read::rows;
 use catalog::{Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
-use shard::{HealthStatus, ConnClass, ServerConn, ShardError, ShardMap};
+use shard::{ConnClass, HealthStatus, ServerConn, ShardError, ShardMap};
 use sql::ident::quote_string;
 use std::collections::HashMap;
 use std::rc::Rc;

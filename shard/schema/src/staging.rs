@@ -2,7 +2,7 @@
 //! the server applies when it stores a row in the real table.
 
 use crate::temp_table::Definition;
-use router::plan::dml::staged_write::{ROW_COLUMN, UPDATE_ORDER_COLUMN, StagingDefinition};
+use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition, UPDATE_ORDER_COLUMN};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
@@ -72,9 +72,16 @@ pub fn staging_table(
         }
     }
     if change == StagingMode::UpdateRowByRow {
-        parts.push(format!("{} BIGINT UNSIGNED INVISIBLE", quote_name(UPDATE_ORDER_COLUMN)));
+        parts.push(format!(
+            "{} BIGINT UNSIGNED INVISIBLE",
+            quote_name(UPDATE_ORDER_COLUMN)
+        ));
     }
-    let (db, name, row) = (quote_name(database), quote_name(table), quote_name(ROW_COLUMN));
+    let (db, name, row) = (
+        quote_name(database),
+        quote_name(table),
+        quote_name(ROW_COLUMN),
+    );
     out.create = format!(
         "CREATE TEMPORARY TABLE {db}.{name} ({}, {row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE, \
          UNIQUE KEY {row} ({row})) ENGINE=InnoDB{}",
@@ -101,7 +108,9 @@ fn column(
             return Err("it is system-versioned".to_string());
         }
         if (is(at, "SET") || is(at, "CHARSET")) && d.is_lossy(at + 1) {
-            return Err("a column's character set does not always round-trip through utf8mb4".to_string());
+            return Err(
+                "a column's character set does not always round-trip through utf8mb4".to_string(),
+            );
         }
         is_computed |= is(at, "GENERATED") && is(at + 1, "ALWAYS");
         let drops = is(at, "AUTO_INCREMENT")

@@ -93,7 +93,9 @@ pub fn temp_table_for_table(
     };
     let keyless = integer_key(&keys, &parts).map(|order| {
         let mut parts = parts.clone();
-        order.iter().for_each(|n| parts[*n] = without_auto_increment[*n].clone());
+        order
+            .iter()
+            .for_each(|n| parts[*n] = without_auto_increment[*n].clone());
         let create = create(&parts, "MyISAM");
         KeylessVariant { create, order }
     });
@@ -183,7 +185,11 @@ impl Definition<'_> {
     /// Returns the columns to retain: the used ones, those that their defaults reference, and those that
     /// share a key with them, so that column flags are unchanged. The primary key is always retained, so that
     /// rows have their usual order.
-    fn retained_columns(&self, items: &[Range<usize>], keeps: impl Fn(&str) -> bool) -> BTreeSet<String> {
+    fn retained_columns(
+        &self,
+        items: &[Range<usize>],
+        keeps: impl Fn(&str) -> bool,
+    ) -> BTreeSet<String> {
         let columns = items.iter().filter(|i| self.is_column(i));
         let columns: Vec<String> = columns.filter_map(|i| self.name(i.start)).collect();
         let mut retained: BTreeSet<String> = columns.iter().filter(|c| keeps(c)).cloned().collect();
@@ -365,7 +371,9 @@ impl Definition<'_> {
                 break;
             }
             if self.is_word(i, "CHARSET") && self.is_lossy(i + 1) {
-                return Err("its character set does not always round-trip through utf8mb4".to_string());
+                return Err(
+                    "its character set does not always round-trip through utf8mb4".to_string(),
+                );
             }
             for option in ["CHARSET", "COLLATE"] {
                 if self.is_word(i, option) && self.is_op(i + 1, Op::Eq) {
@@ -391,7 +399,8 @@ mod tests {
 
     #[test]
     fn keys_and_collations_are_retained() {
-        let all = temp_table_for_table((CREATE, Flavor::default()), ("d", "t"), |_| true, |_| true).unwrap();
+        let all = temp_table_for_table((CREATE, Flavor::default()), ("d", "t"), |_| true, |_| true)
+            .unwrap();
         assert_eq!(all.columns, ["id", "a,b", "g", "j"]);
         assert_eq!(
             all.create,
@@ -416,7 +425,9 @@ mod tests {
         assert_eq!(some.columns, ["id", "g"]);
         assert!(some.create.contains("PRIMARY KEY") && !some.create.contains("UNIQUE"));
         let plain = CREATE.replace("PRIMARY KEY (`id`,`g`),", "");
-        let none = temp_table_for_table((&plain, Flavor::default()), ("d", "t"), |_| false, |_| true).unwrap();
+        let none =
+            temp_table_for_table((&plain, Flavor::default()), ("d", "t"), |_| false, |_| true)
+                .unwrap();
         assert_eq!(none.columns, ["id"]);
         assert!(!none.create.contains("KEY"));
     }
@@ -424,7 +435,10 @@ mod tests {
     #[test]
     fn unsupported_tables_are_refused() {
         let lossy = "CREATE TABLE `t` (`a` varchar(3) CHARACTER SET sjis)";
-        assert!(temp_table_for_table((lossy, Flavor::default()), ("d", "t"), |_| true, |_| true).is_err());
+        assert!(
+            temp_table_for_table((lossy, Flavor::default()), ("d", "t"), |_| true, |_| true)
+                .is_err()
+        );
         let versioned = "CREATE TABLE `t` (`a` int) ENGINE=InnoDB WITH SYSTEM VERSIONING";
         assert!(
             temp_table_for_table(

@@ -3,7 +3,7 @@
 
 mod create_table;
 
-pub use create_table::{TranslatedTable, TranslatedItem};
+pub use create_table::{TranslatedItem, TranslatedTable};
 
 use crate::collation_weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
@@ -62,7 +62,9 @@ impl CollationMap {
 
     /// Returns the replacement for `collation`, or `collation` itself.
     pub fn of<'a>(&'a self, collation: &'a str) -> &'a str {
-        self.0.get(&normalize_collation(collation)).map_or(collation, |to| to)
+        self.0
+            .get(&normalize_collation(collation))
+            .map_or(collation, |to| to)
     }
 }
 
@@ -75,7 +77,8 @@ fn normalize_collation(collation: &str) -> String {
 
 /// Returns true if a string column's collation has changed.
 pub fn has_other_collation(before: &Column, after: &Column) -> bool {
-    !before.collation.is_empty() && normalize_collation(&before.collation) != normalize_collation(&after.collation)
+    !before.collation.is_empty()
+        && normalize_collation(&before.collation) != normalize_collation(&after.collation)
 }
 
 /// Lists the reasons, known from the definition alone, why a table cannot move between MySQL and MariaDB.
@@ -108,7 +111,10 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMa
         let finds_rows =
             primary.is_some_and(|k| k.has(column)) || foreign.any(|f| f.is_name(column));
         let wanted = chosen.of(&c.collation);
-        if finds_rows && kind != "enum" && normalize_collation(wanted) != normalize_collation(&c.collation) {
+        if finds_rows
+            && kind != "enum"
+            && normalize_collation(wanted) != normalize_collation(&c.collation)
+        {
             let (data_type, null) = (&c.data_type, if c.nullable { "" } else { " NOT NULL" });
             out.push(format!(
                 "{name}.{column} is in a primary or foreign key, so its collation cannot change during the \

@@ -1,19 +1,19 @@
 //! Static analysis of trigger bodies: their effects on the session and on rows other than their own.
 
-mod sync;
 mod colocation;
-mod statements;
 mod keywords;
+mod statements;
+mod sync;
 
-pub use sync::{sync_triggers, definer_of, names};
 pub(crate) use colocation::check_colocated;
+pub use sync::{definer_of, names, sync_triggers};
 
-use catalog::definition::{TriggerAnalysis, Trigger};
+use catalog::definition::{Trigger, TriggerAnalysis};
+use keywords::{CLAUSE_KEYWORDS, OPERATOR_KEYWORDS, PLAIN_KEYWORDS, SESSION_KEYWORDS, TYPES};
 use router::functions::{Effects, RowScope, find};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 use statements::Statements;
-use keywords::{SESSION_KEYWORDS, OPERATOR_KEYWORDS, CLAUSE_KEYWORDS, PLAIN_KEYWORDS, TYPES};
 
 /// Longer bodies are not analyzed, because the catalog stores the body of every analyzed trigger.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -23,7 +23,8 @@ const BODY_BYTES_MAX: usize = 16 << 10;
 pub fn read(name: String, event: String, body: &str, (flavor, mode): (Flavor, LexMode)) -> Trigger {
     let with = (flavor, mode);
     let analysis = Body::read(body, with, |b| b.analysis()).flatten();
-    let preserves_session = analysis.is_some() || Body::read(body, with, |b| b.preserves_session()) == Some(true);
+    let preserves_session =
+        analysis.is_some() || Body::read(body, with, |b| b.preserves_session()) == Some(true);
     Trigger {
         name,
         event,
@@ -48,7 +49,8 @@ impl Body<'_> {
     ) -> Option<T> {
         // Servers show the strings in a body with backslash escapes, whatever the mode.
         let may_escape = |c: char| c == '\\' || c == '\'' || c == '"' || c.is_control();
-        let is_unsupported = mode.oracle_grammar || mode.no_backslash_escapes && text.contains(may_escape);
+        let is_unsupported =
+            mode.oracle_grammar || mode.no_backslash_escapes && text.contains(may_escape);
         if is_unsupported || text.len() > BODY_BYTES_MAX {
             return None;
         }
@@ -132,7 +134,11 @@ impl Body<'_> {
             }
             let is_row = self.is_one_of(*t, "NEW OLD") && self.is_op(Some(i + 1), Op::Dot);
             let called = self.is_op(Some(i + 1), Op::LParen);
-            let list = if called { OPERATOR_KEYWORDS } else { PLAIN_KEYWORDS };
+            let list = if called {
+                OPERATOR_KEYWORDS
+            } else {
+                PLAIN_KEYWORDS
+            };
             let is_collation = self.is(before, "COLLATE") || self.is(before, "USING");
             let known = self.calls_known(i)
                 || self.is_one_of(*t, list)
@@ -219,7 +225,8 @@ impl Body<'_> {
         };
         let semicolon = |t: &Token| t.kind == TokenKind::Op(Op::Semicolon);
         let mut statements = self.tokens.split(semicolon);
-        !self.tokens.iter().enumerate().any(may_change_session) && statements.all(|s| self.sets_row_only(s))
+        !self.tokens.iter().enumerate().any(may_change_session)
+            && statements.all(|s| self.sets_row_only(s))
     }
 
     /// Returns true if the INTO at this token belongs to INSERT rather than SELECT.

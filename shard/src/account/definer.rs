@@ -5,7 +5,7 @@
 
 use super::{ManagementConn, lock_name, pattern, privileges};
 use crate::error::ShardError;
-use catalog::{Catalog, PrivilegeSet, EffectivePrivileges};
+use catalog::{Catalog, EffectivePrivileges, PrivilegeSet};
 use sql::ident::quote_string;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,11 @@ impl Definer {
     }
 
     fn host(&self) -> &'static str {
-        if self.from_config { CONFIG_USER_HOST } else { CLUSTER_USER_HOST }
+        if self.from_config {
+            CONFIG_USER_HOST
+        } else {
+            CLUSTER_USER_HOST
+        }
     }
 }
 
@@ -99,7 +103,11 @@ impl ManagementConn {
     pub async fn definers(&mut self) -> Result<Vec<Definer>, ShardError> {
         let mut out = Vec::new();
         for from_config in [false, true] {
-            let host = if from_config { CONFIG_USER_HOST } else { CLUSTER_USER_HOST };
+            let host = if from_config {
+                CONFIG_USER_HOST
+            } else {
+                CLUSTER_USER_HOST
+            };
             let sql = format!("SELECT User FROM mysql.user WHERE Host = '{host}'");
             let users = self.column(&sql).await?.into_iter();
             out.extend(users.map(|user| Definer { user, from_config }));
@@ -107,7 +115,8 @@ impl ManagementConn {
         Ok(out)
     }
 
-    /// Creates a definer account if needed, and grants or revokes until it has exactly `allowed` per database.
+    /// Creates a definer account if needed, and grants or revokes until it has exactly `allowed` per
+    /// database.
     pub async fn put_definer(
         &mut self,
         definer: &Definer,

@@ -51,7 +51,10 @@ impl ProcessRow {
 async fn list(conn: &mut ServerConn) -> Result<Vec<ProcessRow>, ShardError> {
     let rows = conn.run_internal("SHOW PROCESSLIST").await?.text_rows();
     let rows = rows.map_err(|e| conn.broken(e))?;
-    Ok(rows.iter().filter_map(|row| ProcessRow::read(row)).collect())
+    Ok(rows
+        .iter()
+        .filter_map(|row| ProcessRow::read(row))
+        .collect())
 }
 
 /// Scans one server for half-open connections, using the internal account. Each scan is also the heartbeat
@@ -84,7 +87,8 @@ impl HalfOpenSearch {
     /// server freeze or a clock change, all proxies briefly appear silent.
     pub async fn next(&mut self, silence: Duration) -> Result<Vec<ServerThread>, ShardError> {
         let listed = list(&mut self.conn).await?;
-        let is_open = |id| !self.knows_ids || open_threads::is_open(&self.conn.shard, handshake_id(id));
+        let is_open =
+            |id| !self.knows_ids || open_threads::is_open(&self.conn.shard, handshake_id(id));
         let found = half_open(&listed, self.incarnation, is_open, silence);
         let confirmed = found.intersection(&self.suspects).cloned().collect();
         self.suspects = found;
@@ -139,7 +143,8 @@ mod tests {
     use super::*;
 
     fn listed(rows: &[&str]) -> Vec<ProcessRow> {
-        let read = |row: &&str| ProcessRow::read(&row.split(',').map(String::from).collect::<Vec<_>>());
+        let read =
+            |row: &&str| ProcessRow::read(&row.split(',').map(String::from).collect::<Vec<_>>());
         rows.iter().filter_map(read).collect()
     }
 

@@ -1,7 +1,7 @@
 //! Names of proxy accounts on a shard. A name encodes the incarnation and the privileges on all databases, so
 //! that granting and fencing need only the server's account list.
 
-use catalog::{Privilege, PrivilegeSet, EffectivePrivileges};
+use catalog::{EffectivePrivileges, Privilege, PrivilegeSet};
 
 /// Prefix of every proxy account name.
 pub(super) const PREFIX: &str = "shardwright_";
@@ -10,7 +10,11 @@ const DDL_FLAG: char = 's';
 /// Name flag of an account that creates objects with a definer.
 const DEFINER_FLAG: char = 'v';
 /// Name flags for privileges that apply to all databases.
-const PRIVILEGE_FLAGS: [(char, Privilege); 3] = [('r', Privilege::Read), ('w', Privilege::Write), ('d', Privilege::Ddl)];
+const PRIVILEGE_FLAGS: [(char, Privilege); 3] = [
+    ('r', Privilege::Read),
+    ('w', Privilege::Write),
+    ('d', Privilege::Ddl),
+];
 
 /// Identifies an account of a process: the internal one, or one shared by users with equal privileges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -124,10 +128,12 @@ impl std::fmt::Display for AccountName {
             _ => {}
         }
         let mut letters = PRIVILEGE_FLAGS.iter();
-        letters.try_for_each(|(letter, privilege)| match self.everywhere.allow(*privilege) {
-            true => write!(f, "{letter}"),
-            false => Ok(()),
-        })
+        letters.try_for_each(
+            |(letter, privilege)| match self.everywhere.allow(*privilege) {
+                true => write!(f, "{letter}"),
+                false => Ok(()),
+            },
+        )
     }
 }
 
@@ -146,10 +152,16 @@ mod tests {
         for (name, text) in [
             (AccountName::own(17), "shardwright_17"),
             (of(rows, &[]), "shardwright_17_5"),
-            (of(rows, &[Privilege::Read, Privilege::Ddl]), "shardwright_17_5rd"),
+            (
+                of(rows, &[Privilege::Read, Privilege::Ddl]),
+                "shardwright_17_5rd",
+            ),
             (of(rows.ddl(), &[]), "shardwright_17_5s"),
             (of(rows.ddl(), &[Privilege::Write]), "shardwright_17_5sw"),
-            (of(rows.definitions(), &[Privilege::Ddl]), "shardwright_17_5vd"),
+            (
+                of(rows.definitions(), &[Privilege::Ddl]),
+                "shardwright_17_5vd",
+            ),
         ] {
             assert_eq!(name.to_string(), text);
             assert_eq!(AccountName::read(text), Some(name));

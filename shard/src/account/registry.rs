@@ -190,7 +190,10 @@ mod tests {
     #[test]
     fn unused_sets_are_retired_and_ids_not_reused() {
         let book = AccountRegistry::default();
-        let (all, none) = (EffectivePrivileges::everything(), EffectivePrivileges::default());
+        let (all, none) = (
+            EffectivePrivileges::everything(),
+            EffectivePrivileges::default(),
+        );
         let (old_all, old_none) = (book.account_of(&all), book.account_of(&none));
         book.retire(Duration::from_secs(60), |_| false);
         assert_eq!(book.all().len(), 2);

@@ -2,9 +2,9 @@
 
 use super::{ManagementConn, account};
 use crate::account::AccountName;
+use crate::commands::xa::COMMIT_ROLE;
 use crate::error::ShardError;
 use crate::login::Login;
-use crate::commands::xa::COMMIT_ROLE;
 use sql::ident::quote_string;
 
 /// Schema migrations, one per version. All are idempotent, because two proxies may start at once.
@@ -184,7 +184,10 @@ impl ManagementConn {
 
     /// Lets an account commit distributed transactions. The internal account may also recover those of
     /// others.
-    pub(super) async fn grant_commit_privileges(&mut self, name: AccountName) -> Result<(), ShardError> {
+    pub(super) async fn grant_commit_privileges(
+        &mut self,
+        name: AccountName,
+    ) -> Result<(), ShardError> {
         let account = account(name);
         if name.id != super::AccountId::OWN {
             let sql = format!("GRANT {COMMIT_ROLE} TO {account}");

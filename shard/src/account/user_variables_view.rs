@@ -3,9 +3,9 @@
 //! names of its own variables.
 
 use super::ManagementConn;
-use crate::error::ShardError;
-use crate::commands::xa::COMMIT_ROLE;
 use crate::commands::variables::USER_VARIABLES_VIEW;
+use crate::commands::xa::COMMIT_ROLE;
+use crate::error::ShardError;
 
 impl ManagementConn {
     /// Creates the view if the management account can, and grants SELECT on it to the commit role.

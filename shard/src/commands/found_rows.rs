@@ -7,6 +7,9 @@ use crate::error::ShardError;
 impl ServerConn {
     /// Returns the number of rows that the last statement would have returned without LIMIT.
     pub async fn found_rows(&mut self) -> Result<Option<u64>, ShardError> {
-        Ok(self.run_internal("SELECT FOUND_ROWS() LIMIT 1").await?.number())
+        Ok(self
+            .run_internal("SELECT FOUND_ROWS() LIMIT 1")
+            .await?
+            .number())
     }
 }

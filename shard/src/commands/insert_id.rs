@@ -13,7 +13,9 @@ impl ServerConn {
     }
 
     /// Returns FOUND_ROWS() and LAST_INSERT_ID() after a routine call, without clearing warnings.
-    pub async fn counters_after_routine(&mut self) -> Result<(Option<u64>, Option<u64>), ShardError> {
+    pub async fn counters_after_routine(
+        &mut self,
+    ) -> Result<(Option<u64>, Option<u64>), ShardError> {
         let response = self
             .run_internal("SELECT FOUND_ROWS(), LAST_INSERT_ID() LIMIT 1")
             .await?;

@@ -104,11 +104,13 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
         let (Ok(thread_id), Ok(holder)) = (thread_id.parse(), holder.parse()) else {
             continue;
         };
-        let wait = out.entry((thread_id, request)).or_insert_with(|| RowLockWait {
-            thread_id,
-            request: request.clone(),
-            ..Default::default()
-        });
+        let wait = out
+            .entry((thread_id, request))
+            .or_insert_with(|| RowLockWait {
+                thread_id,
+                request: request.clone(),
+                ..Default::default()
+            });
         let holder = LockBlocker {
             thread_id: holder,
             transaction: transaction.clone(),
@@ -159,6 +161,9 @@ mod tests {
         assert_eq!(threads(&found[1].all_of), [5]);
         let cut = waits(&pairs, 5);
         assert_eq!(threads(&cut[0].all_of), [6]);
-        assert!(cut[0].one_of.is_empty(), "the actual blocker may have been truncated");
+        assert!(
+            cut[0].one_of.is_empty(),
+            "the actual blocker may have been truncated"
+        );
     }
 }

@@ -14,7 +14,9 @@ impl ServerConn {
     /// Waits for the response to a ping.
     pub async fn pong(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().ping();
-        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let response = self
+            .read_response_within(Expect::Result, Some(limit))
+            .await?;
         self.check_response(response).map(drop)
     }
 }

@@ -1,6 +1,6 @@
 //! Small statements over tables and queries that the proxy supplies. Callers pass quoted names.
 
-use crate::conn::{ServerResponse, ServerConn};
+use crate::conn::{ServerConn, ServerResponse};
 use crate::error::ShardError;
 use sql::insert::InsertVerb;
 

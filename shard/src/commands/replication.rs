@@ -1,7 +1,7 @@
 //! GTID positions, and whether a server takes writes.
 
-use crate::conn::ServerResponse;
 use crate::conn::ServerConn;
+use crate::conn::ServerResponse;
 use crate::error::ShardError;
 use errors::AvailabilityError;
 use sql::Flavor;

@@ -13,7 +13,11 @@ const ADDED_KEY: &str =
 impl ServerConn {
     /// Runs `create`, the CREATE TEMPORARY TABLE for the gather table with quoted name `name`. Adds a primary
     /// key if the server requires one.
-    pub async fn create_gather_table(&mut self, name: &str, create: &str) -> Result<(), ShardError> {
+    pub async fn create_gather_table(
+        &mut self,
+        name: &str,
+        create: &str,
+    ) -> Result<(), ShardError> {
         let made = self.run(create).await.map(drop);
         let lacks_key = matches!(&made, Err(ShardError::Server { err, .. })
             if LACKS_PRIMARY_KEY.contains(&err.code));

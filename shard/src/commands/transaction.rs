@@ -161,7 +161,9 @@ impl ServerConn {
                 let commit = format!("XA COMMIT {xid} ONE PHASE");
                 self.put_query(commit.as_bytes()).await
             }
-            TransactionKind::Prepared(xid) => self.put_query(format!("XA COMMIT {xid}").as_bytes()).await,
+            TransactionKind::Prepared(xid) => {
+                self.put_query(format!("XA COMMIT {xid}").as_bytes()).await
+            }
             TransactionKind::UndoLogged(_) => {
                 self.plan_stop_undo_logging();
                 self.put_query(b"COMMIT").await
@@ -174,7 +176,9 @@ impl ServerConn {
     /// unknown.
     pub async fn committed(&mut self) -> Result<Result<(), ErrPacket>, ShardError> {
         let limit = self.timeouts().commit();
-        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let response = self
+            .read_response_within(Expect::Result, Some(limit))
+            .await?;
         let done = response.err.map_or(Ok(()), Err);
         if std::mem::take(&mut self.begun).is_xa() && done.is_err() {
             // Close the connection, and let the server clean up the rest of the branch.
@@ -220,7 +224,9 @@ impl ServerConn {
     /// Waits for the response to ROLLBACK.
     pub async fn rolled_back(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().own();
-        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let response = self
+            .read_response_within(Expect::Result, Some(limit))
+            .await?;
         self.check_response(response)?;
         self.begun = TransactionKind::Local;
         Ok(())

@@ -2,9 +2,9 @@
 //! changed rows while the transaction id is set on the connection (`txn::undo`).
 
 use super::transaction::TransactionKind;
+use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
-use crate::commands::transaction::{Begin, NextTransaction};
 use std::rc::Rc;
 
 /// The assignment that stops undo logging.
@@ -30,7 +30,9 @@ impl ServerConn {
     ) {
         match name {
             BranchName::Xa(xid) => self.plan_branch(xid, next, begin, savepoints),
-            BranchName::UndoLogged(gid) => self.plan_undo_logged_branch(gid, next, begin, savepoints),
+            BranchName::UndoLogged(gid) => {
+                self.plan_undo_logged_branch(gid, next, begin, savepoints)
+            }
         }
     }
 
@@ -64,7 +66,11 @@ impl ServerConn {
             Some(gid) => self.plan_undo_logging(gid, relative_updates),
             None => {
                 let sql = format!("SET @shardwright_relative = {}", u8::from(relative_updates));
-                self.plan(Section::Request, &sql, Effect::RelativeUpdates(relative_updates));
+                self.plan(
+                    Section::Request,
+                    &sql,
+                    Effect::RelativeUpdates(relative_updates),
+                );
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Reads and sets a connection's user and system variables.
 
-use super::xa::COMMIT_ROLE;
 use super::variable_literals;
-use crate::conn::{Effect, Section, ServerResponse, ServerConn};
+use super::xa::COMMIT_ROLE;
+use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
 use sql::ident::{quote_name, quote_string};
 use sql::parameters::ParameterValue;
@@ -43,7 +43,9 @@ impl ServerConn {
         }
         if rows.is_empty() {
             // An explicit LIMIT overrides the session's sql_select_limit.
-            let response = self.run_internal(&format!("{names} LIMIT {}", u64::MAX)).await?;
+            let response = self
+                .run_internal(&format!("{names} LIMIT {}", u64::MAX))
+                .await?;
             rows = response.text_rows().map_err(|e| self.broken(e))?;
         }
         if rows.is_empty() && !mariadb {
@@ -162,7 +164,11 @@ impl ServerConn {
         let (Some(column), Some(Ok([_, value, binary]))) = (columns.first(), row) else {
             return Err(self.broken("the query for a variable returned no valid row"));
         };
-        Ok(variable_literals::parameter(column, value, binary.is_some()))
+        Ok(variable_literals::parameter(
+            column,
+            value,
+            binary.is_some(),
+        ))
     }
 
     /// Runs the assignments of a client's SET, in the client's character set. A server error is returned

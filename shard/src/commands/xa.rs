@@ -1,9 +1,9 @@
 //! Branches of distributed transactions: XA statements and the coordinator's commit decision.
 
 use super::transaction::TransactionKind;
+use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
-use crate::commands::transaction::{Begin, NextTransaction};
 use std::rc::Rc;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
@@ -87,8 +87,12 @@ impl ServerConn {
             }
             TransactionKind::UndoLogged(gid) => self.put_provisional_commit(&gid).await?,
             // This transaction cannot be prepared, so the commit must not rely on it.
-            _ if self.in_transaction => return Err(self.broken("cannot prepare a transaction branch that \
-                has no id")),
+            _ if self.in_transaction => {
+                return Err(self.broken(
+                    "cannot prepare a transaction branch that \
+                has no id",
+                ));
+            }
             // Nothing has been sent to this shard yet.
             _ => self.put_query(b"DO 0").await?,
         }
@@ -98,7 +102,9 @@ impl ServerConn {
     /// Waits for the response to [`Self::send_prepare`].
     pub async fn prepared(&mut self) -> Result<(), ShardError> {
         let limit = self.timeouts().commit();
-        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let response = self
+            .read_response_within(Expect::Result, Some(limit))
+            .await?;
         self.check_response(response)?;
         self.begun = match std::mem::take(&mut self.begun) {
             TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),

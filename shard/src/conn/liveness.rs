@@ -46,7 +46,9 @@ pub(super) async fn wait_while_live<T>(
     // Most waits finish within one poll interval, so the timeout needs no separate timer.
     let began = Instant::now();
     loop {
-        let left = limit.map_or(POLL_INTERVAL, |l| l.time.saturating_sub(began.elapsed()).min(POLL_INTERVAL));
+        let left = limit.map_or(POLL_INTERVAL, |l| {
+            l.time.saturating_sub(began.elapsed()).min(POLL_INTERVAL)
+        });
         if let Ok(done) = tokio::time::timeout(left, work.as_mut()).await {
             return Ok(done);
         }

@@ -8,11 +8,11 @@
 //! is sent with the multi-statement option off.
 
 use super::ServerConn;
-use super::prefix_queue::Effect;
 use super::liveness::wait_while_live;
+use super::prefix_queue::Effect;
+use crate::commands::transaction::TransactionKind;
 use crate::error::ShardError;
 use crate::settings::Settings;
-use crate::commands::transaction::TransactionKind;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -219,7 +219,9 @@ impl ServerConn {
                 Err(e) => return Err(self.broken(e)),
             };
             if (status & SERVER_MORE_RESULTS_EXISTS != 0) != more {
-                return Err(self.broken("the number of responses does not match the number of statements"));
+                return Err(
+                    self.broken("the number of responses does not match the number of statements")
+                );
             }
             at += end;
             if let Some(expected) = self.due.0.pop_front() {
@@ -262,7 +264,9 @@ fn status_of(payload: &[u8]) -> Result<Result<u16, ErrPacket>, wire::Malformed> 
         Some(0xfe) if payload.len() == 5 => decode_eof(payload).map(|(_, status)| Ok(status)),
         Some(0xfe) => OkPacket::decode(payload, true).map(|ok| Ok(ok.status)),
         Some(0xff) => ErrPacket::decode(payload).map(Err),
-        _ => Err(wire::Malformed("response to a statement without a result set")),
+        _ => Err(wire::Malformed(
+            "response to a statement without a result set",
+        )),
     }
 }
 

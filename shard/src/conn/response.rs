@@ -68,7 +68,9 @@ impl ServerConn {
                 Step::Pass(n) => {
                     response.packets.extend(self.carry.drain(..n));
                     if response.packets.len() > RESPONSE_BYTES_MAX {
-                        return Err(self.broken("the response to an internal statement exceeds 16 MiB"));
+                        return Err(
+                            self.broken("the response to an internal statement exceeds 16 MiB")
+                        );
                     }
                 }
                 Step::Control(control, n) => {
@@ -122,7 +124,10 @@ impl ServerConn {
     }
 
     /// Runs an internal statement without the planned prefixes, which stay queued for the next request.
-    pub(crate) async fn run_without_prefixes(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
+    pub(crate) async fn run_without_prefixes(
+        &mut self,
+        text: &str,
+    ) -> Result<ServerResponse, ShardError> {
         let planned = std::mem::take(&mut self.planned);
         let response = self.run_internal(text).await;
         self.planned = planned;
@@ -160,12 +165,17 @@ impl ServerConn {
         limit: Limit,
     ) -> Result<ServerResponse, ShardError> {
         self.put_query(text.as_bytes()).await?;
-        let response = self.read_response_within(Expect::Result, Some(limit)).await?;
+        let response = self
+            .read_response_within(Expect::Result, Some(limit))
+            .await?;
         self.check_response(response)
     }
 
     /// Converts an ERR response into `ShardError::Server`.
-    pub(crate) fn check_response(&self, response: ServerResponse) -> Result<ServerResponse, ShardError> {
+    pub(crate) fn check_response(
+        &self,
+        response: ServerResponse,
+    ) -> Result<ServerResponse, ShardError> {
         match response.err {
             Some(err) => Err(ShardError::Server {
                 shard: self.shard.to_string(),

@@ -87,7 +87,10 @@ mod tests {
     #[test]
     fn deferral_ends_by_lease_count_or_time() {
         let (mut fairness, now) = (Fairness::new(Duration::from_secs(1)), Instant::now());
-        assert!(fairness.end_deferral(now, now), "the first login is not deferred");
+        assert!(
+            fairness.end_deferral(now, now),
+            "the first login is not deferred"
+        );
         (1..LEASES_PER_DEFERRAL).for_each(|_| fairness.lease_ended());
         assert!(!fairness.end_deferral(now, now));
         fairness.lease_ended();

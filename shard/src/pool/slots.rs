@@ -224,7 +224,8 @@ impl Slots {
             return None;
         }
         self.choose(&w.profile, |fairness, now| {
-            let is_busy = w.is_busy || w.deferred.is_some() || fairness.is_busy(w.profile.class, now);
+            let is_busy =
+                w.is_busy || w.deferred.is_some() || fairness.is_busy(w.profile.class, now);
             purpose == Purpose::Exclusive
                 && is_busy
                 && !fairness.end_deferral(*w.deferred.get_or_insert(now), now)

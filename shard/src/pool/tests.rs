@@ -88,7 +88,10 @@ fn waiters_are_fifo_and_cancelled_ones_are_skipped() {
     drop(waits(&mut s, Purpose::Exclusive));
     let mut second = waits(&mut s, Purpose::Exclusive);
     s.give_back(Purpose::Exclusive, None);
-    assert!(!takes(&mut s, Purpose::Exclusive), "an earlier request is waiting");
+    assert!(
+        !takes(&mut s, Purpose::Exclusive),
+        "an earlier request is waiting"
+    );
     let (sender, ..) = s.next_served().unwrap();
     drop(sender);
     assert!(second.try_recv().is_err());

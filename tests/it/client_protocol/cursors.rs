@@ -1,7 +1,7 @@
 //! A client that requests a cursor for a cross-shard query gets all rows at once.
 
-use crate::harness::cluster::{plain, shared};
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{plain, shared};
 use wire::caps::SERVER_STATUS_CURSOR_EXISTS;
 use wire::framer::Expect;
 use wire::reply::decode_eof;

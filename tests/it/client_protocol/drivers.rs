@@ -1,8 +1,8 @@
 //! Less common protocol features that drivers rely on. Each exchange runs against the proxy and a plain
 //! server, and the responses must match packet by packet.
 
-use crate::harness::cluster::{connect, plain, shared};
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{connect, plain, shared};
 use crate::harness::wait::until_disconnected;
 use mysql_async::prelude::Queryable;
 use wire::caps::*;
@@ -93,9 +93,9 @@ fn statement_id_minus_one_means_the_last_prepared_statement() {
                 // Pipeline all packets, as MariaDB connectors do.
                 packets.iter().for_each(|(p, _)| r.send(0, p));
                 let answers = packets.iter();
-                seen.extend(
-                    answers.map(|(_, expect)| without_id(*expect, r.read_response(*expect, capabilities))),
-                );
+                seen.extend(answers.map(|(_, expect)| {
+                    without_id(*expect, r.read_response(*expect, capabilities))
+                }));
             };
             let run = || (execute(LAST, 5, &[]), Expect::Result);
             exchange(r, seen, &[run()]);
@@ -363,7 +363,10 @@ async fn bulk_execute_is_atomic_across_shards() {
         let caps = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
         let mut run = |text: &str, rows: &[Vec<u8>]| {
             r.send(0, &prepare(text));
-            seen.push(without_id(Expect::Prepare, r.read_response(Expect::Prepare, caps)));
+            seen.push(without_id(
+                Expect::Prepare,
+                r.read_response(Expect::Prepare, caps),
+            ));
             r.send(0, &bulk(rows));
             seen.push(mask_index_flag(r.read_response(Expect::Result, caps)));
             for table in ["single", "spread"] {
@@ -454,7 +457,10 @@ async fn extended_column_metadata_follows_the_capability() {
                 r.send(0, &query("SELECT * FROM typed.typed"));
                 seen.push(r.read_response(Expect::Result, caps));
                 r.send(0, &prepare("SELECT n, j FROM typed.typed WHERE n = ?"));
-                seen.push(without_id(Expect::Prepare, r.read_response(Expect::Prepare, caps)));
+                seen.push(without_id(
+                    Expect::Prepare,
+                    r.read_response(Expect::Prepare, caps),
+                ));
             });
             let extended = more == MARIADB_CLIENT_EXTENDED_METADATA;
             let uuid = ResultColumn::decode(&seen[0][2].1).unwrap();
@@ -562,7 +568,10 @@ fn the_proxys_own_session_tracking_is_hidden() {
         ] {
             r.send(0, &query(text));
             // Compare only rows; EOF packets carry the no-index-used flag.
-            let packets = r.read_response(Expect::Result, CAPABILITIES).into_iter().skip(4);
+            let packets = r
+                .read_response(Expect::Result, CAPABILITIES)
+                .into_iter()
+                .skip(4);
             seen.push(packets.filter(|(_, p)| p[0] != 0xfe).collect());
         }
     });

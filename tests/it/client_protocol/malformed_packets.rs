@@ -197,7 +197,10 @@ fn broken_commands_get_errors() {
     assert_eq!(r.read().unwrap()[0], 0, "the session survives");
     r.send(5, &[0x0e]);
     assert_eq!(r.error(), 1156);
-    assert!(r.read().is_none(), "a wrong sequence number ends the session");
+    assert!(
+        r.read().is_none(),
+        "a wrong sequence number ends the session"
+    );
 }
 
 #[tokio::test]

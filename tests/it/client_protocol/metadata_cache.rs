@@ -1,8 +1,8 @@
 //! MARIADB_CLIENT_CACHE_METADATA on the wire: the proxy omits column definitions exactly where a plain server
 //! does. `mysql_async` requests this capability, so all tests that use that driver exercise it too.
 
-use crate::harness::cluster::{plain, shared};
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{plain, shared};
 use wire::caps::*;
 use wire::framer::Expect;
 use wire::reply::{OkPacket, decode_eof};

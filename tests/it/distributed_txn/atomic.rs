@@ -4,22 +4,22 @@
 //! SHARDWRIGHT_ATOMIC_ROUNDS=100 runs more rounds, SHARDWRIGHT_INJECTIONS=100 injects more faults at each
 //! step, and SHARDWRIGHT_HISTORIES=directory exports histories for Elle.
 
-mod list_append;
-pub mod testbed;
+mod commit_faults;
 mod edn;
-pub mod server_assumptions;
+pub mod fault_injector;
 mod full_disk;
 mod history_checker;
 mod ledger;
-pub mod fault_injector;
-mod commit_faults;
+mod list_append;
 mod network;
 mod promotion;
-mod registers;
 mod recovery;
+mod registers;
 mod retention;
 mod semi_sync;
+pub mod server_assumptions;
 mod steps;
+pub mod testbed;
 mod tpcc;
 mod transfers;
 mod upgrade;
@@ -27,11 +27,11 @@ mod xa_and_replicas;
 
 use crate::harness::cluster::{connect_as, error_of};
 use crate::harness::wait::DEADLINE;
-use testbed::{Testbed, keys};
 use fault_injector::{FaultAction, FaultRule};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
+use testbed::{Testbed, keys};
 
 /// Maximum time for recovery to resolve all in-doubt branches.
 const RECOVERY_TIMEOUT: Duration = DEADLINE;
@@ -151,7 +151,11 @@ async fn transaction_lost_after_a_response_is_reported_on_next_statement() {
     c.query_drop("USE bank").await.unwrap();
     c.query_drop("BEGIN").await.unwrap();
     let (text, after, action) = ("USER_VARIABLES", 0, FaultAction::LoseRequest);
-    bed.faults.arm([FaultRule { text, after, action }]);
+    bed.faults.arm([FaultRule {
+        text,
+        after,
+        action,
+    }]);
     c.query_drop("INSERT INTO lone VALUES (1)").await.unwrap();
     assert!(bed.faults.fired(Duration::from_secs(20)).await);
     let (code, text) = error_of(&mut c, "INSERT INTO lone VALUES (2)").await;

@@ -66,11 +66,13 @@ async fn cross_shard_deadlock_rolls_back_the_victim_on_all_shards() {
     let mut b = connect(shared().port).await;
     b.query_drop(format!("USE {db}")).await.unwrap();
     // Find two ids on different shards.
-    let shards_of = |c: Vec<(String, String)>| c.into_iter().find(|(k, _)| k == "shards").unwrap().1;
-    let one = shards_of(a
-        .query("EXPLAIN SHARD SELECT * FROM t WHERE id = 1")
-        .await
-        .unwrap());
+    let shards_of =
+        |c: Vec<(String, String)>| c.into_iter().find(|(k, _)| k == "shards").unwrap().1;
+    let one = shards_of(
+        a.query("EXPLAIN SHARD SELECT * FROM t WHERE id = 1")
+            .await
+            .unwrap(),
+    );
     let mut remote_id = 0;
     for id in 2..=6 {
         let sql = format!("EXPLAIN SHARD SELECT * FROM t WHERE id = {id}");
@@ -95,7 +97,10 @@ async fn cross_shard_deadlock_rolls_back_the_victim_on_all_shards() {
         .into_iter()
         .filter_map(Result::err)
         .collect::<Vec<_>>();
-    assert!(!failed.is_empty(), "one transaction must be the deadlock victim");
+    assert!(
+        !failed.is_empty(),
+        "one transaction must be the deadlock victim"
+    );
     for e in &failed {
         let mysql_async::Error::Server(e) = e else {
             panic!("{e}")

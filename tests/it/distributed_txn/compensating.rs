@@ -1,8 +1,8 @@
 //! Distributed transactions in mode `compensating` (without XA), as clients see them.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, Server, servers_of, verifiers};
-use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -119,9 +119,15 @@ async fn participants_are_undone_when_coordinator_cannot_commit() {
     run(&mut c, &[&format!("UPDATE t SET v = 5 WHERE id = {a}")]).await;
     run(&mut c, &[&format!("UPDATE t SET v = 5 WHERE id = {b}")]).await;
     // While read-only, the coordinator rejects commits of ordinary accounts.
-    coordinator.query_drop("SET GLOBAL read_only = 1").await.unwrap();
+    coordinator
+        .query_drop("SET GLOBAL read_only = 1")
+        .await
+        .unwrap();
     let (code, text) = error_of(&mut c, "COMMIT").await;
-    coordinator.query_drop("SET GLOBAL read_only = 0").await.unwrap();
+    coordinator
+        .query_drop("SET GLOBAL read_only = 0")
+        .await
+        .unwrap();
     assert!(text.contains("rolled back"), "{code} {text}");
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(2));
     let left = "SELECT COUNT(*) FROM shardwright_sys.provisional";
@@ -288,7 +294,12 @@ async fn orphaned_branch_is_undone_and_conflicts_need_manual_resolution() {
     ];
     for (end, decision, left) in [("2", "UNDO", 1), ("3", "KEEP", 9)] {
         let gid = leave_in_doubt(&mut second, end, &write, &dirty_write).await;
-        wait_for_listing(&mut c, &gid, Some("another transaction has since changed column v")).await;
+        wait_for_listing(
+            &mut c,
+            &gid,
+            Some("another transaction has since changed column v"),
+        )
+        .await;
         assert_eq!(
             number(&mut c, &value).await,
             Some(9),
@@ -500,7 +511,8 @@ async fn shards_with_replicas_use_compensation_instead_of_xa() {
         replica
     };
     let replicas: Vec<Raw> = servers.iter().map(|s| register(s.port)).collect();
-    let count_triggers = "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
+    let count_triggers =
+        "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
     let (until, mut id) = (Instant::now() + DEADLINE, 0);
     loop {
         id += 10;

@@ -1,15 +1,15 @@
 //! Transactions that abort on the coordinator after the participant has prepared or provisionally committed:
 //! the state that other sessions see in between, and the state left afterwards.
 
-mod lock_bypass;
 mod anomalies;
 mod cascades;
+mod condition_handlers;
 mod foreign_keys;
 mod global_row_lock;
-mod condition_handlers;
-mod unsupported_tables;
+mod lock_bypass;
 mod session_variables;
 mod statements;
+mod unsupported_tables;
 
 use crate::harness::cluster::ScopedCluster;
 use crate::harness::cluster::{Cluster, connect, error_of};

@@ -1,8 +1,8 @@
 //! The error of a single-shard COMMIT whose response is lost.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]

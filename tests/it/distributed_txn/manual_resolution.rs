@@ -101,7 +101,10 @@ async fn branches_of_a_lost_coordinator_are_resolved_manually() {
         "No reachable shard",
     );
     let audit = ctl_ok(ctl, &["audit"]);
-    for (gid, how) in [(&committed, "manually: kept"), (&aborted, "manually: undone")] {
+    for (gid, how) in [
+        (&committed, "manually: kept"),
+        (&aborted, "manually: undone"),
+    ] {
         assert!(audit.contains(&format!("{gid} {how}")), "{audit}");
     }
 }

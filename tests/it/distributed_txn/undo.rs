@@ -1,15 +1,15 @@
 //! Compensation on real servers: undoing a provisional commit from the undo log.
 
 mod constraints;
+pub mod fixture;
 mod ignore_clause;
 mod interruption;
 mod scenarios;
-pub mod fixture;
 
 use crate::harness::bare_server::BareServer;
+use fixture::{Account, UndoFixture, contents};
 use mysql_async::prelude::Queryable;
 use scenarios::{SCENARIOS, Scenario};
-use fixture::{Account, UndoFixture, contents};
 use txn::undo::setup::{self, UndoSetup};
 use txn::undo::{ConflictPolicy, UndoOutcome, driver};
 
@@ -171,7 +171,10 @@ async fn any_later_write_blocks_undo_if_a_trigger_computes_columns() {
         driver::undo(&mut conn, gid, tables, ConflictPolicy::Overwrite)
             .await
             .unwrap();
-        let row = fixture.logged.query_first("SELECT a, b, product FROM t").await;
+        let row = fixture
+            .logged
+            .query_first("SELECT a, b, product FROM t")
+            .await;
         assert_eq!(row.unwrap(), Some((0, b, 9)), "{other}");
         fixture.end().await;
     }
@@ -181,7 +184,9 @@ async fn assert_blocked(fixture: &mut UndoFixture<'_>, cause: &str) {
     let before = contents(&mut fixture.logged).await;
     for _ in 0..2 {
         match fixture.undo().await {
-            UndoOutcome::Blocked { cause: actual, .. } => assert!(actual.contains(cause), "{actual}"),
+            UndoOutcome::Blocked { cause: actual, .. } => {
+                assert!(actual.contains(cause), "{actual}")
+            }
             other => panic!("{cause}: {other:?}"),
         }
         assert_eq!(

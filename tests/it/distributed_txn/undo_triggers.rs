@@ -2,9 +2,9 @@
 
 use crate::harness::cluster::{Cluster, connect, database, shared};
 use crate::harness::configured::servers_of;
-use crate::schema_change::stored_objects::run;
 use crate::operation::shardctl::json;
 use crate::query::syntax::all_fail_with;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 

@@ -6,9 +6,9 @@
 
 use crate::harness::cluster::{connect, connect_as, shared};
 use crate::harness::configured::{ProxyProcess, Server, servers_of};
+use crate::harness::ports::free_port;
 use crate::security::logins::{PASSWORD, users};
 use crate::session::pipelines::counter;
-use crate::harness::ports::free_port;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::sync::Arc;
@@ -187,7 +187,11 @@ impl Round<'_> {
         let (all, none) = (stored.iter().sum::<u64>() == 40, stored == [0, 0]);
         let acknowledged = outcome.is_ok();
         match outcome {
-            Ok(()) => assert!(all, "round {}: acknowledged, but stored {stored:?}", self.number),
+            Ok(()) => assert!(
+                all,
+                "round {}: acknowledged, but stored {stored:?}",
+                self.number
+            ),
             // The outcome is unknown to the client.
             Err(e) if code(&e) == 0 => {}
             Err(Error::Server(e)) if e.message.contains("in doubt") => {}

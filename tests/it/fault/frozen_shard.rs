@@ -3,11 +3,11 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::configured::{ProxyProcess, servers_of};
-use crate::query::gather::{WAITING, poll_number};
-use crate::security::logins::{PASSWORD, users};
-use crate::schema_change::stored_objects::run;
-use crate::session::pipelines::counter;
 use crate::harness::wait::{DEADLINE, eventually, until_executing, within_deadline};
+use crate::query::gather::{WAITING, poll_number};
+use crate::schema_change::stored_objects::run;
+use crate::security::logins::{PASSWORD, users};
+use crate::session::pipelines::counter;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::process::Command;

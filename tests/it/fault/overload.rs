@@ -1,8 +1,8 @@
 //! Clients that use too many connections, too much memory or too much time do not stop other clients.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
-use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::wait::{eventually, processlist, until_executing};
 use mysql_async::prelude::Queryable;
 use std::time::Duration;

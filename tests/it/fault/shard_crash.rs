@@ -1,9 +1,9 @@
 //! Shard crashes under load, and silent clients: acknowledged writes survive, nothing is partially applied,
 //! and other sessions are unaffected.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, shared};
 use crate::harness::configured::{ProxyProcess, servers_of};
-use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::wait::{DEADLINE, eventually, within_deadline};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -166,7 +166,10 @@ async fn shard_crash_fails_open_results_and_transactions() {
         }
     }
     let committed = writer.query_drop("COMMIT").await;
-    assert!(committed.is_err(), "COMMIT succeeded without one of its branches");
+    assert!(
+        committed.is_err(),
+        "COMMIT succeeded without one of its branches"
+    );
     drop(rows);
     drop((reader, writer));
     // The other shard keeps serving, and nothing waits for the crashed one.

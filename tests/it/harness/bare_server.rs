@@ -1,8 +1,8 @@
 //! A MariaDB server that no proxy manages.
 
 use crate::harness::cluster::cached_install_env;
-use crate::harness::temp_dir::TestDir;
 use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::DEADLINE;
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};

@@ -1,7 +1,7 @@
 //! Test clusters: a shared two-shard quickstart, and a plain server to compare results with.
 
-use crate::harness::temp_dir::{TestDir, run_dir};
 use crate::harness::ports::{free_block, free_port};
+use crate::harness::temp_dir::{TestDir, run_dir};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use std::io::{BufRead, BufReader};

@@ -1,8 +1,8 @@
 //! A proxy started from a configuration file, in front of servers that are already running.
 
 use crate::harness::cluster::Cluster;
-use crate::harness::temp_dir::TestDir;
 use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
 use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -94,7 +94,12 @@ impl ProxyProcess {
     }
 
     /// Like [`Self::start`], with `meta` as the body of the `[meta]` section instead of an embedded node.
-    pub fn start_with_meta(name: &str, servers: &[Server], users: &str, meta: &str) -> ProxyProcess {
+    pub fn start_with_meta(
+        name: &str,
+        servers: &[Server],
+        users: &str,
+        meta: &str,
+    ) -> ProxyProcess {
         Self::start_at(&Netns::LOCAL, name, servers, users, meta, &[])
     }
 

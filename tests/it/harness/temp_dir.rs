@@ -110,7 +110,10 @@ impl Deref for TestDir {
 impl Drop for TestDir {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("the files of this test are retained in {}", self.0.display());
+            eprintln!(
+                "the files of this test are retained in {}",
+                self.0.display()
+            );
             let _ = std::fs::write(run_dir().join(FAILED), "");
         } else {
             let _ = std::fs::remove_dir_all(&self.0);

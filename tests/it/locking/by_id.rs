@@ -1,10 +1,10 @@
 //! Locking rows by an id that is not the sharding key, as ORMs do when they save an object.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::query::compare::Pair;
-use crate::locking::locking_reads::{Site, sites};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::until_row_lock_waits;
+use crate::locking::locking_reads::{Site, sites};
+use crate::query::compare::Pair;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

@@ -3,8 +3,8 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
-use crate::operation::peers::{MultiProxy, signal};
 use crate::harness::wait::{DEADLINE, eventually, until_row_lock_waits};
+use crate::operation::peers::{MultiProxy, signal};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -165,7 +165,11 @@ async fn two_shard_deadlock_rolls_back_the_smaller_transaction() {
     for heavy in 0..2 {
         let (_proxies, mut all) = sessions::<2>().await;
         // Update by primary key; a scan of this small table would lock every row.
-        run(&mut all[heavy], &["BEGIN", &increment(10), &increment(20), &increment(30)]).await;
+        run(
+            &mut all[heavy],
+            &["BEGIN", &increment(10), &increment(20), &increment(30)],
+        )
+        .await;
         run(&mut all[1 - heavy], &["BEGIN"]).await;
         let [a, b] = &mut all;
         run(a, &[&increment(1)]).await;
@@ -233,16 +237,26 @@ async fn deadlock_across_three_shards_and_two_proxies_has_one_victim() {
 async fn staged_write_can_be_a_deadlock_victim() {
     let (db, [mut a, mut b]) = sessions::<2>().await;
     run(&mut a, &["BEGIN", &increment(1), &increment(10)]).await;
-    run(&mut b, &["BEGIN", &increment(2), &increment(20), &increment(3)]).await;
+    run(
+        &mut b,
+        &["BEGIN", &increment(2), &increment(20), &increment(3)],
+    )
+    .await;
     let (all, one) = ("UPDATE t SET v = v + 10 ORDER BY id LIMIT 5", increment(1));
-    let (ra, rb) = tokio::join!(error_code(&mut a, all), db.after_lock_waits(1, &mut b, &one));
+    let (ra, rb) = tokio::join!(
+        error_code(&mut a, all),
+        db.after_lock_waits(1, &mut b, &one)
+    );
     let mut errors = [ra, rb];
     errors.sort();
     assert_eq!(errors, [None, victim_error()]);
     run(&mut a, &["COMMIT"]).await;
     run(&mut b, &["COMMIT"]).await;
     let sum: u32 = values(&mut a).await.iter().map(|(_, v)| v).sum();
-    assert!([4, 52].contains(&sum), "exactly one transaction committed completely: {sum}");
+    assert!(
+        [4, 52].contains(&sum),
+        "exactly one transaction committed completely: {sum}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -280,7 +294,11 @@ async fn long_lock_waits_without_a_cycle_are_not_interrupted() {
     run(&mut sleeps, &["BEGIN", &increment(1), &increment(2)]).await;
     run(&mut a, &["BEGIN", &increment(3)]).await;
     run(&mut b, &["BEGIN", &increment(30), &increment(20)]).await;
-    let (one, two, three) = (increment(1), increment(2), "UPDATE t SET v = v + 1".to_string());
+    let (one, two, three) = (
+        increment(1),
+        increment(2),
+        "UPDATE t SET v = v + 1".to_string(),
+    );
     let holds = async {
         db.until_lock_waits(3).await;
         // Ten rounds of the deadlock detector.
@@ -331,7 +349,11 @@ async fn cross_shard_victim_statements_are_rolled_back_completely() {
         };
         let both = async { tokio::join!(error_code(&mut a, sql), close_cycle) };
         let results = tokio::time::timeout(DEADLINE, both).await;
-        assert_eq!(results.unwrap(), (victim_error(), None), "{sql}, {autocommit}");
+        assert_eq!(
+            results.unwrap(),
+            (victim_error(), None),
+            "{sql}, {autocommit}"
+        );
         run(&mut b, &["COMMIT"]).await;
         assert_eq!(values(&mut a).await, [(1, 1), (2, 1), (30, 1)], "{sql}");
         // The victim's connections are still usable.
@@ -403,7 +425,12 @@ async fn lock_wait_timeout_rolls_back_only_the_statement() {
     }
     run(
         &mut a,
-        &[&increment(30), "ROLLBACK TO before_all", &increment(10), "COMMIT"],
+        &[
+            &increment(30),
+            "ROLLBACK TO before_all",
+            &increment(10),
+            "COMMIT",
+        ],
     )
     .await;
     assert_eq!(values(&mut a).await, [(1, 1), (10, 1)]);

@@ -138,7 +138,8 @@ pub async fn check_updating_workers([ours, theirs]: &[Site; 2]) {
         .chain(of_mariadb.iter().filter(|_| !ours.is_mysql))
     {
         for level in ["READ COMMITTED", "REPEATABLE READ"] {
-            let (got, expected) = tokio::join!(rounds(ours, level, sql), rounds(theirs, level, sql));
+            let (got, expected) =
+                tokio::join!(rounds(ours, level, sql), rounds(theirs, level, sql));
             assert!(expected[0].0.is_ok(), "{sql}: {expected:?}");
             if sql.contains("SKIP") {
                 assert_eq!(got, expected, "{level}: {sql}");

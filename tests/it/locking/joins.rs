@@ -1,8 +1,8 @@
 //! Cross-shard joins lock the same rows as a nested-loop join on a single server.
 
+use crate::harness::wait::eventually;
 use crate::locking::locking_reads::{Probe, Site, assert_locks_alike, locked, sites};
 use crate::schema_change::stored_objects::run;
-use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
 
 const LEVELS: [&str; 2] = ["READ COMMITTED", "REPEATABLE READ"];

@@ -1,12 +1,12 @@
 //! Cross-shard writes and locking reads never miss a row whose sharding key is concurrently updated: they
 //! fail with a retryable error.
 
-use crate::distributed_txn::atomic::testbed::{Testbed, FAST_RECOVERY, log_in};
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
+use crate::distributed_txn::atomic::testbed::{FAST_RECOVERY, Testbed, log_in};
 use crate::harness::cluster::error_of;
-use crate::schema_change::stored_objects::run;
-use crate::operation::peers::signal;
 use crate::harness::wait::DEADLINE;
+use crate::operation::peers::signal;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -216,8 +216,12 @@ async fn die_in_commit(bed: &Testbed, c: &mut Conn, proxy: i32) {
     };
     // Also prevent recovery from resolving the branch.
     let lost = std::iter::repeat_n(FaultAction::LoseRequest, 10_000);
-    bed.faults
-        .arm([FaultAction::KillBefore(proxy)].into_iter().chain(lost).map(trap));
+    bed.faults.arm(
+        [FaultAction::KillBefore(proxy)]
+            .into_iter()
+            .chain(lost)
+            .map(trap),
+    );
     assert!(c.query_drop("COMMIT").await.is_err());
 }
 

@@ -1,7 +1,9 @@
 //! LOCK TABLES on one or several shards, and DDL under it. Every lock wait ends on KILL or client disconnect.
 
 use crate::harness::cluster::{connect, database, error_of, shared};
-use crate::harness::wait::{IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, within_deadline};
+use crate::harness::wait::{
+    IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, within_deadline,
+};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 

@@ -1,8 +1,8 @@
 //! Cross-shard locking reads lock the same rows as a single server.
 
 use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::until_row_lock_waits;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

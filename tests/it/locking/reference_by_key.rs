@@ -2,10 +2,10 @@
 //! could pick different rows.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::query::gather::poll_number;
 use crate::locking::dml_subqueries::changed;
-use crate::locking::reference_rows::{effect, fill, blocked_locks};
 use crate::locking::locking_reads::{Site, sites};
+use crate::locking::reference_rows::{blocked_locks, effect, fill};
+use crate::query::gather::poll_number;
 use crate::schema_change::stored_objects::{run, shards};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

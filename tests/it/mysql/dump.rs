@@ -3,7 +3,7 @@
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::ProxyProcess;
-use crate::operation::dumps::{SOURCE, rows, assert_matches_source};
+use crate::operation::dumps::{SOURCE, assert_matches_source, rows};
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use std::io::Write;

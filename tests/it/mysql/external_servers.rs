@@ -84,7 +84,11 @@ impl Fixture {
     }
 
     async fn add_external(&mut self, more: &[&str]) {
-        fill(&mut self.external, self.collations.split('=').next().unwrap()).await;
+        fill(
+            &mut self.external,
+            self.collations.split('=').next().unwrap(),
+        )
+        .await;
         let port = self.external_port.to_string();
         let add = ["shard", "add", "old", "127.0.0.1", "--port", &port];
         self.refused(&add, &["--external"]);
@@ -258,7 +262,10 @@ impl Fixture {
             .unwrap()
             .is_none()
         {
-            assert!(Instant::now() < until, "no cutover attempt reached its last statement");
+            assert!(
+                Instant::now() < until,
+                "no cutover attempt reached its last statement"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         let write = "INSERT INTO nick VALUES (9, 'early')";
@@ -287,7 +294,8 @@ impl Fixture {
             .await;
         let mut values = kinds(&mut self.proxy).await;
         let mut blocker = connect(self.external_port).await;
-        let lock_checkpoint = "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE";
+        let lock_checkpoint =
+            "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE";
         let committed = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
         run(&mut blocker, &[committed, "BEGIN", lock_checkpoint]).await;
         run(&mut self.proxy, &["DELETE FROM kinds WHERE id = 200"]).await;
@@ -376,7 +384,9 @@ async fn external_mysql_server_with_a_mariadb_cluster() {
     setup.add_external(&[]).await;
     setup.check_external_is_isolated().await;
     let items = "n INT, KEY half ((n / 2)), CHECK (n > 0) NOT ENFORCED";
-    setup.check_table_is_refused(items, &["KEY `half`", "NOT ENFORCED"]).await;
+    setup
+        .check_table_is_refused(items, &["KEY `half`", "NOT ENFORCED"])
+        .await;
     let job = setup.move_to_shards().await;
 
     let cluster = cluster.restart(2, &[]);
@@ -429,16 +439,20 @@ async fn external_mariadb_server_with_a_mysql_cluster() {
     setup.add_external(&["--force"]).await;
     setup.check_external_is_isolated().await;
     let items = "u UUID, a INET6, t TEXT, UNIQUE whole (t)";
-    setup.check_table_is_refused(
-        items,
-        &["MODIFY u CHAR(36)", "MODIFY a VARCHAR(45)", "KEY `whole`"],
-    )
-    .await;
+    setup
+        .check_table_is_refused(
+            items,
+            &["MODIFY u CHAR(36)", "MODIFY a VARCHAR(45)", "KEY `whole`"],
+        )
+        .await;
     let job = setup.move_to_shards().await;
     setup.roll_back(&job).await;
     setup.move_to_external().await;
     setup.remove_external().await;
-    let left = setup.external.query_first("SELECT COUNT(*) FROM away.t").await;
+    let left = setup
+        .external
+        .query_first("SELECT COUNT(*) FROM away.t")
+        .await;
     assert_eq!(left.unwrap(), Some(5));
     outside.stop();
 }

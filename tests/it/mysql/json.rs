@@ -2,8 +2,8 @@
 
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as, error_of};
-use crate::query::compare::Pair;
 use crate::harness::configured::ProxyProcess;
+use crate::query::compare::Pair;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 

@@ -5,9 +5,9 @@ use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
 use crate::locking::locking_reads;
 use crate::locking::locking_reads::{Probe, Site};
-use crate::security::logins::{PASSWORD, users};
+use crate::locking::{dml_subqueries, joins, reference_rows, skip_locked};
 use crate::schema_change::stored_objects::run;
-use crate::locking::{skip_locked, dml_subqueries, joins, reference_rows};
+use crate::security::logins::{PASSWORD, users};
 
 #[tokio::test]
 async fn mysql_shards_lock_the_same_rows_as_a_single_server() {

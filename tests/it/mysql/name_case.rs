@@ -2,11 +2,13 @@
 
 use super::{MySql, shard};
 use crate::harness::cluster::{Cluster, connect, connect_as};
-use crate::query::compare::Pair;
 use crate::harness::configured::ProxyProcess;
-use crate::security::logins::{PASSWORD, users};
-use crate::query::name_case::{CORPUS, check_case_folding, refusals_ignore_case, privileges_ignore_case, respelled};
 use crate::operation::shardctl::refused;
+use crate::query::compare::Pair;
+use crate::query::name_case::{
+    CORPUS, check_case_folding, privileges_ignore_case, refusals_ignore_case, respelled,
+};
+use crate::security::logins::{PASSWORD, users};
 
 #[tokio::test]
 async fn table_names_are_case_insensitive_on_mysql() {

@@ -4,8 +4,8 @@
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
-use crate::security::logins::{PASSWORD, users};
 use crate::operation::server_options::run;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Value};
 
@@ -101,7 +101,11 @@ async fn execute_matches_a_single_mysql_server_or_is_refused() {
 }
 
 /// Runs `sql` over the binary protocol and returns the ids that `read` then finds, or the error code.
-async fn binary_protocol_ids(c: &mut Conn, (sql, read): (&str, &str), value: &Value) -> Result<Vec<u32>, u16> {
+async fn binary_protocol_ids(
+    c: &mut Conn,
+    (sql, read): (&str, &str),
+    value: &Value,
+) -> Result<Vec<u32>, u16> {
     let statement = c.prep(sql).await.unwrap();
     let values = vec![value.clone(); sql.matches('?').count()];
     let done = c.exec_drop(&statement, values).await;

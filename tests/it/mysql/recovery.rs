@@ -2,15 +2,15 @@
 //! its restart.
 
 use super::{MySql, shard};
-use crate::distributed_txn::atomic::testbed::{keys, in_doubt_branches};
+use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultInjector, FaultRule};
+use crate::distributed_txn::atomic::testbed::{in_doubt_branches, keys};
 use crate::distributed_txn::atomic::wait_for;
-use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule, FaultInjector};
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
 use crate::harness::temp_dir::TestDir;
-use crate::security::logins::{PASSWORD, users};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
 /// Each case: the transaction mode, the request at which the proxy is killed, whether that request still

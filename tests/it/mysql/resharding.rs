@@ -3,10 +3,10 @@
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
-use crate::security::logins::{PASSWORD, users};
+use crate::reshard::backfill_locks;
 use crate::reshard::constraint_names;
 use crate::reshard::constraint_names::{Ctl, job_when};
-use crate::reshard::backfill_locks;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;

@@ -3,9 +3,11 @@
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
-use crate::security::logins::{PASSWORD, users};
-use crate::operation::server_options::{check_gather_with_forced_primary_keys, check_database_collation, run};
 use crate::harness::wait::eventually;
+use crate::operation::server_options::{
+    check_database_collation, check_gather_with_forced_primary_keys, run,
+};
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]

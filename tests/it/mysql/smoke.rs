@@ -2,12 +2,12 @@
 
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as};
-use crate::query::compare;
-use crate::query::compare::Pair;
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::TestDir;
-use crate::security::logins::{PASSWORD, users};
+use crate::query::compare;
+use crate::query::compare::Pair;
 use crate::schema_change::stored_objects::run;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

@@ -3,8 +3,8 @@
 use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
+use crate::query::staged_subqueries::{check_views_lock_latest_rows, corpora_agree};
 use crate::security::logins::{PASSWORD, users};
-use crate::query::staged_subqueries::{corpora_agree, check_views_lock_latest_rows};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]

@@ -70,7 +70,10 @@ pub(super) async fn verification_detects_hidden_differences(
         "HASH (id) ON (s1, s2)",
     ];
     let (code, output) = ctl(&start);
-    assert!(code != 0 && output.contains("the CHECK `small`"), "{output}");
+    assert!(
+        code != 0 && output.contains("the CHECK `small`"),
+        "{output}"
+    );
     let unnamed = "ALTER TABLE m.checked DROP CHECK small, ADD CHECK (id < 9)";
     c.query_drop(unnamed).await.unwrap();
     let (code, output) = ctl(&start);

@@ -177,5 +177,8 @@ async fn dump_and_restore_round_trip() {
         lines.sort();
         lines
     };
-    assert_eq!(sorted(proxy_port, "dump_sharded"), sorted(server_port, "dump_source"));
+    assert_eq!(
+        sorted(proxy_port, "dump_sharded"),
+        sorted(server_port, "dump_source")
+    );
 }

@@ -1,15 +1,15 @@
 //! Integrations: alerts by webhook and email, traces to a collector, metrics to a real Prometheus, the audit
 //! log, and token login to the dashboard.
 
-use crate::operation::admin_api::{cookie_of, form, csrf_token, get, http};
+use crate::client_protocol::malformed_packets::{Raw, TRACEPARENT};
 use crate::harness::cluster::{connect_as, shared, try_connect};
 use crate::harness::configured::{ProxyProcess, servers_of};
-use crate::harness::temp_dir::{TestDir, secret_file};
-use crate::security::logins::PASSWORD;
 use crate::harness::ports::free_port;
-use crate::client_protocol::malformed_packets::{Raw, TRACEPARENT};
-use crate::operation::shardctl::{ctl_ok, refused};
+use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::harness::wait::{DEADLINE, within_deadline};
+use crate::operation::admin_api::{cookie_of, csrf_token, form, get, http};
+use crate::operation::shardctl::{ctl_ok, refused};
+use crate::security::logins::PASSWORD;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use mysql_async::Conn;
@@ -167,7 +167,8 @@ async fn alerts_are_emailed_unless_silenced() {
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
         ("SHARDWRIGHT_ALERTS__INSPECT_MINUTES", "0"),
     ];
-    let proxy = ProxyProcess::start_with_env("mailing", &servers_of(shared(), 2), &email, &settings);
+    let proxy =
+        ProxyProcess::start_with_env("mailing", &servers_of(shared(), 2), &email, &settings);
     let ctl = |args: &[&str]| {
         let all = [&["--token-file", &token, "alert"], args].concat();
         let (code, text) = crate::operation::shardctl::ctl_at(proxy.admin, &all);
@@ -190,7 +191,10 @@ async fn alerts_are_emailed_unless_silenced() {
         std::thread::sleep(Duration::from_millis(100));
     };
     std::thread::sleep(Duration::from_secs(2));
-    assert!(received.try_recv().is_err(), "a silenced alert must not send email");
+    assert!(
+        received.try_recv().is_err(),
+        "a silenced alert must not send email"
+    );
     let number = list
         .split("SILENCE")
         .nth(1)
@@ -232,7 +236,8 @@ async fn hanging_alert_receiver_does_not_delay_the_others() {
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
     ];
-    let proxy = ProxyProcess::start_with_env("hanging", &servers_of(shared(), 2), &email, &settings);
+    let proxy =
+        ProxyProcess::start_with_env("hanging", &servers_of(shared(), 2), &email, &settings);
     let mut c = client(&proxy).await;
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());

@@ -85,7 +85,10 @@ async fn import_verifies_row_placement() {
 
     let right = range("s1", "s2");
     let output = ctl_ok(ctl, &["table", "import", "im_one.t", &right, "--dry-run"]);
-    assert!(output.contains("3 rows are on the correct shards"), "{output}");
+    assert!(
+        output.contains("3 rows are on the correct shards"),
+        "{output}"
+    );
     refused(ctl, &["table", "show", "im_one.t"], "does not exist");
     assert!(import("im_one.t", &right).contains("the next id is 1002"));
     c.query_drop("USE im_one").await.unwrap();
@@ -179,7 +182,11 @@ async fn import_of_unsharded_reference_and_mismatched_tables() {
     assert_refused("im_two.moved", "HASH (id)", "trigger moves sets id");
 
     // An uncommitted writer blocks the import, which then fails.
-    on_both(&mut servers, "CREATE TABLE im_two.busy (id INT PRIMARY KEY)").await;
+    on_both(
+        &mut servers,
+        "CREATE TABLE im_two.busy (id INT PRIMARY KEY)",
+    )
+    .await;
     servers[0].query_drop("BEGIN").await.unwrap();
     servers[0]
         .query_drop("INSERT INTO im_two.busy VALUES (1)")

@@ -1,17 +1,19 @@
 //! The proxy as seen by a service manager and a load balancer: configuration checks, probes, signals and
 //! background tasks.
 
-use crate::operation::admin_api::get;
 use crate::distributed_txn::atomic::testbed::{Testbed, log_in};
 use crate::harness::binaries::SHARDWRIGHT;
-use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, cached_install_env, shared};
+use crate::harness::cluster::{
+    Cluster, cached_install_env, connect, connect_as, error_of, plain, shared,
+};
 use crate::harness::configured::{ProxyProcess, servers_of};
-use crate::harness::temp_dir::TestDir;
-use crate::security::logins::{PASSWORD, users};
-use crate::schema_change::stored_objects::run;
-use crate::operation::peers::signal;
 use crate::harness::ports::{free_block, free_port};
+use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
+use crate::operation::admin_api::get;
+use crate::operation::peers::signal;
+use crate::schema_change::stored_objects::run;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use std::process::Command;
 
@@ -99,8 +101,12 @@ async fn sighup_is_ignored_and_sigterm_drains_transactions() {
 #[tokio::test]
 async fn draining_ends_with_its_timeout_or_a_second_signal() {
     for timeout in [(NO_TIMEOUT.0, "100"), NO_TIMEOUT] {
-        let mut proxy =
-            ProxyProcess::start_with_env("undrained", &servers_of(plain(), 1), &users(), &[timeout]);
+        let mut proxy = ProxyProcess::start_with_env(
+            "undrained",
+            &servers_of(plain(), 1),
+            &users(),
+            &[timeout],
+        );
         let mut open = connect_as(proxy.port, "sha2", PASSWORD).await;
         run(&mut open, &["BEGIN"]).await;
         if timeout == NO_TIMEOUT {

@@ -1,7 +1,7 @@
 //! Log output: text or JSON format, with colours only on terminals.
 
-use crate::harness::temp_dir::TestDir;
 use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
 use serde_json::Value;
 use std::io::Read;
 use std::process::{Command, Stdio};
@@ -13,7 +13,11 @@ fn logged(name: &str, on_terminal: bool, more: &str, variables: &[(&str, &str)])
     let token = dir.join("token");
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    let (at, port, node) = (dir.display(), free_port(), crate::harness::binaries::SHARDWRIGHT);
+    let (at, port, node) = (
+        dir.display(),
+        free_port(),
+        crate::harness::binaries::SHARDWRIGHT,
+    );
     let line = format!(
         "{node} meta --id 1 --init --dir {at}/node --token-file {at}/token \
          --listen 127.0.0.1:{port} --until-stdin-closes {more} </dev/null"

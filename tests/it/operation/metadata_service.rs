@@ -126,7 +126,9 @@ async fn ddl_reaches_all_proxies_before_it_returns() {
     let servers = crate::harness::configured::servers_of(&cluster, 2);
     let [native, _] = crate::harness::configured::verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let second = crate::harness::configured::ProxyProcess::start_with_meta("second", &servers, &users, &more);
+    let second = crate::harness::configured::ProxyProcess::start_with_meta(
+        "second", &servers, &users, &more,
+    );
     let mut c = connect(cluster.port).await;
     let mut d = crate::harness::cluster::connect_as(second.port, "app", "pw").await;
     c.query_drop("CREATE DATABASE two").await.unwrap();
@@ -187,7 +189,9 @@ async fn proxy_starts_from_its_cached_catalog_without_the_service() {
     let servers = crate::harness::configured::servers_of(&cluster, 1);
     let [native, _] = crate::harness::configured::verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
-    let second = crate::harness::configured::ProxyProcess::start_with_meta("second", &servers, &users, &more);
+    let second = crate::harness::configured::ProxyProcess::start_with_meta(
+        "second", &servers, &users, &more,
+    );
     let mut d = crate::harness::cluster::connect_as(second.port, "app", "pw").await;
     let id: Option<u32> = d
         .query_first("SELECT id FROM k.t WHERE id = 1")
@@ -223,7 +227,10 @@ async fn proxy_with_a_newer_catalog_than_the_service_does_not_start() {
     let cache = before.dir.join("meta/catalog.cache");
     let node = std::fs::read_to_string(after.dir.join("meta/n1/port")).unwrap();
     std::fs::copy(cache, own.join("catalog.cache")).unwrap();
-    let (port, admin) = (crate::harness::ports::free_port(), crate::harness::ports::free_port());
+    let (port, admin) = (
+        crate::harness::ports::free_port(),
+        crate::harness::ports::free_port(),
+    );
     let config = format!(
         "[proxy]\nlisten = \"127.0.0.1:{port}\"\n[admin]\nlisten = \"127.0.0.1:{admin}\"\n\
          [meta]\nendpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n\

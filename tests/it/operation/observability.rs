@@ -1,12 +1,12 @@
 //! Observability: statement digests, the slow log, traffic rules, the `shardwright` system tables and the
 //! dashboard.
 
-use crate::operation::admin_api::{get, http};
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::TestDir;
-use crate::operation::shardctl::ctl_ok;
 use crate::harness::wait::{DEADLINE, IN_SLEEP, until_statements, within_deadline};
+use crate::operation::admin_api::{get, http};
+use crate::operation::shardctl::ctl_ok;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use serde_json::Value;
@@ -147,13 +147,17 @@ async fn slow_log_is_readable_by_mysql_tools() {
     // Rename the file as logrotate does; the next entry recreates it.
     std::fs::rename(&file, dir.join("old.log")).unwrap();
     c.query_drop("SELECT SLEEP(0.2)").await.unwrap();
-    until("the next entry is in a new file", || text().contains("SLEEP"));
+    until("the next entry is in a new file", || {
+        text().contains("SLEEP")
+    });
     if Command::new("pt-query-digest")
         .arg("--version")
         .output()
         .is_err()
     {
-        eprintln!("NOT TESTED: pt-query-digest reads the slow log (percona-toolkit is not installed)");
+        eprintln!(
+            "NOT TESTED: pt-query-digest reads the slow log (percona-toolkit is not installed)"
+        );
         return;
     }
     let mut tool = Command::new("pt-query-digest");
@@ -189,7 +193,9 @@ async fn slow_log_threshold_can_be_set_per_digest() {
     c.query_drop("SELECT 1 AS another").await.unwrap();
     c.query_drop(sql).await.unwrap();
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
-    until("the statement is logged", || text().contains("known to be quick"));
+    until("the statement is logged", || {
+        text().contains("known to be quick")
+    });
     assert!(!text().contains("another"), "{}", text());
 }
 
@@ -476,7 +482,10 @@ async fn running_statement_can_be_killed_from_the_dashboard() {
         body.len()
     );
     let response = crate::operation::admin_api::send(cluster.admin, &head);
-    assert!(response.contains("Killed the query of session"), "{response}");
+    assert!(
+        response.contains("Killed the query of session"),
+        "{response}"
+    );
     // The server reports an interrupted SLEEP as a success.
     within_deadline("the killed query", sleeping)
         .await

@@ -1,12 +1,14 @@
 //! Proxies that share a metadata service can list and KILL each other's sessions.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
 use crate::harness::temp_dir::TestDir;
-use crate::query::gather::wait_for_statements;
-use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::wait::{
+    DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline,
+};
 use crate::operation::shardctl::{ctl_ok, json};
-use crate::harness::wait::{DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline};
+use crate::query::gather::wait_for_statements;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
@@ -52,7 +54,12 @@ impl MultiProxy {
     }
 
     /// Like `add_with`, but the proxy reaches the metadata node through port `node`.
-    pub fn add_via_port(&self, name: &str, settings: &str, (node, manages): (u16, bool)) -> ProxyProcess {
+    pub fn add_via_port(
+        &self,
+        name: &str,
+        settings: &str,
+        (node, manages): (u16, bool),
+    ) -> ProxyProcess {
         let dir = self.dir.join(name);
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
@@ -150,7 +157,10 @@ async fn any_proxy_lists_and_kills_the_sessions_of_all_proxies() {
     raw.send(0, &kill);
     assert_eq!(raw.error(), 1094);
     let unknown_id = 900u32 << 22 | 1;
-    assert_eq!(error_of(&mut d, &format!("KILL {unknown_id}")).await.0, 1094);
+    assert_eq!(
+        error_of(&mut d, &format!("KILL {unknown_id}")).await.0,
+        1094
+    );
     drop((c, d, e, second));
     cluster.first.stop();
 }

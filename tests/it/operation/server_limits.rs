@@ -1,11 +1,11 @@
 //! Proxies stay within the servers' `max_connections` and `max_prepared_stmt_count`.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::distributed_txn::atomic::testbed::{Testbed, log_in};
 use crate::distributed_txn::atomic::wait_for;
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::schema_change::stored_objects::run;
-use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use wire::framer::Expect;

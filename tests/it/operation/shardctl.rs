@@ -1,8 +1,8 @@
 //! The `shardctl` command line, run against the admin port of a live cluster.
 
-use crate::operation::admin_api::get;
 use crate::harness::cluster::{Cluster, connect, plain};
 use crate::harness::wait::{DEADLINE, eventually};
+use crate::operation::admin_api::get;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -70,7 +70,11 @@ fn nodes_and_shards() {
     assert_eq!(status["members"][0]["role"], "leader");
     assert!(ctl_ok(ctl, &["cluster", "status"]).contains("leader"));
     refused(ctl, &["cluster", "remove", "1"], "--yes");
-    refused(ctl, &["cluster", "remove", "1", "--yes"], "last voting node");
+    refused(
+        ctl,
+        &["cluster", "remove", "1", "--yes"],
+        "last voting node",
+    );
     refused(ctl, &["cluster", "promote", "7"], "node 7 does not exist");
 
     assert_eq!(json(ctl, &["shard", "list"])[1]["name"], "s2");
@@ -191,7 +195,10 @@ async fn drained_proxy_disconnects_idle_clients_and_lets_transactions_finish() {
     ctl_ok(&cluster, &["proxy", "drain", &incarnation]);
     let until = std::time::Instant::now() + DEADLINE;
     while idle.query_drop("SELECT 1").await.is_ok() {
-        assert!(std::time::Instant::now() < until, "the idle client was not disconnected");
+        assert!(
+            std::time::Instant::now() < until,
+            "the idle client was not disconnected"
+        );
         tokio::time::sleep(std::time::Duration::from_millis(300)).await;
     }
     assert!(get(cluster.admin, "/readyz").contains("drained"));
@@ -209,7 +216,10 @@ async fn drained_proxy_disconnects_idle_clients_and_lets_transactions_finish() {
                 .await
                 .unwrap();
         }
-        assert!(std::time::Instant::now() < until, "the proxy is still drained");
+        assert!(
+            std::time::Instant::now() < until,
+            "the proxy is still drained"
+        );
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     };
     assert_eq!(rows, [1, 2]);
@@ -298,8 +308,12 @@ async fn proxy_detects_schema_drift_in_the_background() {
     let port = servers[0].port;
     let users = crate::security::logins::users();
     let often = [("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")];
-    let own = crate::harness::configured::ProxyProcess::start_with_env("drifts", &servers, &users, &often);
-    let mut c = crate::harness::cluster::connect_as(own.port, "both", crate::security::logins::PASSWORD).await;
+    let own = crate::harness::configured::ProxyProcess::start_with_env(
+        "drifts", &servers, &users, &often,
+    );
+    let mut c =
+        crate::harness::cluster::connect_as(own.port, "both", crate::security::logins::PASSWORD)
+            .await;
     c.query_drop("CREATE DATABASE drifts").await.unwrap();
     c.query_drop("CREATE TABLE drifts.t (id INT PRIMARY KEY) SHARD BY HASH (id)")
         .await

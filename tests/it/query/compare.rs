@@ -401,7 +401,10 @@ async fn upserts_that_change_the_sharding_key_move_rows() {
                 FOREIGN KEY (k, up) REFERENCES tree (k, n)) SHARD BY HASH (k)";
     p.ours.query_drop(tree).await.unwrap();
     let sql = "INSERT INTO tree VALUES (1, 1, NULL) ON DUPLICATE KEY UPDATE k = k + 1";
-    assert_eq!(crate::harness::cluster::error_of(&mut p.ours, sql).await.0, 1235);
+    assert_eq!(
+        crate::harness::cluster::error_of(&mut p.ours, sql).await.0,
+        1235
+    );
 
     // Rows with other keys are neither fetched nor locked.
     let mut other = connect(shared().port).await;

@@ -108,7 +108,10 @@ async fn charsets_that_change_ascii_are_refused() {
     for charset in ["swe7", "sjis", "cp932"] {
         let sql = format!("CREATE TABLE t (k CHAR(9) COLLATE {charset}_bin) SHARD BY HASH (k)");
         let (_, message) = error_of(&mut c, &sql).await;
-        assert!(message.contains("is not supported for sharding keys"), "{message}");
+        assert!(
+            message.contains("is not supported for sharding keys"),
+            "{message}"
+        );
     }
     for charset in ["swe7", "sjis", "filename"] {
         let sql = format!("SET character_set_connection = {charset}");

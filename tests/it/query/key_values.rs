@@ -1,8 +1,8 @@
 //! Sharding key values: a stored key always matches the value that routed its row, and every representation
 //! of a value finds the same rows as on a single server.
 
-use crate::harness::cluster::{connect, database, error_of, plain, shared};
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{connect, database, error_of, plain, shared};
 use mysql_async::prelude::Queryable;
 
 /// Protocol type codes of parameters.

@@ -2,8 +2,8 @@
 //! and names. Each case once returned the rows of only one shard, or ran with privileges that its user does
 //! not have.
 
-use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Row, Value};
 use wire::framer::Expect;

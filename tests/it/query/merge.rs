@@ -2,10 +2,10 @@
 //! and leave no unread rows on connections.
 
 use crate::harness::cluster::{Cluster, connect, database, error_of, plain, shared};
-use crate::query::compare::Pair;
 use crate::harness::configured::servers_of;
-use crate::query::gather::wait_for_statements;
 use crate::harness::wait::{IN_SLEEP, until_statements, within_deadline};
+use crate::query::compare::Pair;
+use crate::query::gather::wait_for_statements;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::net::{TcpListener, TcpStream};
@@ -274,7 +274,10 @@ async fn group_by_long_strings_falls_back_to_gather_on_retry() {
     }
     // A plan with a quoted alias like this one is rebuilt for every execution.
     let groups = "SELECT url, COUNT(*) AS 'hits' FROM hits GROUP BY url ORDER BY url DESC";
-    assert_eq!(crate::harness::cluster::error_of(&mut c, groups).await.0, 1105);
+    assert_eq!(
+        crate::harness::cluster::error_of(&mut c, groups).await.0,
+        1105
+    );
     let rows: Vec<(String, u32)> = c.query(groups).await.unwrap();
     assert_eq!(rows.len(), 2001);
     assert!(rows.iter().any(|(_, count)| *count == 9));

@@ -1,13 +1,13 @@
 //! Shards with `lower_case_table_names=1` behave like a single server with that setting.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
+use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::operation::shardctl::{ctl_ok, refused};
 use crate::query::compare;
 use crate::query::compare::Pair;
-use crate::harness::configured::{ProxyProcess, servers_of};
-use crate::security::logins::{PASSWORD, users};
 use crate::schema_change::stored_objects::run;
-use crate::client_protocol::malformed_packets::Raw;
-use crate::operation::shardctl::{ctl_ok, refused};
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use sql::{Flavor, LexMode, Lexed, TokenKind};

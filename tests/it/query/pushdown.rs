@@ -2,8 +2,8 @@
 
 pub mod folded_aggregates;
 pub mod partial_results;
-pub mod random;
 pub mod predicates;
+pub mod random;
 
 use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};

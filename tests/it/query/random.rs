@@ -8,8 +8,8 @@
 mod expressions;
 mod grammar;
 mod literals;
-mod rare_syntax;
 mod nested_queries;
+mod rare_syntax;
 mod schema;
 mod sessions;
 mod shrink;
@@ -415,7 +415,11 @@ async fn nested_reads_agree() {
             // Reads change no state that a report would have to mention.
             test.session_log.clear();
             all += 1;
-            match test.try_run(&sql, prepared).await.map(|response| response.seen) {
+            match test
+                .try_run(&sql, prepared)
+                .await
+                .map(|response| response.seen)
+            {
                 Ok(Seen::Success { rows, .. }) => {
                     succeeded += 1;
                     with_rows += usize::from(!rows.is_empty());

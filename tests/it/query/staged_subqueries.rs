@@ -2,10 +2,10 @@
 //! statement.
 
 use crate::harness::cluster::{connect, database, error_of, plain, shared};
-use crate::query::compare::{Seen, see};
-use crate::operation::shardctl::{ctl_cluster, ctl_ok};
-use crate::security::users::{add, databases, log_in};
 use crate::harness::wait::DEADLINE;
+use crate::operation::shardctl::{ctl_cluster, ctl_ok};
+use crate::query::compare::{Seen, see};
+use crate::security::users::{add, databases, log_in};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params};
 

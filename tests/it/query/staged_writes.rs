@@ -2,9 +2,9 @@
 //! interrupts them.
 
 use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared};
-use crate::query::compare::see;
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::TestDir;
+use crate::query::compare::see;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params, WhiteListFsHandler};
 use std::path::Path;
@@ -94,7 +94,10 @@ async fn unsupported_staged_writes_are_refused_before_any_change() {
             "REPLACE INTO computed (g, id) SELECT 9, id FROM s",
             "generated column",
         ),
-        ("UPDATE computed SET g = 5 ORDER BY id LIMIT 1", "generated column"),
+        (
+            "UPDATE computed SET g = 5 ORDER BY id LIMIT 1",
+            "generated column",
+        ),
         (
             "INSERT INTO t SELECT id, 1 FROM s ON DUPLICATE KEY UPDATE v = s.v",
             "s.v",
@@ -316,7 +319,10 @@ async fn shard_local_row_numbers_are_reported_with_the_shard() {
         messages.extend(warnings.into_iter().map(|w| w.2));
     }
     let is_named = |text: &String| text.contains(" at row ") && text.contains(" of shard s");
-    assert!(messages.len() == 6 && messages.iter().all(is_named), "{messages:?}");
+    assert!(
+        messages.len() == 6 && messages.iter().all(is_named),
+        "{messages:?}"
+    );
 }
 
 /// The server of an unsharded table generates its AUTO_INCREMENT values, even if the rows come from other

@@ -1,8 +1,8 @@
 //! Statements that the proxy parses itself.
 
 use crate::harness::cluster::{connect, database, shared};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::DEADLINE;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 

@@ -26,7 +26,10 @@ async fn with_table(name: &str) -> (Cluster, Conn) {
 }
 
 /// Spawns a command that starts a resharding job and waits for it. Returns its thread and the job id.
-fn spawn_waiting(cluster: &Cluster, args: Vec<&'static str>) -> (JoinHandle<(i32, String)>, String) {
+fn spawn_waiting(
+    cluster: &Cluster,
+    args: Vec<&'static str>,
+) -> (JoinHandle<(i32, String)>, String) {
     let admin = cluster.admin;
     let command = std::thread::spawn(move || ctl_at(admin, &args));
     wait(cluster, "the job has started", |jobs| !jobs.is_empty());
@@ -65,11 +68,13 @@ async fn cutover_waits_for_resume_and_for_open_transactions() {
     wait(&cluster, "two aborted cutover attempts", |jobs| {
         jobs[0]["aborted_cutovers"].as_u64() > Some(1)
     });
-    assert_eq!(audited_aborts(&cluster), 1, "one transaction must cause statements to be buffered only once");
+    assert_eq!(
+        audited_aborts(&cluster),
+        1,
+        "one transaction must cause statements to be buffered only once"
+    );
     run(&mut c, &["COMMIT"]).await;
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     ctl_ok(&cluster, &["reshard", "pause", &job]);
     refused(&cluster, &["reshard", "rollback", &job], "resume");
     finish(&cluster);

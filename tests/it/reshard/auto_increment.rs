@@ -2,8 +2,8 @@
 
 use super::{finish, jobs, run, start, wait};
 use crate::harness::cluster::{Cluster, connect};
-use crate::operation::shardctl::{ctl_ok, refused};
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_ok, refused};
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]

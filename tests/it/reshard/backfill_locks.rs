@@ -46,7 +46,9 @@ pub async fn check_writers_are_not_blocked([a, b]: [&mut Conn; 2], ctl: Ctl<'_>)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backfill_does_not_block_writers_and_constraint_names_do_not_collide() {
     let cluster = Cluster::start("reshard-undisturbed", 2, &[]);
-    let ctl = |args: &[&str]| crate::operation::shardctl::ctl_at(cluster.admin, &[&["reshard"], args].concat());
+    let ctl = |args: &[&str]| {
+        crate::operation::shardctl::ctl_at(cluster.admin, &[&["reshard"], args].concat())
+    };
     let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
     check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
     super::constraint_names::check_constraint_names_survive(&mut a, &ctl).await;

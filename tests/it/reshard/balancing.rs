@@ -40,7 +40,9 @@ async fn hot_partitions_are_found_and_moved() {
     assert_eq!(
         (
             &shards[0]["shard"],
-            &shards[1]["statements_after"].as_u64().is_some_and(|n| n > 500)
+            &shards[1]["statements_after"]
+                .as_u64()
+                .is_some_and(|n| n > 500)
         ),
         (&"s1".into(), &true)
     );

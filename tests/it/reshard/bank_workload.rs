@@ -45,9 +45,9 @@ fn next_random(seed: &mut u64) -> u64 {
 
 /// Unpaced writers take the CPU that resharding needs to catch up with them.
 async fn pace() {
-    tokio::time::sleep(std::time::Duration::from_millis(crate::harness::tier::by_tier(
-        200, 0,
-    )))
+    tokio::time::sleep(std::time::Duration::from_millis(
+        crate::harness::tier::by_tier(200, 0),
+    ))
     .await;
 }
 
@@ -71,7 +71,10 @@ async fn client(port: u16, accounts: u64, number: u64, shared: Arc<Shared>) {
     let (mut seed, mut inserted) = (number * 7_919 + 1, 0);
     while !shared.stop.load(Ordering::Relaxed) {
         pace().await;
-        let (from, to) = (next_random(&mut seed) % accounts, next_random(&mut seed) % accounts);
+        let (from, to) = (
+            next_random(&mut seed) % accounts,
+            next_random(&mut seed) % accounts,
+        );
         match transfer(&mut c, from.min(to), from.max(to)).await {
             Ok(()) => drop(shared.transfers.fetch_add(1, Ordering::Relaxed)),
             Err(Error::Server(e)) if RETRYABLE.contains(&e.code) => {
@@ -166,7 +169,9 @@ impl Load {
                     assert_eq!(sum, self.accounts as i64 * INITIAL_BALANCE);
                     return;
                 }
-                Err(Error::Server(e)) if RETRYABLE.contains(&e.code) && retries < 20 => retries += 1,
+                Err(Error::Server(e)) if RETRYABLE.contains(&e.code) && retries < 20 => {
+                    retries += 1
+                }
                 Err(e) => panic!("{e}"),
             }
         }
@@ -175,7 +180,8 @@ impl Load {
     /// Stops the clients and compares their acknowledged writes with the table contents.
     pub async fn stop_and_verify(self) {
         let transfers = || self.shared.transfers.load(Ordering::Relaxed);
-        crate::harness::wait::eventually("100 transfers are done", async || transfers() > 100).await;
+        crate::harness::wait::eventually("100 transfers are done", async || transfers() > 100)
+            .await;
         self.check().await;
         self.shared.stop.store(true, Ordering::Relaxed);
         for client in self.clients {

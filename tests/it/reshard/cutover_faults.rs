@@ -3,8 +3,8 @@
 
 use super::ledger_workload::Ledger;
 use super::{JOB_TIMEOUT, counts, finish, jobs, wait};
+use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultInjector, FaultRule};
 use crate::distributed_txn::atomic::testbed::Testbed;
-use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule, FaultInjector};
 use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use mysql_async::prelude::Queryable;
@@ -19,7 +19,11 @@ const FIRST: u32 = 0;
 const SECOND: u32 = 1;
 
 fn fault(text: &'static str, after: u32, action: FaultAction) -> FaultRule {
-    FaultRule { text, after, action }
+    FaultRule {
+        text,
+        after,
+        action,
+    }
 }
 
 struct FaultyCluster {
@@ -34,7 +38,9 @@ impl FaultyCluster {
     async fn start(name: &str) -> Self {
         let bed = Testbed::new(name, "xa").await;
         bed.set_up(&Ledger::SCHEMA.map(String::from)).await;
-        let Testbed { cluster, faults, .. } = bed;
+        let Testbed {
+            cluster, faults, ..
+        } = bed;
         ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
         let ledger = Ledger::start(cluster.port);
         Self {
@@ -57,7 +63,10 @@ impl FaultyCluster {
             self.faults.fired(JOB_TIMEOUT).await,
             "{faults:?} did not fire"
         );
-        if faults.iter().any(|t| matches!(t.action, FaultAction::KillAfter(_))) {
+        if faults
+            .iter()
+            .any(|t| matches!(t.action, FaultAction::KillAfter(_)))
+        {
             self.wait_until_killed().await;
             self.cluster = self.cluster.kill_and_start(2);
             self.ledger.set_port(self.cluster.port);
@@ -113,7 +122,9 @@ impl FaultyCluster {
         });
         let job = jobs(&self.cluster)[0]["job"].to_string();
         let [_, rollback] = faults(self.cluster.pid());
-        self = self.command(&["reshard", "rollback", &job], &rollback).await;
+        self = self
+            .command(&["reshard", "rollback", &job], &rollback)
+            .await;
         wait(&self.cluster, "rollback", |jobs| jobs.is_empty());
         let last = &json(&self.cluster, &["reshard", "history"])[0];
         assert_eq!(last["ended"][1], "rolled_back", "{last}");
@@ -122,14 +133,14 @@ impl FaultyCluster {
 
     async fn end(self) {
         finish(&self.cluster);
-        let rows = self.ledger.stop_and_verify(&mut connect(self.cluster.port).await).await;
+        let rows = self
+            .ledger
+            .stop_and_verify(&mut connect(self.cluster.port).await)
+            .await;
         let on_shards = counts(&self.cluster, 2, "ledger.row").await;
         assert_eq!(on_shards.iter().sum::<u64>(), rows as u64);
         let audit = ctl_ok(&self.cluster, &["audit", "--limit", "1000"]);
-        assert!(
-            audit.contains("aborted a cutover attempt"),
-            "{audit}"
-        );
+        assert!(audit.contains("aborted a cutover attempt"), "{audit}");
         self.cluster.stop();
     }
 }
@@ -146,7 +157,10 @@ async fn connection_is_lost_or_delayed_at_each_cutover_step() {
             fault(RENAME_AWAY, SECOND, late),
             fault(RENAME_IN, FIRST, FaultAction::LoseRequest),
         ],
-        [fault(RENAME_IN, SECOND, lost), fault(RENAME_IN, SECOND, late)],
+        [
+            fault(RENAME_IN, SECOND, lost),
+            fault(RENAME_IN, SECOND, late),
+        ],
     ] {
         t = t
             .cut_over_and_roll_back(|_| [vec![cutover.clone()], vec![rollback.clone()]])

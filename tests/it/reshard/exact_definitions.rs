@@ -126,7 +126,10 @@ async fn exact_definitions_are_cached_until_the_table_changes() {
         "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'CREATE%shardwright_shown%'";
     let probe_count: u64 = shard.query_first(probes).await.unwrap().unwrap();
     // One probe for each of the two tables and the view, plus one whenever a cache entry expires.
-    assert!((3..ROUNDS).contains(&probe_count), "probed {probe_count} times");
+    assert!(
+        (3..ROUNDS).contains(&probe_count),
+        "probed {probe_count} times"
+    );
     // SHOW CREATE TABLE returns the same output after this change.
     run(&mut c, &["ALTER TABLE many MODIFY e ENUM('😁', '😀')"]).await;
     assert_eq!(numbers(&mut c).await, [2.0, 2.0]);

@@ -2,9 +2,9 @@
 
 use super::ledger_workload::Ledger;
 use super::{finish, jobs, run, wait};
+use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::configured::servers_of;
-use crate::fault::shard_crash::ShardProcess;
 use crate::operation::peers::signal;
 use crate::operation::shardctl::{ctl_at, ctl_ok};
 use mysql_async::prelude::Queryable;
@@ -108,7 +108,9 @@ async fn every_row_arrives_exactly_once_despite_faults() {
         let what = MOVES[round % MOVES.len()];
         // The previous job may have finished without the killed shard, before the proxy noticed its restart.
         let plan = [&["reshard", "plan"], what].concat();
-        wait(&cluster, "all shards are up", |_| ctl_at(cluster.admin, &plan).0 == 0);
+        wait(&cluster, "all shards are up", |_| {
+            ctl_at(cluster.admin, &plan).0 == 0
+        });
         ctl_ok(&cluster, &[&["reshard", "start", "--auto"], what].concat());
         // Inject the fault anywhere between the first copied row and the end of the job.
         let delay = Duration::from_millis(round as u64 * 397 % 1_900);

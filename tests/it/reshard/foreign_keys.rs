@@ -182,7 +182,11 @@ async fn changes_made_by_cascades_are_caught_up() {
         "SELECT COUNT(*) FROM part",
     ];
     run(&mut c, &own).await;
-    refused(&cluster, &dry_run, "uses the tables: the cutover would wait");
+    refused(
+        &cluster,
+        &dry_run,
+        "uses the tables: the cutover would wait",
+    );
     run(&mut c, &["ROLLBACK"]).await;
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
     let mut last = sums(&mut c).await;

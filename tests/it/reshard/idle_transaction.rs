@@ -21,25 +21,24 @@ async fn idle_transaction_that_blocks_cutover_is_reported_and_killed() {
     let rule = ["--rule", "k.t", "HASH (id) ON (s2)", "--auto"];
     ctl_ok(&cluster, &[&["reshard", "start"], &rule[..]].concat());
     run(&mut idle, &["BEGIN", "SELECT * FROM k.t"]).await;
-    let id: Option<u32> = idle
-        .query_first("SELECT CONNECTION_ID()")
-        .await
-        .unwrap();
+    let id: Option<u32> = idle.query_first("SELECT CONNECTION_ID()").await.unwrap();
     let named = format!("session {} of root", id.unwrap());
     let is_reported = |jobs: &[serde_json::Value]| {
         let error = jobs[0]["last_error"].as_str();
         jobs[0]["phase"] == "cut_over" || error.is_some_and(|t| t.contains(&named))
     };
-    wait(&cluster, "the job reports the blocking session", is_reported);
+    wait(
+        &cluster,
+        "the job reports the blocking session",
+        is_reported,
+    );
     let job = jobs(&cluster)[0]["job"].to_string();
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
     ctl_ok(
         &cluster,
         &["reshard", "set", &job, "--transaction-s-max", "2"],
     );
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     assert_eq!(jobs(&cluster)[0]["killed_transactions"], 1);
     assert!(idle.query_drop("SELECT 1").await.is_err());
     run(&mut unrelated, &["COMMIT"]).await;

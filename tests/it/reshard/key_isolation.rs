@@ -45,7 +45,11 @@ async fn one_customer_moves_to_a_dedicated_shard() {
     refused(&cluster, &key("shop.orders", "7", "s9"), "s9");
     refused(&cluster, &key("shop.nothing", "7", "s3"), "no table");
     let original_shard = shard_of(&mut c, "orders", 7).await;
-    refused(&cluster, &key("shop.orders", "7", &original_shard), "nothing to move");
+    refused(
+        &cluster,
+        &key("shop.orders", "7", &original_shard),
+        "nothing to move",
+    );
 
     start(&cluster, &["--key", "shop.orders", "42", "s3"]);
     for table in ["shop.orders", "shop.item"] {

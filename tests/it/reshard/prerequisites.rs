@@ -96,9 +96,7 @@ async fn job_reports_a_dropped_account_and_resumes_when_it_is_recreated() {
         format!("GRANT ALL ON *.* TO {ROOTS} WITH GRANT OPTION"),
     ];
     run(&mut s2, &[&recreate[0], &recreate[1]]).await;
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 6_001]);
     cluster.stop();

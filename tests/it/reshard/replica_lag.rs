@@ -2,8 +2,8 @@
 
 use super::{finish, jobs, run, wait};
 use crate::harness::cluster::{Cluster, connect};
-use crate::operation::shardctl::ctl_ok;
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::ctl_ok;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
@@ -72,9 +72,7 @@ async fn backfill_waits_for_lagging_replicas() {
     });
     assert_eq!(jobs(&cluster)[0]["phase"], "copying");
     run(&mut replica, &["UNLOCK TABLES"]).await;
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     finish(&cluster);
     run(&mut replica, &["STOP SLAVE"]).await;
     other.stop();

@@ -26,9 +26,12 @@ fn start_job(cluster: &Cluster, table: &str) -> String {
 fn assert_aborted(cluster: &Cluster, (command, job): (&str, &str), why: &str) {
     ctl_ok(cluster, &["reshard", command, job]);
     wait(cluster, why, |jobs| {
-        let has_cut_over = jobs.is_empty() || command == "cutover" && jobs[0]["phase"] == "cut_over";
+        let has_cut_over =
+            jobs.is_empty() || command == "cutover" && jobs[0]["phase"] == "cut_over";
         assert!(!has_cut_over, "{why}");
-        jobs[0]["last_error"].as_str().is_some_and(|t| t.contains(why))
+        jobs[0]["last_error"]
+            .as_str()
+            .is_some_and(|t| t.contains(why))
     });
 }
 
@@ -58,9 +61,7 @@ async fn value_altered_by_catch_up_blocks_cutover_and_rollback() {
     run(&mut c, &late).await;
     assert_aborted(&cluster, ("cutover", &job), "differ in the row (`id` = 2)");
     run(&mut c, &["UPDATE t SET w = 'a'"]).await;
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
 
     run(&mut c, &["INSERT INTO t (id, w) VALUES (3, x'81')"]).await;
     // A worker that resumes from a later binlog position must still know that the row is unverified.
@@ -69,10 +70,14 @@ async fn value_altered_by_catch_up_blocks_cutover_and_rollback() {
         "SELECT 1 FROM shardwright_sys.reshard WHERE direction = 'back' AND copied_rows > 0";
     let until = std::time::Instant::now() + super::JOB_TIMEOUT;
     while s2.query_first::<u8, _>(recorded).await.unwrap().is_none() {
-        assert!(std::time::Instant::now() < until, "the unverified row was not recorded in the checkpoint");
+        assert!(
+            std::time::Instant::now() < until,
+            "the unverified row was not recorded in the checkpoint"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let binlog_reader = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
+    let binlog_reader =
+        "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
     let binlog_reader: u64 = s2.query_first(binlog_reader).await.unwrap().unwrap();
     run(&mut s2, &[&format!("KILL {binlog_reader}")]).await;
     assert_aborted(&cluster, ("rollback", &job), "differ in the row (`id` = 3)");

@@ -40,7 +40,9 @@ async fn scale_out_to_four_shards_and_back_to_two() {
     let four = counts(&cluster, 4, "bank.account").await;
     assert!(four.iter().all(|n| *n > 400), "{four:?}");
     assert_eq!(jobs(&cluster)[0]["phase"], "cut_over");
-    wait(&cluster, "the cutover pause is recorded", |jobs| !jobs[0]["pause_ms"].is_null());
+    wait(&cluster, "the cutover pause is recorded", |jobs| {
+        !jobs[0]["pause_ms"].is_null()
+    });
     let last = &json(&cluster, &["reshard", "history"])[0];
     assert!(last["pause_ms"].is_u64(), "{last}");
 

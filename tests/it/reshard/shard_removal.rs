@@ -3,9 +3,9 @@
 use super::bank_workload::Load;
 use super::run;
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -278,7 +278,11 @@ async fn shard_is_removed_under_load_and_stays_removed_after_restart() {
 type HoldInterval = (Instant, Instant);
 
 /// Acquires and releases a named lock until `stop` is set. Returns the intervals in which it was held.
-async fn cycle_named_lock(port: u16, stop: Arc<AtomicBool>, count: Arc<AtomicU32>) -> Vec<HoldInterval> {
+async fn cycle_named_lock(
+    port: u16,
+    stop: Arc<AtomicBool>,
+    count: Arc<AtomicU32>,
+) -> Vec<HoldInterval> {
     let (mut c, mut held) = (connect(port).await, Vec::new());
     while !stop.load(Ordering::Relaxed) {
         let got: Result<Option<u8>, _> = c.query_first("SELECT GET_LOCK('one at a time', 5)").await;
@@ -321,7 +325,8 @@ async fn named_locks_stay_exclusive_when_the_first_shard_is_removed() {
     run(&mut c, &setup).await;
     let stop = Arc::new(AtomicBool::new(false));
     let count = Arc::new(AtomicU32::new(0));
-    let all = (0..6).map(|_| tokio::spawn(cycle_named_lock(cluster.port, stop.clone(), count.clone())));
+    let all =
+        (0..6).map(|_| tokio::spawn(cycle_named_lock(cluster.port, stop.clone(), count.clone())));
     let all: Vec<_> = all.collect();
     let more_locks = async || {
         let before = count.load(Ordering::Relaxed);
@@ -347,7 +352,10 @@ async fn named_locks_stay_exclusive_when_the_first_shard_is_removed() {
         held.len()
     );
     for two in held.windows(2) {
-        assert!(two[0].1 <= two[1].0, "two sessions held the lock at once: {two:?}");
+        assert!(
+            two[0].1 <= two[1].0,
+            "two sessions held the lock at once: {two:?}"
+        );
     }
     assert_eq!(shards(&cluster), ["s2"]);
     let rows = "SELECT (SELECT COUNT(*) FROM one) + (SELECT COUNT(*) FROM many)";

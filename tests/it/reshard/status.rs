@@ -2,8 +2,8 @@
 
 use super::{jobs, run, start};
 use crate::harness::cluster::{Cluster, connect};
-use crate::operation::shardctl::json;
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::json;
 
 /// A cluster in which a table of three rows has been cut over from s1 to s2.
 async fn after_cutover(name: &str) -> Cluster {

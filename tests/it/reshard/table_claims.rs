@@ -46,9 +46,7 @@ async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
                 .is_some_and(|t| t.contains("still uses the tables"))
         });
         run(&mut c, after).await;
-        wait(&cluster, "cutover", |jobs| {
-            jobs[0]["phase"] == "cut_over"
-        });
+        wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
         finish(&cluster);
         assert_eq!(counts(&cluster, 2, "m.t").await, rows);
     }
@@ -72,9 +70,7 @@ async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
     .await;
     let job = jobs(&cluster)[0]["job"].to_string();
     ctl_ok(&cluster, &["reshard", "cutover", &job]);
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 1]);
     cluster.stop();

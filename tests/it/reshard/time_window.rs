@@ -36,9 +36,7 @@ async fn job_waits_for_its_time_window() {
         &cluster,
         &["reshard", "set", &job, "--between", &hours_in(0)],
     );
-    wait(&cluster, "cutover", |jobs| {
-        jobs[0]["phase"] == "cut_over"
-    });
+    wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     finish(&cluster);
     cluster.stop();
 }

@@ -59,9 +59,7 @@ async fn direct_writes_logged_without_keys_restart_the_backfill() {
         let mut direct = connect(cluster.shard_port).await;
         run(&mut direct, &[&["USE m"], statements].concat()).await;
         ctl_ok(&cluster, &["reshard", "cutover", &job]);
-        wait(&cluster, "cutover", |jobs| {
-            jobs[0]["phase"] == "cut_over"
-        });
+        wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
         let rows: Vec<(u32, u32)> = c.query("SELECT * FROM t ORDER BY id").await.unwrap();
         assert_eq!(rows, expected, "{statements:?}");
         finish(&cluster);

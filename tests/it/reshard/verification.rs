@@ -1,9 +1,9 @@
 //! Preflight checks before the backfill, and verification of shadow tables before cutover.
 
 use super::{JOB_TIMEOUT, finish, jobs, run, wait};
+use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::configured::servers_of;
-use crate::fault::shard_crash::ShardProcess;
 use crate::operation::shardctl::{ctl_ok, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

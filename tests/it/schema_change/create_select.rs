@@ -2,8 +2,8 @@
 //! definition that a single server would create.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::DEADLINE;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};

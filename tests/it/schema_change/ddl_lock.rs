@@ -1,8 +1,8 @@
 //! Concurrent schema changes, and DDL with syntax errors.
 
 use crate::harness::cluster::{connect, database, error_of, shared};
-use crate::schema_change::stored_objects::run;
 use crate::harness::wait::within_deadline;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
@@ -36,11 +36,17 @@ async fn identical_concurrent_ddl_is_applied_once() {
     let (mut c, db) = database().await;
     for _ in 0..6 {
         let create = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)";
-        assert_eq!(run_concurrently(&db, create, 4).await, [0, 1050, 1050, 1050]);
+        assert_eq!(
+            run_concurrently(&db, create, 4).await,
+            [0, 1050, 1050, 1050]
+        );
         let add = "ALTER TABLE t ADD COLUMN w INT";
         assert_eq!(run_concurrently(&db, add, 3).await, [0, 1060, 1060]);
         run(&mut c, &["INSERT INTO t VALUES (1, 2, 3), (2, 3, 4)"]).await;
-        assert_eq!(run_concurrently(&db, "DROP TABLE t", 3).await, [0, 1051, 1051]);
+        assert_eq!(
+            run_concurrently(&db, "DROP TABLE t", 3).await,
+            [0, 1051, 1051]
+        );
         let create = "CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)";
         assert_eq!(run_concurrently(&db, create, 4).await, [0; 4]);
         run(&mut c, &["INSERT INTO t VALUES (1)", "DROP TABLE t"]).await;

@@ -147,7 +147,11 @@ pub async fn check(port: u16, user: &str, password: &str) {
     for (name, info) in &all {
         let name = TableName::new("definitions", name);
         let alone = schema::read::table(&mut conn, &name).await.unwrap();
-        assert_eq!(alone.as_ref(), Some(info), "per-table and per-database reads differ");
+        assert_eq!(
+            alone.as_ref(),
+            Some(info),
+            "per-table and per-database reads differ"
+        );
     }
     let nothing = TableName::new("definitions", "nothing");
     assert_eq!(
@@ -202,7 +206,9 @@ pub async fn check(port: u16, user: &str, password: &str) {
     assert_eq!(seen, ["id", "n"]);
     let parent = TableName::new("definitions", "parent");
     assert_eq!(
-        schema::read::referencing_foreign_keys(&mut conn, &parent).await.unwrap(),
+        schema::read::referencing_foreign_keys(&mut conn, &parent)
+            .await
+            .unwrap(),
         ["up"]
     );
     c.query_drop("DROP DATABASE definitions").await.unwrap();
@@ -219,8 +225,12 @@ fn drift(database: &str) -> Vec<String> {
         let report = json(ctl_cluster(), &["inspect"]);
         let list = report["findings"].as_array().unwrap().clone();
         // Drift is not checked while another test is changing tables, so retry.
-        let is_changing =
-            |f: &serde_json::Value| f["text"].as_str().unwrap().contains("change is in progress");
+        let is_changing = |f: &serde_json::Value| {
+            f["text"]
+                .as_str()
+                .unwrap()
+                .contains("change is in progress")
+        };
         if !list.iter().any(is_changing) {
             break list;
         }
@@ -299,19 +309,12 @@ async fn table_refresh_adopts_direct_changes_when_the_shards_agree() {
         .unwrap();
     let found = drift("taken");
     assert!(
-        found.len() == 2
-            && found
-                .iter()
-                .all(|f| f.contains("(not in the catalog)")),
+        found.len() == 2 && found.iter().all(|f| f.contains("(not in the catalog)")),
         "{found:?}"
     );
     let output = ctl_ok(ctl_cluster(), &[&refresh[..], &["--dry-run"]].concat());
     assert!(output.contains("extra column w"), "{output}");
-    assert_eq!(
-        drift("taken").len(),
-        2,
-        "a dry run changes nothing"
-    );
+    assert_eq!(drift("taken").len(), 2, "a dry run changes nothing");
     ctl_ok(ctl_cluster(), &refresh);
     assert_eq!(drift("taken"), Vec::<String>::new());
     assert!(ctl_ok(ctl_cluster(), &refresh).contains("nothing has changed"));

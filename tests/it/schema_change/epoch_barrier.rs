@@ -1,13 +1,15 @@
 //! The epoch barrier: on every proxy, DDL waits for earlier-planned statements on its tables, and for no
 //! others.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::servers_of;
-use crate::schema_change::stored_objects::run;
+use crate::harness::wait::{
+    DEADLINE, IN_SLEEP, eventually, until_row_lock_waits, until_statements, within_deadline,
+};
 use crate::operation::peers::{MultiProxy, signal};
-use crate::client_protocol::malformed_packets::Raw;
 use crate::operation::shardctl::{ctl_ok, json};
-use crate::harness::wait::{DEADLINE, IN_SLEEP, eventually, until_row_lock_waits, until_statements, within_deadline};
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -208,7 +210,10 @@ async fn relay_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
                     }
                 });
                 let mut updates = leases.subscribe();
-                updates.wait_for(|now| *now == Leases::Passing).await.unwrap();
+                updates
+                    .wait_for(|now| *now == Leases::Passing)
+                    .await
+                    .unwrap();
             }
             to_node.write_all(&bytes[..n]).await?;
         }

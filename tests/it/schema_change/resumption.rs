@@ -1,7 +1,7 @@
 //! Retrying an interrupted schema change either applies it exactly once on every shard or is refused.
 
-use crate::distributed_txn::atomic::testbed::Testbed;
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
+use crate::distributed_txn::atomic::testbed::Testbed;
 use crate::harness::cluster::{connect, database, error_of};
 use crate::schema_change::stored_objects::{run, shards};
 use mysql_async::prelude::Queryable;
@@ -34,7 +34,11 @@ async fn interrupt(
     sql: &str,
     (text, after, action): (&'static str, u32, FaultAction),
 ) {
-    bed.faults.arm([FaultRule { text, after, action }]);
+    bed.faults.arm([FaultRule {
+        text,
+        after,
+        action,
+    }]);
     let (_, message) = error_of(c, sql).await;
     assert!(bed.faults.fired(Duration::ZERO).await, "{sql}: {message}");
     assert!(job(c).await.is_some(), "{sql}: {message}");
@@ -91,7 +95,13 @@ async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
 async fn table_name_swap_is_not_applied_twice() {
     let (mut bed, mut c) = setup("resumed-names").await;
     let exchange = "RENAME TABLE a TO t, b TO a, t TO b";
-    interrupt(&bed, &mut c, exchange, (exchange, 1, FaultAction::LoseResponse)).await;
+    interrupt(
+        &bed,
+        &mut c,
+        exchange,
+        (exchange, 1, FaultAction::LoseResponse),
+    )
+    .await;
     let (_, text) = error_of(&mut c, exchange).await;
     assert!(text.contains("whether shard s2 has exchanged"), "{text}");
     // Follow the instructions in the error message.
@@ -118,7 +128,11 @@ async fn retry_includes_a_shard_where_the_change_was_reverted() {
     let conflicting = "CREATE TRIGGER bank.g BEFORE DELETE ON bank.b FOR EACH ROW DO 1";
     run(&mut bed.direct[1], &[conflicting]).await;
     let create = "CREATE TRIGGER g BEFORE UPDATE ON a FOR EACH ROW SET NEW.y = 9";
-    let undo = ("DROP TRIGGER IF EXISTS `bank`.`g`", 0, FaultAction::LoseResponse);
+    let undo = (
+        "DROP TRIGGER IF EXISTS `bank`.`g`",
+        0,
+        FaultAction::LoseResponse,
+    );
     interrupt(&bed, &mut c, create, undo).await;
     run(&mut bed.direct[1], &["DROP TRIGGER bank.g"]).await;
     run(&mut c, &[create, "UPDATE a SET x = 5"]).await;

@@ -74,7 +74,10 @@ async fn objects_only_on_the_default_shard_are_not_reported_as_missing() {
         for id in 1..=8 {
             let sql = statement.replace('@', &id.to_string());
             if let Err(mysql_async::Error::Server(e)) = c.query_drop(&sql).await {
-                assert!(e.code == 1235 && e.message.contains("exists only on shard"), "{sql}: {e}");
+                assert!(
+                    e.code == 1235 && e.message.contains("exists only on shard"),
+                    "{sql}: {e}"
+                );
                 refused += 1;
             }
         }

@@ -2,9 +2,9 @@
 
 use crate::harness::cluster::{Cluster, connect, database, error_of};
 use crate::harness::configured::servers_of;
-use crate::schema_change::stored_objects::run;
-use crate::operation::shardctl::{ctl_ok, json, refused};
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_ok, json, refused};
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -138,7 +138,10 @@ async fn trigger_may_only_access_rows_on_its_own_shard() {
             "AUTO_INCREMENT",
         ),
         (trigger("DELETE FROM r WHERE id = NEW.id"), "copies"),
-        (trigger("DELETE FROM later WHERE id = NEW.id"), "not a table"),
+        (
+            trigger("DELETE FROM later WHERE id = NEW.id"),
+            "not a table",
+        ),
         ("DROP TABLE log".into(), "trigger logs"),
         ("RENAME TABLE log TO other".into(), "trigger logs"),
         ("ALTER TABLE log RENAME TO other".into(), "trigger logs"),

@@ -128,7 +128,8 @@ async fn alter_that_fails_on_the_last_shard_is_reverted() {
     )
     .await;
     // With warnings suppressed, values may have been truncated unnoticed, so the change is not reverted.
-    let truncating = "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
+    let truncating =
+        "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
     run(
         &mut c,
         &[

@@ -1,9 +1,9 @@
 //! Role-based access to the admin port: each token grants the viewer, operator or admin role.
 
-use crate::operation::admin_api::{cookie_of, form, csrf_token, http};
 use crate::harness::cluster::shared;
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::{TestDir, secret_file};
+use crate::operation::admin_api::{cookie_of, csrf_token, form, http};
 use crate::operation::shardctl::ctl_at;
 use std::process::Command;
 
@@ -26,7 +26,8 @@ fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
     let settings = TOKENS.iter().zip(&files);
     let settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
     let servers = servers_of(shared(), 2);
-    let proxy = ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), &settings);
+    let proxy =
+        ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), &settings);
     (proxy, files)
 }
 

@@ -36,7 +36,12 @@ fn admin_port_serves_tls_to_shardctl_and_browsers() {
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token),
     ];
     let servers = servers_of(shared(), 2);
-    let proxy = ProxyProcess::start_with_env("admin-tls", &servers, &crate::security::logins::users(), &settings);
+    let proxy = ProxyProcess::start_with_env(
+        "admin-tls",
+        &servers,
+        &crate::security::logins::users(),
+        &settings,
+    );
     let shardctl = |endpoint: &str, more: &[&str]| {
         let mut shardctl = Command::new(crate::harness::binaries::shardctl());
         let shardctl = shardctl.args(["--token-file", &token, "--endpoint", endpoint]);

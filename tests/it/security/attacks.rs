@@ -2,8 +2,8 @@
 
 use crate::harness::cluster::{connect, connect_as, database, error_of, shared};
 use crate::harness::configured::verifiers;
-use crate::harness::temp_dir::TestDir;
 use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};

@@ -1,8 +1,8 @@
 //! Password authentication: each plugin and exchange, tested with raw packets and with every driver.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, shared};
 use crate::harness::configured::{ProxyProcess, Server, servers_of, verifiers};
-use crate::client_protocol::malformed_packets::Raw;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
 use std::sync::OnceLock;
@@ -90,7 +90,11 @@ fn full_authentication_over_rsa_then_the_fast_path() {
         respond(&mut raw, "sha2", CACHING_SHA2, scramble);
         let response = raw.read().unwrap();
         if full {
-            assert_eq!(response, [1, 4], "the first login needs full authentication");
+            assert_eq!(
+                response,
+                [1, 4],
+                "the first login needs full authentication"
+            );
             raw.send(3, &[2]);
             let key = raw.read().unwrap();
             let pem = String::from_utf8(key[1..].to_vec()).unwrap();

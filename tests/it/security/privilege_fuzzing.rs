@@ -7,8 +7,8 @@
 mod grammar;
 
 use crate::harness::cluster::{connect, connect_as, plain};
-use crate::query::random::Rng;
 use crate::operation::shardctl::{ctl_cluster, ctl_ok};
+use crate::query::random::Rng;
 use crate::security::users::add;
 use grammar::Grammar;
 use mysql_async::prelude::Queryable;
@@ -117,7 +117,11 @@ async fn fuzz_user(n: usize, user: &'static str, seed: u64, count: usize) -> usi
             denied += usize::from(is_denied);
             match &proxy {
                 Response::Rows(seen) => {
-                    assert!(!is_denied, "allowed, but the server denies it: {}", report());
+                    assert!(
+                        !is_denied,
+                        "allowed, but the server denies it: {}",
+                        report()
+                    );
                     assert!(
                         !seen.contains(CANARY),
                         "protected rows were read: {}",

@@ -1,10 +1,10 @@
 //! A user cannot reach data without the required privileges, not even indirectly.
 
-use crate::harness::cluster::error_of;
 use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::error_of;
+use crate::harness::wait::DEADLINE;
 use crate::operation::shardctl::{ctl_cluster, ctl_ok};
 use crate::security::users::{add, databases, log_in};
-use crate::harness::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -356,7 +356,10 @@ async fn stored_objects_run_with_definer_privileges() {
     loop {
         root.query_drop("DELETE FROM s").await.unwrap();
         match root.query_drop("CALL own()").await {
-            Ok(()) => assert!(Instant::now() < until, "the definer still has the revoked privileges"),
+            Ok(()) => assert!(
+                Instant::now() < until,
+                "the definer still has the revoked privileges"
+            ),
             // Access is denied either to the table or to the routine itself.
             Err(mysql_async::Error::Server(e)) if [1142, 1370].contains(&e.code) => break,
             Err(e) => panic!("{e}"),

@@ -1,8 +1,8 @@
 //! The proxy's accounts on each shard: minimal privileges, new accounts for each start, and none left behind.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::operation::shardctl::{ctl_ok, json};
 use crate::harness::wait::{DEADLINE, eventually};
+use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};

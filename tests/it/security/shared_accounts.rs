@@ -2,8 +2,8 @@
 //! privileges.
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
-use crate::session::pipelines::counter;
 use crate::harness::wait::DEADLINE;
+use crate::session::pipelines::counter;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};

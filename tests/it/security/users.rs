@@ -1,8 +1,8 @@
 //! Cluster users: logins, and what each privilege allows.
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
-use crate::operation::shardctl::{ctl_cluster, ctl_ok, json, refused};
 use crate::harness::wait::{eventually, processlist};
+use crate::operation::shardctl::{ctl_cluster, ctl_ok, json, refused};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row};
 
@@ -368,7 +368,9 @@ async fn a_user_stays_in_information_schema() {
     ] {
         root.query_drop(sql).await.unwrap();
     }
-    let mut c = crate::harness::cluster::connect_as(crate::harness::cluster::shared().port, "looker", "pw").await;
+    let mut c =
+        crate::harness::cluster::connect_as(crate::harness::cluster::shared().port, "looker", "pw")
+            .await;
     c.query_drop("USE information_schema").await.unwrap();
     for change in [
         "GRANT INSERT, UPDATE, DELETE",

@@ -340,7 +340,10 @@ async fn set_statement_applies_to_one_statement() {
     assert_ne!(after, Some(77));
     for mode in ["sql_mode", "`SQL_Mode`"] {
         let read = format!("SET STATEMENT {mode} = 'ANSI_QUOTES' FOR SELECT v FROM t WHERE id = 1");
-        assert_eq!(crate::harness::cluster::error_of(&mut c, &read).await.0, 1235);
+        assert_eq!(
+            crate::harness::cluster::error_of(&mut c, &read).await.0,
+            1235
+        );
     }
     // For cross-shard statements and routed INSERTs, the variables are set on the session for the duration of
     // the statement.
@@ -378,7 +381,10 @@ async fn set_statement_applies_to_one_statement() {
         assert!([1193, 1971].contains(&code), "{code} {text}");
     }
     let slow = "SET STATEMENT max_statement_time = 0.1 FOR SELECT SLEEP(5) FROM t";
-    assert_eq!(crate::harness::cluster::error_of(&mut c, slow).await.0, 1969);
+    assert_eq!(
+        crate::harness::cluster::error_of(&mut c, slow).await.0,
+        1969
+    );
     let update = "SET STATEMENT lock_wait_timeout = 5 FOR UPDATE t SET v = 9 WHERE id = 1";
     c.query_drop(update).await.unwrap();
     let v: Option<i32> = c.query_first("SELECT v FROM t WHERE id = 1").await.unwrap();
@@ -413,7 +419,10 @@ async fn null_key_that_the_server_converts_is_not_routed_as_null() {
         assert_eq!(code, 1048, "{mode}");
     }
     let (code, _) = error_of(&mut c, "INSERT INTO t VALUES (NULL, 1), (NULL, 2)").await;
-    assert_eq!(code, 1048, "strict mode must reject NULL instead of converting it");
+    assert_eq!(
+        code, 1048,
+        "strict mode must reject NULL instead of converting it"
+    );
 }
 
 #[tokio::test]

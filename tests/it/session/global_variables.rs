@@ -1,8 +1,8 @@
 //! SET GLOBAL applies to every shard, including shards that restart later.
 
+use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect, error_of, try_connect};
 use crate::harness::configured::servers_of;
-use crate::fault::shard_crash::ShardProcess;
 use crate::harness::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

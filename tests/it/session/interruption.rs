@@ -2,7 +2,10 @@
 //! immediately.
 
 use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
-use crate::harness::wait::{DEADLINE, IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, until_row_lock_waits, until_statements, within_deadline};
+use crate::harness::wait::{
+    DEADLINE, IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, until_row_lock_waits,
+    until_statements, within_deadline,
+};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

@@ -1,9 +1,9 @@
 //! Every form of KILL refers to proxy connection ids and is never forwarded to a shard.
 
 use crate::harness::cluster::{connect, error_of, shared};
-use crate::schema_change::stored_objects::run;
-use crate::query::syntax::all_fail_with;
 use crate::harness::wait::eventually;
+use crate::query::syntax::all_fail_with;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
@@ -34,7 +34,10 @@ async fn kill_resolves_its_operand_in_the_proxy() {
     assert_eq!(error_of(&mut c, "KILL @unset").await.0, 1094);
     assert_eq!(error_of(&mut c, "KILL QUERY CONNECTION_ID()").await.0, 1317);
     let _ = c.query_drop("KILL CONNECTION_ID()").await;
-    eventually("the session has killed itself", async || c.ping().await.is_err()).await;
+    eventually("the session has killed itself", async || {
+        c.ping().await.is_err()
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -20,13 +20,19 @@ async fn compare_scripts(corpus: &str, ours: u16, theirs: u16, name: &str) {
         let create = format!("CREATE DATABASE {database}");
         connect(ours).await.query_drop(&create).await.unwrap();
         connect(theirs).await.query_drop(&create).await.unwrap();
-        let mut pair = [connect_to(ours, &database).await, connect_to(theirs, &database).await];
+        let mut pair = [
+            connect_to(ours, &database).await,
+            connect_to(theirs, &database).await,
+        ];
         for sql in script {
             if *sql == "again" {
                 let [a, b] = pair;
                 a.disconnect().await.unwrap();
                 b.disconnect().await.unwrap();
-                pair = [connect_to(ours, &database).await, connect_to(theirs, &database).await];
+                pair = [
+                    connect_to(ours, &database).await,
+                    connect_to(theirs, &database).await,
+                ];
                 continue;
             }
             let actual = see(&mut pair[0], sql, false, Params::Empty, false).await;

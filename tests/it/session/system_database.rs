@@ -1,10 +1,10 @@
 //! The proxy's system database, `shardwright`, as a session's current database.
 
 use crate::harness::cluster::{connect, error_of, plain, shared};
-use crate::query::compare::Pair;
-use crate::schema_change::stored_objects::run;
 use crate::operation::observability::table;
 use crate::operation::shardctl::ctl_ok;
+use crate::query::compare::Pair;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 

@@ -100,7 +100,10 @@ fn unknown_blocker_requires_all_candidates_to_be_deadlocked() {
         victims(&all, &[&[first], &back[..], more].concat())
     };
     assert_eq!(with(&[2], &[]), [1]);
-    assert!(with(&[2, 3], &[]).is_empty(), "the blocker may be 3, which is not waiting");
+    assert!(
+        with(&[2, 3], &[]).is_empty(),
+        "the blocker may be 3, which is not waiting"
+    );
     assert_eq!(with(&[2, 3], &[wait("b", 3, &[1])]), [1]);
     // 2 may not block 1 at all. A victim must be deadlocked whichever blocker is the real one.
     let light = [

@@ -4,9 +4,9 @@
 //! cascade will take, locks the same rows, and checks the lock records of each row that is a parent of the
 //! undo-logged table. Participants do no extra work for this.
 
-use super::global_row_lock::{LockedKey, NOT_ISOLATED};
 use super::cascade_graph::{CascadeGraph, Reached, RowEvent};
 use super::foreign_key_locks::{ForeignKeyLink, ForeignKeyTrigger, OUTDATED, if_changed};
+use super::global_row_lock::{LockedKey, NOT_ISOLATED};
 use super::name::UNDOING;
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
@@ -183,7 +183,10 @@ impl<'l> Walk<'l> {
                 body += &self.lock_parent(key, &here);
                 body += &lock(&self.children(table, key, &here));
             }
-            body += &format!("SET parent = {}; SIGNAL {CHECK_LOCKS}; ", link.child_lock_prefix(&here));
+            body += &format!(
+                "SET parent = {}; SIGNAL {CHECK_LOCKS}; ",
+                link.child_lock_prefix(&here)
+            );
         }
         Ok(body)
     }

@@ -7,12 +7,12 @@
 //! overwritten: columns that this transaction did not touch are left alone, deltas are subtracted, and if
 //! neither helps nothing is changed. A statement that fails a constraint check is retried without that check.
 
-use super::entry::{Change, Entry, ColumnState, Restore, RowState};
+use super::constraint_checks::{FOREIGN_KEY_ERRORS, Reversal, VALUE_ERRORS};
+use super::entry::{Change, ColumnState, Entry, Restore, RowState};
 use super::lock_records::NO_SUCH_TABLE;
 use super::name::PROVISIONAL;
 use super::statements::{list, lock_branch, span};
-use super::table::{UndoTable, purge, literal};
-use super::constraint_checks::{FOREIGN_KEY_ERRORS, VALUE_ERRORS, Reversal};
+use super::table::{UndoTable, literal, purge};
 use catalog::TableName;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
@@ -104,7 +104,9 @@ impl Display for UndoOutcome {
         match self {
             UndoOutcome::Complete { changes, .. } => write!(f, "{changes} changes were undone"),
             UndoOutcome::NothingToUndo => f.write_str("there is nothing to undo"),
-            UndoOutcome::Blocked { table, key, cause } => write!(f, "row {key} of {table}: {cause}"),
+            UndoOutcome::Blocked { table, key, cause } => {
+                write!(f, "row {key} of {table}: {cause}")
+            }
             UndoOutcome::Retry(why) | UndoOutcome::Failed(why) => f.write_str(why),
         }
     }
@@ -192,7 +194,9 @@ impl Compensation {
         match (phase, response) {
             (Phase::RollBack(outcome), _) => UndoStep::End(outcome),
             (Phase::DeleteLockRecords(i), UndoResponse::Done) => self.purge(i + 1),
-            (Phase::DeleteLockRecords(i), UndoResponse::Refused { code, .. }) if code == NO_SUCH_TABLE => {
+            (Phase::DeleteLockRecords(i), UndoResponse::Refused { code, .. })
+                if code == NO_SUCH_TABLE =>
+            {
                 self.purge(i + 1)
             }
             (phase, UndoResponse::Refused { code, message }) => self.refused(phase, code, message),
@@ -207,10 +211,12 @@ impl Compensation {
                 reversal.without_keys = !rows.is_empty();
                 self.apply(reversal)
             }
-            (Phase::AsWritten(reversal, cause), UndoResponse::Rows(rows)) => match rows.is_empty() {
-                true => self.blocked(self.pending[0].table, self.pending[0].seq, cause),
-                false => self.apply(reversal),
-            },
+            (Phase::AsWritten(reversal, cause), UndoResponse::Rows(rows)) => {
+                match rows.is_empty() {
+                    true => self.blocked(self.pending[0].table, self.pending[0].seq, cause),
+                    false => self.apply(reversal),
+                }
+            }
             (Phase::Orphans(table), UndoResponse::Rows(rows)) => self.found_orphans(table, &rows),
             (Phase::Apply(reversal), UndoResponse::Done) => {
                 let count = reversal.count;
@@ -287,7 +293,12 @@ impl Compensation {
             let first = &self.pending[0];
             (e.table, e.change) == (first.table, first.change)
         };
-        let len = self.pending.iter().take(self.batch_size).take_while(alike).count();
+        let len = self
+            .pending
+            .iter()
+            .take(self.batch_size)
+            .take_while(alike)
+            .count();
         &self.pending[..len]
     }
 
@@ -317,8 +328,10 @@ impl Compensation {
         let row_states: Option<Vec<RowState>> = rows.iter().map(|r| RowState::read(r)).collect();
         let seqs = |s: &[RowState]| s.iter().map(|s| s.seq).eq(run.iter().map(|e| e.seq));
         let Some(row_states) = row_states.filter(|s| seqs(s)) else {
-            return self.roll_back(UndoOutcome::Failed(format!("unexpected result when inspecting the changed rows: \
-                {rows:?}")));
+            return self.roll_back(UndoOutcome::Failed(format!(
+                "unexpected result when inspecting the changed rows: \
+                {rows:?}"
+            )));
         };
         let (table, conflicts) = (&self.tables[run[0].table], self.conflicts);
         let change = run[0].change;
@@ -352,7 +365,9 @@ impl Compensation {
         };
         let reversal = Reversal::new(sql, count, first.contains(&Restore::Delta));
         match (change, conflicts, referring) {
-            (Change::Insert, ConflictPolicy::Block, Some(sql)) => self.run(Phase::CheckChildren(reversal), sql),
+            (Change::Insert, ConflictPolicy::Block, Some(sql)) => {
+                self.run(Phase::CheckChildren(reversal), sql)
+            }
             _ => self.apply(reversal),
         }
     }
@@ -421,9 +436,16 @@ impl Compensation {
     /// Handles a server error. A multi-row statement may fail where single-row statements succeed: rows of a
     /// tree refer to each other, and unique values can be swapped.
     fn refused(&mut self, phase: Phase, code: u16, message: String) -> UndoStep {
-        let (is_key_error, is_value_error) = (FOREIGN_KEY_ERRORS.contains(&code), VALUE_ERRORS.contains(&code));
+        let (is_key_error, is_value_error) = (
+            FOREIGN_KEY_ERRORS.contains(&code),
+            VALUE_ERRORS.contains(&code),
+        );
         let mut reversal = match phase {
-            Phase::Apply(reversal) if is_key_error || is_value_error || ROW_ERRORS.contains(&code) => reversal,
+            Phase::Apply(reversal)
+                if is_key_error || is_value_error || ROW_ERRORS.contains(&code) =>
+            {
+                reversal
+            }
             Phase::Commit => return self.roll_back(UndoOutcome::Retry(message)),
             _ => return self.roll_back(UndoOutcome::refused(code, message)),
         };
@@ -449,13 +471,20 @@ impl Compensation {
 
 impl UndoTable {
     /// Returns how to revert each column of a change, or a description of the conflict.
-    fn plan(&self, change: Change, s: &RowState, conflicts: ConflictPolicy) -> Result<Vec<Restore>, String> {
+    fn plan(
+        &self,
+        change: Change,
+        s: &RowState,
+        conflicts: ConflictPolicy,
+    ) -> Result<Vec<Restore>, String> {
         let overwrite = conflicts == ConflictPolicy::Overwrite;
         let Some(column_states) = &s.columns else {
             return match overwrite {
                 // The row is gone, so there is nothing to restore.
                 true => Ok(vec![Restore::Keep; self.columns.len()]),
-                false => Err("another transaction has since deleted the row or changed its key".into()),
+                false => {
+                    Err("another transaction has since deleted the row or changed its key".into())
+                }
             };
         };
         let of_column = |(i, state): (usize, &ColumnState)| {
@@ -465,17 +494,24 @@ impl UndoTable {
                 ColumnState::Untouched => Ok(Restore::Keep),
                 ColumnState::AsWritten => Ok(Restore::Before),
                 // ON UPDATE set the column with the later change, which is preserved.
-                ColumnState::Changed | ColumnState::ChangedWithoutDelta | ColumnState::ChangedByOthersOnly
+                ColumnState::Changed
+                | ColumnState::ChangedWithoutDelta
+                | ColumnState::ChangedByOthersOnly
                     if change == Change::Update && column.on_update.is_some() =>
                 {
                     Ok(Restore::Keep)
                 }
                 ColumnState::Changed if change == Change::Update && by_delta => Ok(Restore::Delta),
-                ColumnState::Changed | ColumnState::ChangedWithoutDelta if overwrite => Ok(Restore::Before),
-                ColumnState::ChangedByOthersOnly if overwrite => Ok(Restore::Keep),
-                ColumnState::Changed | ColumnState::ChangedWithoutDelta | ColumnState::ChangedByOthersOnly => {
-                    Err(format!("another transaction has since changed column {}", column.name))
+                ColumnState::Changed | ColumnState::ChangedWithoutDelta if overwrite => {
+                    Ok(Restore::Before)
                 }
+                ColumnState::ChangedByOthersOnly if overwrite => Ok(Restore::Keep),
+                ColumnState::Changed
+                | ColumnState::ChangedWithoutDelta
+                | ColumnState::ChangedByOthersOnly => Err(format!(
+                    "another transaction has since changed column {}",
+                    column.name
+                )),
             }
         };
         let columns = column_states.iter().take(self.columns.len());

@@ -5,8 +5,11 @@ use super::lock_records::{NO_SUCH_TABLE, UNDONE};
 use super::name::{PROVISIONAL, undo_table};
 use super::setup::undo_tables;
 use super::statements::lock_branch;
-use super::table::{purge, literal};
-use super::{Compensation, LoggedTables, ConflictPolicy, SESSION, UndoResponse, UndoStep, UndoTable, UndoOutcome};
+use super::table::{literal, purge};
+use super::{
+    Compensation, ConflictPolicy, LoggedTables, SESSION, UndoOutcome, UndoResponse, UndoStep,
+    UndoTable,
+};
 use catalog::TableName;
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ident::quote_string;
@@ -71,7 +74,10 @@ async fn advance(
     }
 }
 
-async fn commit(conn: &mut ServerConn, attempt: &mut Compensation) -> Result<UndoOutcome, ShardError> {
+async fn commit(
+    conn: &mut ServerConn,
+    attempt: &mut Compensation,
+) -> Result<UndoOutcome, ShardError> {
     let step = attempt.next(UndoResponse::Done);
     let ended = advance(conn, attempt, step).await?;
     ended.ok_or_else(|| conn.broken("the undo did not finish after COMMIT"))
@@ -150,7 +156,11 @@ impl UndoConnection {
 
     /// Undoes a transaction. If the undo is blocked or keeps failing, stores the reason in the branch's
     /// provisional record.
-    pub async fn undo(&mut self, gid: [u8; 16], conflicts: ConflictPolicy) -> Result<UndoOutcome, ShardError> {
+    pub async fn undo(
+        &mut self,
+        gid: [u8; 16],
+        conflicts: ConflictPolicy,
+    ) -> Result<UndoOutcome, ShardError> {
         let mut outcome = self.attempt(gid, conflicts).await?;
         for _ in 1..FAILURES_MAX {
             if let UndoOutcome::Failed(_) = outcome {
@@ -170,7 +180,11 @@ impl UndoConnection {
         Ok(outcome)
     }
 
-    async fn attempt(&mut self, gid: [u8; 16], conflicts: ConflictPolicy) -> Result<UndoOutcome, ShardError> {
+    async fn attempt(
+        &mut self,
+        gid: [u8; 16],
+        conflicts: ConflictPolicy,
+    ) -> Result<UndoOutcome, ShardError> {
         match self.tables_of(&gid).await? {
             Ok(tables) => undo(&mut self.conn, gid, tables, conflicts).await,
             Err(outcome) => Ok(outcome),
@@ -189,7 +203,9 @@ impl UndoConnection {
         let (mut attempt, step) = Compensation::begin(gid, tables, ConflictPolicy::Block);
         let ended = advance(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;
-        Ok(ended.is_none().then_some(PendingUndo { conn, gid, attempt }))
+        Ok(ended
+            .is_none()
+            .then_some(PendingUndo { conn, gid, attempt }))
     }
 
     /// Returns the tables to undo the transaction in, or the outcome if the attempt cannot start.
@@ -199,7 +215,9 @@ impl UndoConnection {
     ) -> Result<Result<Rc<[UndoTable]>, UndoOutcome>, ShardError> {
         // Lock first: the undo log of a COMMIT in flight is not visible, so nothing would be undone.
         match run(&mut self.conn, &lock_branch(gid)).await? {
-            UndoResponse::Rows(rows) if rows.is_empty() => return Ok(Err(UndoOutcome::NothingToUndo)),
+            UndoResponse::Rows(rows) if rows.is_empty() => {
+                return Ok(Err(UndoOutcome::NothingToUndo));
+            }
             UndoResponse::Refused { message, .. } => return Ok(Err(UndoOutcome::Retry(message))),
             UndoResponse::Rows(_) | UndoResponse::Done => {}
         }
@@ -267,7 +285,10 @@ pub async fn purge_undo_log<'t>(
 
 /// Makes one provisional commit final by purging it from all undo tables. This is atomic, because a
 /// concurrent undo would otherwise find a partial log.
-pub(crate) async fn finalize_commit(conn: &mut ServerConn, gid: [u8; 16]) -> Result<(), ShardError> {
+pub(crate) async fn finalize_commit(
+    conn: &mut ServerConn,
+    gid: [u8; 16],
+) -> Result<(), ShardError> {
     let log_tables = undo_tables(conn).await?;
     lock_records::signal_and_remove(conn, &log_tables, &[gid]).await?;
     conn.run("START TRANSACTION").await?;

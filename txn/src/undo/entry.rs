@@ -89,7 +89,11 @@ impl RowState {
             _ => None,
         };
         let columns = match columns {
-            Some(text) => Some(text.chars().map(parse_state).collect::<Option<Vec<ColumnState>>>()?),
+            Some(text) => Some(
+                text.chars()
+                    .map(parse_state)
+                    .collect::<Option<Vec<ColumnState>>>()?,
+            ),
             None => None,
         };
         Some(RowState {

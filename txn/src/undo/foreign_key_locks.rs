@@ -149,8 +149,8 @@ impl UndoTable {
     /// Trigger steps for the table as a child. An undo returns children to their parents, so those parents
     /// must remain. So must parents whose change would cascade to a changed child.
     fn as_child<'l>(&self, link: &'l ForeignKeyLink, prefix: &str) -> Vec<Step<'l>> {
-        let [old, new] =
-            ["OLD", "NEW"].map(|row| self.share_lock_parent(&link.start("child", &link.columns, row), prefix));
+        let [old, new] = ["OLD", "NEW"]
+            .map(|row| self.share_lock_parent(&link.start("child", &link.columns, row), prefix));
         let wait = self.wait_for_children(&link.child_lock_prefix("OLD"), prefix);
         let updated = match link.cascades {
             true => format!("{old}{}", if_changed(&link.columns, &new)),
@@ -224,13 +224,11 @@ impl UndoTable {
     ) -> String {
         let lock_table = self.lock_table_name();
         format!(
-            "BEGIN DECLARE value BINARY(8) DEFAULT {start}; \
-             DECLARE below, above, this, holder BINARY(16); DECLARE waited_ms INT DEFAULT 0; \
-             DECLARE CONTINUE HANDLER FOR NOT FOUND, 1442 BEGIN END; \
-             IF value IS NOT NULL THEN SET below = {below}, above = {above}; \
-             {prefix}INSERT INTO {lock_table} VALUES (below, NULL), (above, NULL); {read}\
-             {prefix}DELETE FROM {lock_table} WHERE mark = below; {prefix}DELETE FROM {lock_table} WHERE mark = above; \
-             END IF; END; "
+            "BEGIN DECLARE value BINARY(8) DEFAULT {start}; DECLARE below, above, this, holder BINARY(16); \
+             DECLARE waited_ms INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND, 1442 BEGIN END; IF \
+             value IS NOT NULL THEN SET below = {below}, above = {above}; {prefix}INSERT INTO {lock_table} \
+             VALUES (below, NULL), (above, NULL); {read}{prefix}DELETE FROM {lock_table} WHERE mark = \
+             below; {prefix}DELETE FROM {lock_table} WHERE mark = above; END IF; END; "
         )
     }
 }

@@ -3,9 +3,9 @@
 
 use super::cascade_graph::CascadeGraph;
 use super::foreign_key_locks::{ForeignKeyLink, ForeignKeyTrigger};
+use super::key_overlap;
 use super::name::{self, DEFINER};
 use super::restrictions::NotUndoable;
-use super::key_overlap;
 use super::table::UndoTable;
 use catalog::TableName;
 use catalog::definition::TableDefinition;
@@ -124,7 +124,9 @@ fn links(table: &TableName, definitions: &Definitions) -> Vec<ForeignKeyLink> {
     for child in definitions {
         let keys = child.1.foreign_keys.iter();
         let keys = keys.filter(|key| child.0 == table || key.table == *table);
-        links.extend(keys.filter_map(|key| ForeignKeyLink::of(child, key, definitions.get(&key.table)?)));
+        links.extend(
+            keys.filter_map(|key| ForeignKeyLink::of(child, key, definitions.get(&key.table)?)),
+        );
     }
     links
 }

@@ -1,10 +1,10 @@
 //! Global row locks: no session may change a row whose last change can still be undone (decision 31).
 //!
 //! Each undo table has a *lock table* (`shardwright_sys.guard_*`). A participant inserts a *lock record*
-//! (column `lock_key`) there for each row and unique value that it changes. Every other writer checks for these
-//! in its triggers, while holding the InnoDB row lock, and waits for the signal that the owner has committed.
-//! The signal is a named lock, because anything else that a trigger can read either comes from a snapshot or
-//! blocks somebody.
+//! (column `lock_key`) there for each row and unique value that it changes. Every other writer checks for
+//! these in its triggers, while holding the InnoDB row lock, and waits for the signal that the owner has
+//! committed. The signal is a named lock, because anything else that a trigger can read either comes from a
+//! snapshot or blocks somebody.
 
 use super::name::{self, GID, UNDOING};
 use super::table::{UndoTable, literal};
@@ -117,7 +117,8 @@ impl UndoTable {
     pub(super) fn lock_check(&self, event: &str, has_snapshot_isolation: bool) -> String {
         let with = |prefix: &str| -> String {
             let of_key = |(n, key): (usize, &LockedKey)| {
-                let [old, new] = ["OLD", "NEW"].map(|row| self.acquire_lock(&key.lock_key(n, row), prefix));
+                let [old, new] =
+                    ["OLD", "NEW"].map(|row| self.acquire_lock(&key.lock_key(n, row), prefix));
                 let is_unchanged = key.is_unchanged();
                 match event {
                     "insert" => new,
@@ -180,7 +181,8 @@ pub(super) fn unless_undoing(
 /// SQL that waits until the transaction in the variable `holder` has committed, or fails. It counts the time
 /// in `waited_ms`.
 pub(super) fn wait_for_signal() -> String {
-    let [committed, is_undone] = [lock_records::COMMITTED, lock_records::UNDONE].map(|w| lock_records::signal_name(w, "holder"));
+    let [committed, is_undone] = [lock_records::COMMITTED, lock_records::UNDONE]
+        .map(|w| lock_records::signal_name(w, "holder"));
     let [no_signal, is_undone] = [
         format!("IS_FREE_LOCK({committed})"),
         format!("NOT IS_FREE_LOCK({is_undone})"),

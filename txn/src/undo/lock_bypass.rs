@@ -34,7 +34,10 @@ pub(super) struct LockBypass {
 impl LockBypass {
     /// Generates a new secret. Returns `None` if the system's random generator fails.
     pub(super) fn new() -> Option<LockBypass> {
-        let (a, b) = (crate::recovery_service::random()?, crate::recovery_service::random()?);
+        let (a, b) = (
+            crate::recovery_service::random()?,
+            crate::recovery_service::random()?,
+        );
         let secret = format!("{a:016x}{b:016x}");
         Some(LockBypass { secret })
     }
@@ -73,9 +76,11 @@ impl LockBypass {
     /// KILL cannot leave it held.
     pub(super) fn end(&self) -> String {
         let (checking_lock, granted_lock) = (self.checking_lock(), self.granted_lock());
-        let is_held = format!("NOT (IS_FREE_LOCK({checking_lock}) AND IS_FREE_LOCK({granted_lock}))");
+        let is_held =
+            format!("NOT (IS_FREE_LOCK({checking_lock}) AND IS_FREE_LOCK({granted_lock}))");
         let pause = format!(
-            "0 * COALESCE(GET_LOCK({END_REQUEST_LOCK}, 0) + SLEEP(0.001) + RELEASE_LOCK({END_REQUEST_LOCK}), 0)"
+            "0 * COALESCE(GET_LOCK({END_REQUEST_LOCK}, 0) + SLEEP(0.001) + \
+             RELEASE_LOCK({END_REQUEST_LOCK}), 0)"
         );
         let wait = wait_while(&is_held, "FALSE", &pause);
         format!("BEGIN DECLARE waited_ms INT DEFAULT 0; {wait}END; ")
@@ -105,7 +110,10 @@ fn first_lock_record(lock_table: &str) -> String {
 /// until a participant requests its end.
 fn grant_all(lock_tables: &[(String, LockBypass)], held: Duration) -> String {
     let held_ms = held.as_millis();
-    let grant: String = lock_tables.iter().map(|(g, bypass)| bypass.grant(g)).collect();
+    let grant: String = lock_tables
+        .iter()
+        .map(|(g, bypass)| bypass.grant(g))
+        .collect();
     let end = |(_, bypass): &(_, LockBypass)| format!("RELEASE_LOCK({})", bypass.granted_lock());
     let end: Vec<String> = lock_tables.iter().map(end).collect();
     format!(

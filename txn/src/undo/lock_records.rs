@@ -35,8 +35,11 @@ pub(super) async fn signal_outcome(
     (raise, release): (&[[u8; 16]], &[[u8; 16]]),
 ) -> Result<(), ShardError> {
     // Use literal names: the server takes longer to parse the functions than to take the lock.
-    let name = |gid: &[u8; 16]| format!("'shardwright_{signal}_{:032X}'", u128::from_be_bytes(*gid));
-    let given = raise.iter().map(|gid| format!("GET_LOCK({}, 0)", name(gid)));
+    let name =
+        |gid: &[u8; 16]| format!("'shardwright_{signal}_{:032X}'", u128::from_be_bytes(*gid));
+    let given = raise
+        .iter()
+        .map(|gid| format!("GET_LOCK({}, 0)", name(gid)));
     let ended = release.iter().map(|g| format!("RELEASE_LOCK({})", name(g)));
     // With no signals, the statement serves as a keepalive.
     let all: Vec<String> = given.chain(ended).chain(["0".into()]).collect();
@@ -110,7 +113,8 @@ async fn remove_new_parents(
     let (lock_table, list) = (lock_table_of(log_table), gids.iter().map(literal));
     let theirs = format!("gid IN ({})", list.collect::<Vec<_>>().join(", "));
     let find = format!(
-        "SELECT HEX(mark) FROM {lock_table} WHERE {theirs} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT {BATCH_SIZE}"
+        "SELECT HEX(mark) FROM {lock_table} WHERE {theirs} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT \
+         {BATCH_SIZE}"
     );
     let mut remove = async || -> Result<(), ShardError> {
         let result = conn.run(&find).await?;

@@ -157,8 +157,10 @@ impl PurgeQueue {
                     // The proxy that created the undo tables may be gone.
                     (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}
-                    (Err(error), _) => tracing::debug!(%error, "cannot sweep abandoned lock records and \
-                        undo log entries"),
+                    (Err(error), _) => {
+                        tracing::debug!(%error, "cannot sweep abandoned lock records and \
+                        undo log entries")
+                    }
                 }
             }
             if is_due {
@@ -212,8 +214,10 @@ impl<'a> Purger<'a> {
             Ok(conn) => work(cached.insert(conn)).await,
             Err(e) => Err(e),
         };
-        let failed = |error| tracing::debug!(%error, "cannot purge committed branches; leaving them to \
-            recovery");
+        let failed = |error| {
+            tracing::debug!(%error, "cannot purge committed branches; leaving them to \
+            recovery")
+        };
         done.map_err(failed).ok()
     }
 
@@ -226,7 +230,9 @@ impl<'a> Purger<'a> {
                 self.releasable.take(),
             );
             let gids = (&new.gids[..], &releasable[..]);
-            let give = async |c: &mut ServerConn| lock_records::signal_outcome(c, lock_records::COMMITTED, gids).await;
+            let give = async |c: &mut ServerConn| {
+                lock_records::signal_outcome(c, lock_records::COMMITTED, gids).await
+            };
             // Retry once: the server may have just closed the idle connection.
             if self.with_conn(&mut conn, give).await.is_none() {
                 conn = None;

@@ -109,8 +109,10 @@ impl ProvisionalBranches {
             // Another proxy holds the rows, or there is a conflict, which is handled once the coordinator has
             // decided.
             Ok(None) => {}
-            Err(error) => tracing::debug!(gid = %xid.gid, %error, "cannot lock the rows of an in-doubt \
-                branch"),
+            Err(error) => {
+                tracing::debug!(gid = %xid.gid, %error, "cannot lock the rows of an in-doubt \
+                branch")
+            }
         }
     }
 

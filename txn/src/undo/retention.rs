@@ -48,7 +48,8 @@ pub async fn missing_triggers(
         let Some(table) = UndoTable::from_comment(&comment) else {
             continue;
         };
-        let is_suspect = is_needed(conn, &log_table).await? && !absent(conn, &table).await?.is_empty();
+        let is_suspect =
+            is_needed(conn, &log_table).await? && !absent(conn, &table).await?.is_empty();
         // A proxy may be creating or dropping them: confirm under its lock.
         if is_suspect && lock(conn).await? {
             let names = absent(conn, &table).await;
@@ -60,8 +61,9 @@ pub async fn missing_triggers(
 }
 
 async fn is_needed(conn: &mut ServerConn, log_table: &str) -> Result<bool, ShardError> {
-    let sql =
-        format!("SELECT COUNT(*) FROM {EXPIRY_TABLE} WHERE images = '{log_table}' AND needed_until > NOW()");
+    let sql = format!(
+        "SELECT COUNT(*) FROM {EXPIRY_TABLE} WHERE images = '{log_table}' AND needed_until > NOW()"
+    );
     Ok(conn.run(&sql).await?.number() != Some(0))
 }
 
@@ -81,8 +83,12 @@ pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
         match removed {
             // A trigger's table is in use.
             Err(ShardError::Server { err, .. }) => {
-                tracing::debug!(log_table, why = err.message, "cannot drop an unused undo table and its \
-                    triggers yet");
+                tracing::debug!(
+                    log_table,
+                    why = err.message,
+                    "cannot drop an unused undo table and its \
+                    triggers yet"
+                );
             }
             other => other?,
         }

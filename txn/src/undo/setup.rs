@@ -1,14 +1,15 @@
 //! Creates and drops undo tables and their triggers on a shard. Every operation is safe to interrupt at any
 //! point and to start from several proxies at once.
 
-use super::lock_bypass::LockBypass;
-use super::user_triggers::WRAPPER_KINDS;
 use super::global_row_lock::KILL;
+use super::lock_bypass::LockBypass;
 use super::name::{
-    EVENTS, PROVISIONAL, SCHEMA, lock_table_of, table_hash, revoke_on_system_tables, trigger, undo_table,
+    EVENTS, PROVISIONAL, SCHEMA, lock_table_of, revoke_on_system_tables, table_hash, trigger,
+    undo_table,
 };
 use super::update_ignore::AS_STORED;
-use super::{IsStable, NotUndoable, UndoTable, retention, foreign_key_triggers, table_metadata};
+use super::user_triggers::WRAPPER_KINDS;
+use super::{IsStable, NotUndoable, UndoTable, foreign_key_triggers, retention, table_metadata};
 use catalog::TableName;
 use shard::account::lock_name;
 use shard::{ServerConn, ShardError};
@@ -64,8 +65,8 @@ pub async fn enable_undo_log_or_yield(
     let try_lock = format!("SELECT GET_LOCK({name}, 1 / {CHECKS_PER_S})");
     // The names of a table's triggers end with the same hash.
     let holder_waits = format!(
-        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK({name}) \
-         AND STATE = 'Waiting for table metadata lock' AND TIME_MS > {YIELD_AFTER_MS} AND INFO LIKE '%{:016x}%'",
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = IS_USED_LOCK({name}) AND STATE = \
+         'Waiting for table metadata lock' AND TIME_MS > {YIELD_AFTER_MS} AND INFO LIKE '%{:016x}%'",
         table_hash(table)
     );
     let mut is_locked = false;
@@ -86,10 +87,14 @@ async fn enable_under_lock(
     is_stable: IsStable<'_>,
 ) -> Result<UndoSetup, ShardError> {
     if !is_locked {
-        return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
+        return Ok(UndoSetup::Busy(
+            "another proxy is creating or dropping undo triggers".into(),
+        ));
     }
     let done = match create(conn, table, is_stable).await {
-        Ok(UndoSetup::Ready) => retention::note(conn, table, retention).await.map(|()| UndoSetup::Ready),
+        Ok(UndoSetup::Ready) => retention::note(conn, table, retention)
+            .await
+            .map(|()| UndoSetup::Ready),
         other => other,
     };
     unlock(conn).await?;
@@ -162,12 +167,19 @@ async fn statement_based(conn: &mut ServerConn) -> Result<bool, ShardError> {
 
 /// Drops a table's undo table and triggers, if any, before a schema change. This includes its triggers that
 /// serve other tables.
-pub async fn disable_undo_log(conn: &mut ServerConn, table: &TableName) -> Result<UndoSetup, ShardError> {
+pub async fn disable_undo_log(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<UndoSetup, ShardError> {
     if !lock(conn).await? {
-        return Ok(UndoSetup::Busy("another proxy is creating or dropping undo triggers".into()));
+        return Ok(UndoSetup::Busy(
+            "another proxy is creating or dropping undo triggers".into(),
+        ));
     }
     let done = match remove(conn, table).await {
-        Ok(None) => foreign_key_triggers::drop_from(conn, table).await.map(|()| None),
+        Ok(None) => foreign_key_triggers::drop_from(conn, table)
+            .await
+            .map(|()| None),
         other => other,
     };
     unlock(conn).await?;
@@ -190,7 +202,11 @@ pub(super) async fn remove(
         "SELECT COUNT(*) FROM (SELECT 1 FROM {PROVISIONAL} AS p JOIN {log_table} AS k ON k.undo_gid = p.gid \
          LIMIT 1) AS needed"
     );
-    let in_doubt = || Ok(Some("a transaction that changed the table is in doubt".into()));
+    let in_doubt = || {
+        Ok(Some(
+            "a transaction that changed the table is in doubt".into(),
+        ))
+    };
     if conn.run(&sql).await?.number() != Some(0) {
         return in_doubt();
     }

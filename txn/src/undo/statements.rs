@@ -48,7 +48,12 @@ impl UndoTable {
         quote_qualified(&self.table.database, &self.table.table)
     }
 
-    pub(super) fn image_filter(&self, gid: &[u8; 16], image: &str, seqs: &RangeInclusive<u64>) -> String {
+    pub(super) fn image_filter(
+        &self,
+        gid: &[u8; 16],
+        image: &str,
+        seqs: &RangeInclusive<u64>,
+    ) -> String {
         let (from, to) = (seqs.start(), seqs.end());
         format!(
             "kept.undo_gid = {} AND kept.undo_op = '{image}' AND kept.undo_seq BETWEEN {from} AND {to}",

@@ -1,10 +1,10 @@
 //! Derives a table's undo table, and checks whether it can have one.
 
-use super::lock_bypass::LockBypass;
-use super::user_triggers::AssignedColumns;
-use super::global_row_lock::LockedKey;
-use super::restrictions::NotUndoable;
 use super::constraint_checks::ForeignKeyColumns;
+use super::global_row_lock::LockedKey;
+use super::lock_bypass::LockBypass;
+use super::restrictions::NotUndoable;
+use super::user_triggers::AssignedColumns;
 use super::{column, generated_columns, name, update_ignore};
 use catalog::TableName;
 use catalog::definition::{Column, TableDefinition};
@@ -90,7 +90,10 @@ impl UndoTable {
         if let Some(column) = generated_columns::session_dependent(definition, &metadata.indexed) {
             return Err(NotUndoable::Generated(column.name.clone()));
         }
-        if let Some(name) = SYSTEM_COLUMNS.iter().find(|n| definition.column(n).is_some()) {
+        if let Some(name) = SYSTEM_COLUMNS
+            .iter()
+            .find(|n| definition.column(n).is_some())
+        {
             return Err(NotUndoable::Column(name));
         }
         let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
@@ -98,7 +101,12 @@ impl UndoTable {
             .filter(|k| k.partial.is_empty())
             .ok_or(NotUndoable::NoPrimaryKey)?;
         let is_logged = |c: &&Column| c.generated.is_none() || primary.has(&c.name);
-        let columns: Vec<Column> = definition.columns.iter().filter(is_logged).cloned().collect();
+        let columns: Vec<Column> = definition
+            .columns
+            .iter()
+            .filter(is_logged)
+            .cloned()
+            .collect();
         let assigned = AssignedColumns::of(&definition.triggers, &columns)?;
         let position = |name: &String| {
             let mut columns = columns.iter();
@@ -124,11 +132,18 @@ impl UndoTable {
             key,
             unique: unique.collect(),
             refusable: update_ignore::refusable(definition, &columns, &metadata.indexed),
-            parents: parents.map(|key| ForeignKeyColumns::of(table, key)).collect(),
+            parents: parents
+                .map(|key| ForeignKeyColumns::of(table, key))
+                .collect(),
             children: children.collect(),
             locked_keys: LockedKey::all(definition, primary),
             columns,
-            cascades: metadata.referring.iter().filter(cascades).cloned().collect(),
+            cascades: metadata
+                .referring
+                .iter()
+                .filter(cascades)
+                .cloned()
+                .collect(),
             assigned,
             bypass: None,
         })

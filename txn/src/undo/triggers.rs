@@ -50,7 +50,10 @@ impl UndoTable {
         [
             format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
             format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
-            format!("GRANT {LOCK_TABLE_PRIVILEGES} ON {} TO {DEFINER}", self.lock_table_name()),
+            format!(
+                "GRANT {LOCK_TABLE_PRIVILEGES} ON {} TO {DEFINER}",
+                self.lock_table_name()
+            ),
             format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
         ]
     }

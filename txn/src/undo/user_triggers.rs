@@ -2,12 +2,12 @@
 //! restored, and cannot be disabled for one connection. So a trigger before them saves the values that the
 //! undo writes, and a trigger after them restores these values.
 
+use super::constraint_checks::NOT_STRICT;
 use super::name::{self, DEFINER, UNDOING};
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
-use super::constraint_checks::NOT_STRICT;
 use catalog::TableName;
-use catalog::definition::{Column, TriggerAnalysis, Trigger};
+use catalog::definition::{Column, Trigger, TriggerAnalysis};
 use sql::ident::{quote_name, quote_qualified};
 
 /// Kinds of the triggers that wrap the user triggers: two for INSERT, then two for UPDATE.
@@ -41,8 +41,9 @@ impl AssignedColumns {
         let mut known: Vec<(&Trigger, &TriggerAnalysis)> = Vec::new();
         for trigger in triggers {
             // A trigger that can reject changes could also reject the undo.
-            let only_assigns =
-                |t: &&TriggerAnalysis| t.statements.is_empty() && !t.body.to_ascii_uppercase().contains("SIGNAL");
+            let only_assigns = |t: &&TriggerAnalysis| {
+                t.statements.is_empty() && !t.body.to_ascii_uppercase().contains("SIGNAL")
+            };
             let analysis = trigger.analysis.as_ref().filter(only_assigns);
             let analysis = analysis.ok_or_else(|| NotUndoable::Trigger(trigger.name.clone()))?;
             known.push((trigger, analysis));

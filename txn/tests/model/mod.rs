@@ -161,7 +161,9 @@ impl Shards {
             self.be_late(xid.gid, xid.shard, Late::Prepare);
         }
         let (coordinator, gid) = (xid.gid.coordinator(), xid.gid);
-        if self.bug == Some(Bug::CoordinatorCommitsFirst) && self.at(coordinator).open.contains(&gid) {
+        if self.bug == Some(Bug::CoordinatorCommitsFirst)
+            && self.at(coordinator).open.contains(&gid)
+        {
             self.at(coordinator).decide(gid, false);
         }
         let (lies, mode) = (self.bug == Some(Bug::PreparesNothing), self.mode);
@@ -173,7 +175,12 @@ impl Shards {
     }
 
     /// Commits the coordinator's branch with the decision record.
-    pub(crate) fn decide(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+    pub(crate) fn decide(
+        &mut self,
+        gid: Gid,
+        shard: ShardId,
+        delivery: Delivery,
+    ) -> BranchResponse {
         if delivery == Delivery::Late {
             self.be_late(gid, shard, Late::Decide);
         }
@@ -211,7 +218,12 @@ impl Shards {
         }
     }
 
-    pub(crate) fn commit(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+    pub(crate) fn commit(
+        &mut self,
+        gid: Gid,
+        shard: ShardId,
+        delivery: Delivery,
+    ) -> BranchResponse {
         let shard = self.at(shard);
         Self::respond(delivery, || {
             if shard.open.remove(&gid) | shard.prepared.remove(&gid) {
@@ -224,7 +236,8 @@ impl Shards {
 
     /// Undoes a provisional commit.
     pub(crate) fn undo(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
-        let apart = self.bug == Some(Bug::UndoesNonAtomically) && delivery == Delivery::ResponseLost;
+        let apart =
+            self.bug == Some(Bug::UndoesNonAtomically) && delivery == Delivery::ResponseLost;
         let shard = self.at(shard);
         Self::respond(delivery, || {
             shard.undo(gid);
@@ -235,7 +248,12 @@ impl Shards {
         })
     }
 
-    pub(crate) fn roll_back(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+    pub(crate) fn roll_back(
+        &mut self,
+        gid: Gid,
+        shard: ShardId,
+        delivery: Delivery,
+    ) -> BranchResponse {
         let shard = self.at(shard);
         Self::respond(delivery, || {
             shard.open.remove(&gid);

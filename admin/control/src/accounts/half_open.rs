@@ -24,7 +24,10 @@ pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: St
             return;
         };
         let endpoint = |l: &Login| (l.user.clone(), l.host.clone(), l.port);
-        let search = match cached.take().filter(|(previous, _)| endpoint(previous) == endpoint(&login)) {
+        let search = match cached
+            .take()
+            .filter(|(previous, _)| endpoint(previous) == endpoint(&login))
+        {
             Some((_, search)) => Ok(Some(search)),
             None => HalfOpenSearch::open(&login).await,
         };

@@ -122,7 +122,11 @@ async fn ensure_accounts(
             tracing::info!(shard = name, account = %login.user, "switched to new accounts on the shard");
             cluster.shards.renew(name, ShardHandle { login, ..h });
         }
-        Err(error) => tracing::debug!(shard = name, error, "the proxy's own account is not available yet"),
+        Err(error) => tracing::debug!(
+            shard = name,
+            error,
+            "the proxy's own account is not available yet"
+        ),
     }
 }
 
@@ -152,10 +156,7 @@ async fn bring_globals(catalog: &Catalog, manager: &Login) -> Result<(), ShardEr
     if catalog.globals.is_empty() {
         return Ok(());
     }
-    connect(manager)
-        .await?
-        .sync_globals(&catalog.globals)
-        .await
+    connect(manager).await?.sync_globals(&catalog.globals).await
 }
 
 /// Cleans up the accounts on one shard. Returns false if the server now belongs to another cluster.

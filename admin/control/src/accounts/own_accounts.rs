@@ -134,7 +134,8 @@ impl OwnAccounts {
         }
         let shard_accounts = self.on_shard(manager)?;
         let mut missing = self.wanted(catalog);
-        missing.retain(|(name, privileges)| shard_accounts.granted.get(&name.id) != Some(privileges));
+        missing
+            .retain(|(name, privileges)| shard_accounts.granted.get(&name.id) != Some(privileges));
         if missing.is_empty() {
             return Ok(());
         }
@@ -160,14 +161,15 @@ impl OwnAccounts {
         let catalog = meta.watch().borrow().clone();
         ownership::check(&mut conn, &manager.shard, &catalog).await?;
         if !conn.lock(shard_accounts.incarnation).await.map_err(text)? {
-            return Err(
-                "another process is changing this proxy's accounts".to_string(),
-            );
+            return Err("another process is changing this proxy's accounts".to_string());
         }
         // Check only after locking: a process that fences the incarnation kills this connection first.
         let state = meta.state().await.map_err(|e| e.to_string())?;
         if !state.incarnations.contains_key(&shard_accounts.incarnation) {
-            return Err(format!("incarnation {} is fenced", shard_accounts.incarnation));
+            return Err(format!(
+                "incarnation {} is fenced",
+                shard_accounts.incarnation
+            ));
         }
         conn.prepare_commit_role().await.map_err(text)?;
         for (name, privileges) in missing {
@@ -184,7 +186,9 @@ impl OwnAccounts {
             }
             for (database, privileges) in &privileges {
                 if granted.and_then(|granted| granted.get(database)) != Some(privileges) {
-                    conn.grant(name, database, *privileges).await.map_err(text)?;
+                    conn.grant(name, database, *privileges)
+                        .await
+                        .map_err(text)?;
                 }
             }
             if !manager.term.has_ended()
@@ -200,7 +204,10 @@ impl OwnAccounts {
     /// dropped databases.
     pub(super) fn retire(&self, catalog: &Catalog) {
         let of_users = catalog.users.values().map(EffectivePrivileges::of);
-        let of_readers = catalog.databases.keys().map(|d| EffectivePrivileges::reading(d));
+        let of_readers = catalog
+            .databases
+            .keys()
+            .map(|d| EffectivePrivileges::reading(d));
         let sets: HashSet<EffectivePrivileges> = of_users.chain(of_readers).collect();
         let everything = EffectivePrivileges::everything();
         let is_used = |set: &EffectivePrivileges| *set == everything || sets.contains(set);
@@ -208,7 +215,10 @@ impl OwnAccounts {
     }
 
     /// Returns this proxy's accounts whose privilege set has been retired.
-    pub(super) fn unused<'a>(&self, own: impl Iterator<Item = &'a AccountName>) -> Vec<AccountName> {
+    pub(super) fn unused<'a>(
+        &self,
+        own: impl Iterator<Item = &'a AccountName>,
+    ) -> Vec<AccountName> {
         let known: HashSet<AccountId> = self.book.all().into_iter().map(|(id, _)| id).collect();
         let is_used = |n: &&AccountName| n.id == AccountId::OWN || known.contains(&n.id.rows());
         own.filter(|n| !is_used(n)).copied().collect()

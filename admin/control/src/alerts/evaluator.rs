@@ -151,7 +151,12 @@ fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCo
              stay locked until that shard is back",
             oldest / 1_000
         );
-        out.push(condition("TransactionsInDoubt", "transactions", false, text));
+        out.push(condition(
+            "TransactionsInDoubt",
+            "transactions",
+            false,
+            text,
+        ));
     }
     // Each proxy counts the blocked branches of all shards, so do not sum.
     let blocked = counters.proxies.iter().map(|p| p.blocked).max();
@@ -170,8 +175,8 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
     }
     let catalog = cluster.catalog();
     for id in catalog.jobs.keys() {
-        let text =
-            "the job has not finished: SHOW DDL JOBS shows its progress; repeat the statement to resume it";
+        let text = "the job has not finished: SHOW DDL JOBS shows its progress; repeat the statement to \
+            resume it";
         out.push(AlertCondition {
             pending_ms: config.job_minutes * 60_000,
             ..condition("JobStuck", format!("job {}", id.0), false, text)
@@ -199,8 +204,7 @@ async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
     let count = sum.latency.count();
     let failed = sum.errors * 100 / count.max(1);
     if config.error_percent > 0 && count >= STATEMENTS_MIN && failed >= config.error_percent {
-        let text =
-            format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
+        let text = format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
         out.push(condition("ManyErrors", "statements", false, text));
     }
     if config.slow_per_minute > 0 && sum.slow >= config.slow_per_minute {

@@ -48,7 +48,8 @@ impl Inspections {
             self.began_ms = now_ms;
             let cluster = cluster.clone();
             self.running = Some(tokio::task::spawn_local(async move {
-                let inspected = tokio::time::timeout(INSPECTION_TIMEOUT, inspection::inspect(&cluster));
+                let inspected =
+                    tokio::time::timeout(INSPECTION_TIMEOUT, inspection::inspect(&cluster));
                 inspected.await.ok().map(|report| report.findings)
             }));
         }

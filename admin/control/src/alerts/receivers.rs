@@ -37,7 +37,10 @@ pub struct EmailConfig {
 }
 
 enum Channel {
-    Webhook { url: String, client: reqwest::Client },
+    Webhook {
+        url: String,
+        client: reqwest::Client,
+    },
     Email(Box<EmailChannel>),
 }
 
@@ -72,7 +75,9 @@ impl DeliveryQueue {
                 continue;
             }
             let sent = tokio::time::timeout(SEND_TIMEOUT, channel.send(&events)).await;
-            let Err(error) = sent.unwrap_or_else(|_| Err("the receiver does not respond".to_string())) else {
+            let Err(error) =
+                sent.unwrap_or_else(|_| Err("the receiver does not respond".to_string()))
+            else {
                 supervisor::succeeded();
                 continue;
             };
@@ -107,7 +112,9 @@ impl Receiver {
         // The URL can contain a password, so the error must not include it.
         let server = AsyncSmtpTransport::<Tokio1Executor>::from_url(&config.server);
         let mut server = server
-            .map_err(|_| "alerts.email: server must have the form smtps://host or smtp://host:port")?
+            .map_err(
+                |_| "alerts.email: server must have the form smtps://host or smtp://host:port",
+            )?
             .timeout(Some(CONNECT_TIMEOUT));
         if let Some(file) = &config.password_file {
             let password = std::fs::read_to_string(file);
@@ -131,7 +138,9 @@ impl Receiver {
     fn start(channel: Channel) -> Self {
         let delivery = Arc::<DeliveryQueue>::default();
         let (queue, channel) = (delivery.clone(), Arc::new(channel));
-        supervisor::spawn("alert_delivery", move || queue.clone().deliver(channel.clone()));
+        supervisor::spawn("alert_delivery", move || {
+            queue.clone().deliver(channel.clone())
+        });
         Self(delivery)
     }
 
@@ -213,7 +222,9 @@ fn mail(events: &[AlertEvent]) -> (String, String) {
     };
     let line = |e: &AlertEvent| {
         let since = UtcTimestamp(e.since_ms);
-        let until = e.until_ms.map(|until| format!(" until {}", UtcTimestamp(until)));
+        let until = e
+            .until_ms
+            .map(|until| format!(" until {}", UtcTimestamp(until)));
         format!(
             "{} ({}): {}\n  {}\n  since {since}{}\n",
             e.name,

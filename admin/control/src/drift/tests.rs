@@ -73,7 +73,8 @@ fn a_shard_that_differs_from_the_others_is_reported() {
         )]
     );
     let wider = of(Some(definition(&[("a", "bigint(20)"), ("b", "text")])));
-    let reported = "table d.t on s2: column a is bigint(20) not null, the catalog has int(11) not null";
+    let reported =
+        "table d.t on s2: column a is bigint(20) not null, the catalog has int(11) not null";
     assert_eq!(wider, [(reported.to_string(), UNEQUAL.to_string())]);
     // The catalog has no types yet, so neither shard is authoritative.
     let c = catalog(Placement::Reference, TableDefinition::of_names(["a", "b"]));
@@ -88,8 +89,7 @@ fn a_change_on_all_shards_can_be_refreshed_into_the_catalog() {
     let c = catalog(Placement::Reference, good());
     let more = definition(&[("a", "int(11)"), ("b", "text"), ("c", "int(11)")]);
     let reported = found(&c, [Some(more.clone()), Some(more)]);
-    let on =
-        |shard: &str| format!("table d.t on {shard}: extra column c (not in the catalog)");
+    let on = |shard: &str| format!("table d.t on {shard}: extra column c (not in the catalog)");
     assert_eq!(reported, ["s1", "s2"].map(|s| (on(s), CHANGED.to_string())));
     assert!(CHANGED.contains("shardctl table refresh"));
 }
@@ -104,7 +104,10 @@ fn views_and_legacy_tables_are_compared_by_column_names_only() {
         let c = catalog(placement, known);
         let of = |here: &TableDefinition| {
             let reported = found(&c, [Some(here.clone()), None]).into_iter();
-            reported.map(|(text, _)| text).collect::<Vec<_>>().join("; ")
+            reported
+                .map(|(text, _)| text)
+                .collect::<Vec<_>>()
+                .join("; ")
         };
         assert_eq!(of(&wide), "");
         assert_eq!(of(&hidden), "");

@@ -17,7 +17,10 @@ async fn text_rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>,
 }
 
 /// Verifies that a reference table has identical rows on all shards, and returns the row count.
-pub(super) async fn check_identical(name: &TableName, infos: &mut OpenShards<'_>) -> Result<u64, MetaError> {
+pub(super) async fn check_identical(
+    name: &TableName,
+    infos: &mut OpenShards<'_>,
+) -> Result<u64, MetaError> {
     let mut sums: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut count = 0;
     for (p, _, conn) in infos {
@@ -71,11 +74,9 @@ pub(super) async fn check_placement(
         let mut key = Vec::with_capacity(row.len());
         for (value, column) in row.iter().zip(&sharding.key) {
             let value = key_value(value.as_deref(), &column.kind);
-            key.push(
-                value.map_err(|e| {
-                    VerifyError(format!("{name} on {}: key {}: {e}", target.name, shown()))
-                })?,
-            );
+            key.push(value.map_err(|e| {
+                VerifyError(format!("{name} on {}: key {}: {e}", target.name, shown()))
+            })?);
         }
         match sharding.shard(&key) {
             Ok(shard) if shard == target.id => Ok(()),
@@ -110,7 +111,9 @@ fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue, String> {
             kind.from_int(n, KeyUsage::Store)
         }
         KeyType::Decimal { .. } => kind.from_decimal(plain()?, KeyUsage::Store),
-        KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(text.to_vec(), KeyUsage::Store),
+        KeyType::Bytes { .. } | KeyType::Binary { .. } => {
+            kind.from_hex(text.to_vec(), KeyUsage::Store)
+        }
         _ => kind.from_text(text, true, KeyUsage::Store),
     };
     value.map_err(|e| e.to_string())

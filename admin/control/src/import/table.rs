@@ -6,8 +6,8 @@ use crate::Cluster;
 use crate::connection::connect;
 use crate::refusal::refused;
 use catalog::{
-    Catalog, Change, ChangeResult, Command, JobId, NewJob, NewJobKind, Placement, Rejected, ShardId,
-    ShardProgress, Table, TableDefinition, TableId, TableName,
+    Catalog, Change, ChangeResult, Command, JobId, NewJob, NewJobKind, Placement, Rejected,
+    ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
@@ -41,7 +41,10 @@ pub(crate) struct ImportParams {
 }
 
 /// Imports a table. Fails with the reason if the table does not pass verification.
-pub(crate) async fn import(cluster: &Cluster, request: ImportParams) -> Result<ImportResult, MetaError> {
+pub(crate) async fn import(
+    cluster: &Cluster,
+    request: ImportParams,
+) -> Result<ImportResult, MetaError> {
     let catalog = cluster.catalog();
     check_names(&catalog, &request)?;
     let targets = target_shards(cluster, &catalog, &request)?;
@@ -101,7 +104,11 @@ fn check_names(catalog: &Catalog, request: &ImportParams) -> Result<(), MetaErro
 }
 
 /// Returns the shards that must have the table.
-fn target_shards(cluster: &Cluster, catalog: &Catalog, request: &ImportParams) -> Result<Vec<TargetShard>, MetaError> {
+fn target_shards(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    request: &ImportParams,
+) -> Result<Vec<TargetShard>, MetaError> {
     let ids = match &request.rule.by {
         ShardBy::Single { shard: Some(name) } => catalog
             .server_named(name)
@@ -124,7 +131,11 @@ fn target_shards(cluster: &Cluster, catalog: &Catalog, request: &ImportParams) -
     ids.into_iter().map(target).collect()
 }
 
-async fn propose(cluster: &Cluster, request: &ImportParams, command: Command) -> Result<u64, MetaError> {
+async fn propose(
+    cluster: &Cluster,
+    request: &ImportParams,
+    command: Command,
+) -> Result<u64, MetaError> {
     let change = Change::Catalog(command);
     match cluster.meta.submit(&request.who, change, None).await? {
         ChangeResult::Done { epoch } => Ok(epoch),
@@ -134,7 +145,11 @@ async fn propose(cluster: &Cluster, request: &ImportParams, command: Command) ->
 
 /// Starts the import job, which blocks access to the table: statements treat the names of a running job as
 /// unknown.
-async fn start_job(cluster: &Cluster, request: &ImportParams, targets: &[TargetShard]) -> Result<JobId, MetaError> {
+async fn start_job(
+    cluster: &Cluster,
+    request: &ImportParams,
+    targets: &[TargetShard],
+) -> Result<JobId, MetaError> {
     let objects = vec![request.name.clone()];
     let command = Command::StartJob(NewJob {
         database: Some(request.name.database.clone()),
@@ -149,7 +164,9 @@ async fn start_job(cluster: &Cluster, request: &ImportParams, targets: &[TargetS
         found.map(|j| j.id)
     };
     let statements = Duration::from_secs(LOCK_WAIT_S.into());
-    let settled = cluster.wait_for_epoch(epoch, objects.clone(), statements).await;
+    let settled = cluster
+        .wait_for_epoch(epoch, objects.clone(), statements)
+        .await;
     let Some(job) = ours() else {
         return Err(refused("the import was cancelled by another user"));
     };
@@ -176,7 +193,9 @@ impl VerifiedTable {
     fn notes(&self) -> Vec<String> {
         let kind = self.table.placement.kind();
         let mut notes = vec![match &self.table.placement {
-            Placement::Sharded(_) => format!("{kind}: {} rows are on the correct shards", self.rows),
+            Placement::Sharded(_) => {
+                format!("{kind}: {} rows are on the correct shards", self.rows)
+            }
             Placement::Reference => format!("{kind}: {} rows, identical on every shard", self.rows),
             _ => format!("{kind}: rows are not verified"),
         }];
@@ -205,7 +224,11 @@ async fn read_definitions<'a>(
     Ok(infos)
 }
 
-async fn verify(catalog: &Catalog, request: &ImportParams, targets: &[TargetShard]) -> Result<VerifiedTable, MetaError> {
+async fn verify(
+    catalog: &Catalog,
+    request: &ImportParams,
+    targets: &[TargetShard],
+) -> Result<VerifiedTable, MetaError> {
     let name = &request.name;
     let mut infos = read_definitions(name, targets).await?;
     let Some((_, model, _)) = infos.first() else {
@@ -304,7 +327,10 @@ async fn check_no_dependents(
 
 /// Refuses a table with foreign keys. ALTER TABLE through the proxy verifies that a foreign key stays within
 /// one shard; an import does not.
-async fn check_no_foreign_keys(name: &TableName, infos: &mut OpenShards<'_>) -> Result<(), MetaError> {
+async fn check_no_foreign_keys(
+    name: &TableName,
+    infos: &mut OpenShards<'_>,
+) -> Result<(), MetaError> {
     for (p, definition, conn) in infos {
         let own = definition.foreign_keys.first().map(|k| k.name.clone());
         let found = match own {

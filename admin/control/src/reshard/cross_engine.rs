@@ -30,7 +30,9 @@ impl CrossEngineTables {
         choices: &ExternalServerOptions,
     ) -> Result<CrossEngineTables, String> {
         if tables.is_empty() && !choices.collations.is_empty() {
-            return Err("--collation applies only to tables that move from or to an external server".into());
+            return Err(
+                "--collation applies only to tables that move from or to an external server".into(),
+            );
         }
         let collations = CollationMap::new(&choices.collations)?;
         let mut out = CrossEngineTables {
@@ -44,7 +46,11 @@ impl CrossEngineTables {
             }
             let from = shards_with(&table.placement, &catalog.shard_ids());
             let to = external.or_else(|| catalog.default_shard(Some(&table.name.database)));
-            let route = from.first().copied().zip(to).ok_or("the cluster has no shards")?;
+            let route = from
+                .first()
+                .copied()
+                .zip(to)
+                .ok_or("the cluster has no shards")?;
             let servers = (cluster.meta.clone(), cluster.shards.clone());
             let translated = translate(servers, table, route, &collations).await;
             match translated.map_err(|e| e.to_string())? {

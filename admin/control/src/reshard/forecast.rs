@@ -76,8 +76,9 @@ fn seconds<'r>(
     let (rows, bytes) = copied
         .map(|e| (e.rows, e.bytes))
         .reduce(|a, b| (a.0 + b.0, a.1 + b.1))?;
-    let rate =
-        |r: &ReshardRecord| (r.rows * 1000).checked_div(r.cutover_at_ms?.checked_sub(r.started_at_ms)?);
+    let rate = |r: &ReshardRecord| {
+        (r.rows * 1000).checked_div(r.cutover_at_ms?.checked_sub(r.started_at_ms)?)
+    };
     // Use the fastest job: slower ones may have waited for an operator.
     let fastest = past
         .into_iter()

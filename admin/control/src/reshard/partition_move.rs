@@ -1,6 +1,6 @@
 //! Helpers for moving one partition or one key of a table group to another shard.
 
-use catalog::{Function, KeyType, ShardId, Sharding, BoundLiteral};
+use catalog::{BoundLiteral, Function, KeyType, ShardId, Sharding};
 
 /// Parses user input as the values of a sharding key (comma-separated for a composite key).
 pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<BoundLiteral> {

@@ -33,7 +33,11 @@ pub(super) async fn weigh_groups(
         return Ok(Vec::new());
     };
     let loads = match (by_load, by_size) {
-        (true, true) => return Err(refused("partitions can be weighted by load or by size, not both")),
+        (true, true) => {
+            return Err(refused(
+                "partitions can be weighted by load or by size, not both",
+            ));
+        }
         (true, false) => Some(cluster.proxies.partitions().await),
         (false, _) => None,
     };

@@ -24,7 +24,9 @@ pub(super) fn with_referred(catalog: &Catalog, jobs: Vec<Job>) -> Vec<Job> {
         // Any other kind of parent table blocks the job and is reported by the preflight checks.
         let parents = parents.iter().filter_map(|name| catalog.tables.get(name));
         let parents = parents.filter(|t| t.placement == Placement::Reference);
-        moved.extend(parents.map(|t| TableMove::new(t, Placement::Reference, t.auto_increment.clone())));
+        moved.extend(
+            parents.map(|t| TableMove::new(t, Placement::Reference, t.auto_increment.clone())),
+        );
         while let Some(at) = out.iter().position(|(_, other)| overlap(other, &moved)) {
             let (other, more) = out.remove(at);
             text = format!("{other}; {text}");

@@ -23,8 +23,12 @@ pub(super) fn table_named(catalog: &Catalog, name: &str) -> Result<Arc<Table>, S
     let mut found = ways.filter_map(|(database, table)| catalog.table(database, &table[1..]));
     match (found.next(), found.next()) {
         (Some(one), None) => Ok(one.clone()),
-        (Some(_), Some(_)) => Err(format!("{name} is ambiguous, it matches two tables: rename one")),
-        (None, _) if !name.contains('.') => Err(format!("{name} does not have the form DATABASE.TABLE")),
+        (Some(_), Some(_)) => Err(format!(
+            "{name} is ambiguous, it matches two tables: rename one"
+        )),
+        (None, _) if !name.contains('.') => {
+            Err(format!("{name} does not have the form DATABASE.TABLE"))
+        }
         (None, _) => Err(format!("there is no table {name}")),
     }
 }
@@ -77,7 +81,11 @@ pub(super) fn moves_for_function(
         }
         let sharding = Sharding::new(sharding.key.clone(), after, GroupId(0))?;
         let placement = Placement::Sharded(Box::new(sharding));
-        out.push(TableMove::new(table, placement, table.auto_increment.clone()));
+        out.push(TableMove::new(
+            table,
+            placement,
+            table.auto_increment.clone(),
+        ));
     }
     Ok(out)
 }

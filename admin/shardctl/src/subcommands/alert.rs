@@ -1,7 +1,7 @@
 //! `shardctl alert`: lists and silences alerts.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table, time};
 use admin_types::alert::{AlertEvent, AlertView, SilenceCommand, SilenceView};
@@ -54,11 +54,15 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 minutes: w.minutes,
                 reason: w.reason.clone(),
             };
-            client.execute(AdminCommand::Silence(command), &w.options, None).await
+            client
+                .execute(AdminCommand::Silence(command), &w.options, None)
+                .await
         }
         Verb::Unsilence { number, options } => {
             let command = SilenceCommand::DropSilence { number: *number };
-            client.execute(AdminCommand::Silence(command), options, None).await
+            client
+                .execute(AdminCommand::Silence(command), options, None)
+                .await
         }
     }
 }

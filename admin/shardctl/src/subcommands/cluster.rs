@@ -54,7 +54,10 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         },
         Verb::Promote { id } => MemberChange::Promote { id: *id },
         Verb::Remove { id, yes } => {
-            confirm(&format!("This removes node {id} from the metadata service."), *yes)?;
+            confirm(
+                &format!("This removes node {id} from the metadata service."),
+                *yes,
+            )?;
             MemberChange::Remove { id: *id }
         }
     };

@@ -1,12 +1,12 @@
 //! `shardctl database`: lists and imports databases.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
-use crate::subcommands::table::show_tables;
 use crate::output::{json, table};
-use admin_types::database::DatabaseView;
+use crate::subcommands::table::show_tables;
 use admin_types::command::AdminCommand;
+use admin_types::database::DatabaseView;
 use admin_types::table::TableView;
 use clap::Subcommand;
 
@@ -38,7 +38,12 @@ pub(crate) enum Verb {
 }
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
-    if let Verb::Import { name, from, options } = verb {
+    if let Verb::Import {
+        name,
+        from,
+        options,
+    } = verb
+    {
         let command = AdminCommand::ImportDatabase {
             name: name.clone(),
             shard: from.clone(),

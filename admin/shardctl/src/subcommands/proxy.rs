@@ -1,12 +1,12 @@
 //! `shardctl proxy`: lists, drains and fences proxies, and shows their counters and log filters.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
-use crate::output::{json, or_dash, warn_incomplete, table, time};
+use crate::output::{json, or_dash, table, time, warn_incomplete};
+use admin_types::command::AdminCommand;
 use admin_types::counters::{CounterList, ProxyCounters};
 use admin_types::log::{LogChange, LogList, ProxyLog};
-use admin_types::command::AdminCommand;
 use clap::Subcommand;
 use meta_client::ProxyView;
 
@@ -95,7 +95,10 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             };
             client.execute(command, options, None).await
         }
-        Verb::Fence { incarnation, options } => {
+        Verb::Fence {
+            incarnation,
+            options,
+        } => {
             let command = AdminCommand::Fence {
                 incarnation: *incarnation,
             };

@@ -1,23 +1,25 @@
 //! `shardctl reshard`: starts, monitors and controls online resharding jobs.
 
 mod advice;
-mod progress;
 mod history;
+mod progress;
 mod start;
 
 pub(crate) use start::start_and_wait;
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, or_dash, table};
 use admin_types::command::AdminCommand;
-use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardView, ReshardOperation, TableRule};
+use admin_types::reshard::{
+    ExternalServerOptions, LimitChange, ReshardOperation, ReshardView, TableRule,
+};
 use catalog::DayWindow;
 use catalog::job_history::ReshardRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
-use start::{submit, start};
+use start::{start, submit};
 
 /// Arguments that select the rows to move. Exactly one is required.
 #[derive(Debug, Clone, Args)]
@@ -333,8 +335,12 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             submit(client, command, options).await?;
             progress::watch(client, &[*job], progress::Until::Goal).await
         }
-        Verb::Cutover { job, options, .. } => set_goal(client, *job, Goal::CutOver, options, None).await,
-        Verb::Rollback { job, options } => set_goal(client, *job, Goal::RolledBack, options, None).await,
+        Verb::Cutover { job, options, .. } => {
+            set_goal(client, *job, Goal::CutOver, options, None).await
+        }
+        Verb::Rollback { job, options } => {
+            set_goal(client, *job, Goal::RolledBack, options, None).await
+        }
         Verb::Finish { job, options } => {
             let confirmation = "This drops the old tables; the job can no longer be rolled back.";
             set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
@@ -351,16 +357,31 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         }
         Verb::Pause { job, options } => set_limits(client, *job, paused(true), options).await,
         Verb::Resume { job, options } => set_limits(client, *job, paused(false), options).await,
-        Verb::Set { job, limits, options } => set_limits(client, *job, limits.to_change(None), options).await,
+        Verb::Set {
+            job,
+            limits,
+            options,
+        } => set_limits(client, *job, limits.to_change(None), options).await,
     }
 }
 
-async fn set_goal(client: &Client, job: u64, goal: Goal, options: &ChangeOptions, confirmation: Option<&str>) -> CliResult {
+async fn set_goal(
+    client: &Client,
+    job: u64,
+    goal: Goal,
+    options: &ChangeOptions,
+    confirmation: Option<&str>,
+) -> CliResult {
     let command = AdminCommand::SetReshardGoal { job, goal };
     client.execute(command, options, confirmation).await
 }
 
-async fn set_limits(client: &Client, job: u64, limits: LimitChange, options: &ChangeOptions) -> CliResult {
+async fn set_limits(
+    client: &Client,
+    job: u64,
+    limits: LimitChange,
+    options: &ChangeOptions,
+) -> CliResult {
     let command = AdminCommand::SetReshardLimits { job, limits };
     client.execute(command, options, None).await
 }
@@ -375,8 +396,7 @@ async fn fetch_history(client: &Client) -> Result<Vec<ReshardRecord>, crate::Cli
 
 async fn find(client: &Client, job: u64) -> Result<ReshardView, crate::CliError> {
     let found = list(client).await?.into_iter().find(|r| r.job == job);
-    let missing =
-        || format!("resharding job {job} does not exist; see `shardctl reshard status`");
+    let missing = || format!("resharding job {job} does not exist; see `shardctl reshard status`");
     found.ok_or_else(|| missing().into())
 }
 
@@ -387,7 +407,8 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
         let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
         let is_cancelled = |r: &&ReshardView| matches!(r.goal, Goal::RolledBack | Goal::Finished);
         let cancelled: Vec<u64> = all.iter().filter(is_cancelled).map(|r| r.job).collect();
-        return progress::watch_with_cancelled(client, (&jobs, &cancelled), progress::Until::Goal).await;
+        return progress::watch_with_cancelled(client, (&jobs, &cancelled), progress::Until::Goal)
+            .await;
     }
     if client.format == Format::Json {
         return json(&all);
@@ -406,7 +427,14 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
         ]
     };
     let head = [
-        "job", "phase", "stage", "rows", "rows/s", "lag ms", "pause ms", "description",
+        "job",
+        "phase",
+        "stage",
+        "rows",
+        "rows/s",
+        "lag ms",
+        "pause ms",
+        "description",
     ];
     table(&head, all.iter().map(row).collect());
     for r in all.iter().filter(|r| !r.last_error.is_empty()) {

@@ -1,10 +1,10 @@
 //! `shardctl rule`: manages sharding rules for tables that do not exist yet.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
-use crate::subcommands::table::split;
 use crate::output::{json, table as print_table};
+use crate::subcommands::table::split;
 use admin_types::command::AdminCommand;
 use admin_types::rule::RuleView;
 use clap::Subcommand;
@@ -47,7 +47,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             print_table(&["table", "shard by"], list.iter().map(row).collect());
             Ok(0)
         }
-        Verb::Create { table, clause, options } => {
+        Verb::Create {
+            table,
+            clause,
+            options,
+        } => {
             let (database, table) = split(table)?;
             let clause = clause.clone();
             let command = AdminCommand::PutRule {

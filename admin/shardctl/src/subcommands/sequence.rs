@@ -1,10 +1,10 @@
 //! `shardctl sequence`: lists and raises the AUTO_INCREMENT sequences of sharded tables.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
-use crate::subcommands::table::split;
 use crate::output::{json, table as print_table};
+use crate::subcommands::table::split;
 use admin_types::command::AdminCommand;
 use admin_types::sequence::SequenceView;
 use clap::Subcommand;
@@ -36,9 +36,14 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             print_table(&["table", "next"], list.iter().map(row).collect());
             Ok(0)
         }
-        Verb::Set { table, next, options } => {
+        Verb::Set {
+            table,
+            next,
+            options,
+        } => {
             let (database, table) = split(table)?;
-            let question = format!("This permanently raises the next id of {database}.{table} to {next}.");
+            let question =
+                format!("This permanently raises the next id of {database}.{table} to {next}.");
             let next = *next;
             let command = AdminCommand::RaiseSequence {
                 database,

@@ -3,7 +3,7 @@
 use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
-use crate::output::{json, or_dash, warn_incomplete, table};
+use crate::output::{json, or_dash, table, warn_incomplete};
 use admin_types::session::{ClientSession, SessionList};
 use clap::Subcommand;
 

@@ -1,7 +1,7 @@
 //! `shardctl settings`: shows and changes cluster-wide settings.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table};
 use admin_types::command::AdminCommand;
@@ -30,9 +30,15 @@ pub(crate) enum Verb {
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let wanted = match verb {
-        Verb::Set { name, value, options } => {
+        Verb::Set {
+            name,
+            value,
+            options,
+        } => {
             let (name, value) = (name.clone(), value.clone());
-            return client.execute(AdminCommand::Set { name, value }, options, None).await;
+            return client
+                .execute(AdminCommand::Set { name, value }, options, None)
+                .await;
         }
         Verb::List => None,
         Verb::Describe { name } => Some(name),
@@ -40,9 +46,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let mut list: Vec<SettingView> = client.get("/v1/settings").await?;
     list.retain(|s| wanted.is_none_or(|w| s.name == *w));
     if let (true, Some(name)) = (list.is_empty(), wanted) {
-        return Err(
-            format!("there is no setting {name}; see `shardctl settings list`").into(),
-        );
+        return Err(format!("there is no setting {name}; see `shardctl settings list`").into());
     }
     if client.format == Format::Json {
         return json(&list);

@@ -1,10 +1,10 @@
 //! `shardctl shard`: adds, lists and removes shards and external servers.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
-use crate::subcommands::reshard;
 use crate::output::{confirm, json, table};
+use crate::subcommands::reshard;
 use crate::summary::Summary;
 use admin_types::command::AdminCommand;
 use admin_types::reshard::{LimitChange, ReshardOperation};
@@ -21,8 +21,10 @@ pub(crate) enum Verb {
         name: String,
     },
     /// Add a shard or an external server, or change its address; the server is checked first.
-    #[command(after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
-        legacy 10.0.0.20 --external")]
+    #[command(
+        after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
+        legacy 10.0.0.20 --external"
+    )]
     Add {
         /// Shard name.
         name: String,

@@ -1,6 +1,6 @@
 //! `shardctl table`: lists, imports and refreshes tables.
 
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, or_dash, table as print_table};
 use crate::{CliError, CliResult};
@@ -49,7 +49,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             let list: Vec<TableView> = client.get("/v1/tables").await?;
             return show_tables(client, &list);
         }
-        Verb::Import { table, clause, options } => {
+        Verb::Import {
+            table,
+            clause,
+            options,
+        } => {
             let (database, table) = split(table)?;
             let clause = clause.clone();
             let command = AdminCommand::ImportTable {

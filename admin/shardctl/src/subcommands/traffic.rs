@@ -1,7 +1,7 @@
 //! `shardctl traffic`: manages the traffic rules that block or throttle statements.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table};
 use admin_types::command::AdminCommand;
@@ -93,11 +93,15 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 only_count: Some(l.only_count),
                 reason: l.reason.clone(),
             };
-            client.execute(AdminCommand::Traffic(command), &l.options, None).await
+            client
+                .execute(AdminCommand::Traffic(command), &l.options, None)
+                .await
         }
         Verb::Drop { number, options } => {
             let command = TrafficCommand::DropTrafficRule { number: *number };
-            client.execute(AdminCommand::Traffic(command), options, None).await
+            client
+                .execute(AdminCommand::Traffic(command), options, None)
+                .await
         }
     }
 }

@@ -1,11 +1,11 @@
 //! `shardctl txn`: lists and resolves in-doubt distributed transactions.
 
 use crate::CliResult;
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table};
 use admin_types::command::AdminCommand;
-use admin_types::transaction::{TransactionList, TransactionView, InDoubtBranchView};
+use admin_types::transaction::{InDoubtBranchView, TransactionList, TransactionView};
 use clap::{Subcommand, ValueEnum};
 
 #[derive(Debug, Subcommand)]
@@ -50,8 +50,16 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             if client.format == Format::Json {
                 return json(&found);
             }
-            let row = vec![found.transaction, found.coordinator, found.status, found.description];
-            table(&["transaction", "coordinator", "status", "description"], vec![row]);
+            let row = vec![
+                found.transaction,
+                found.coordinator,
+                found.status,
+                found.description,
+            ];
+            table(
+                &["transaction", "coordinator", "status", "description"],
+                vec![row],
+            );
             Ok(0)
         }
         Verb::Resolve {
@@ -61,8 +69,9 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         } => {
             let keep = *decision == Resolution::Keep;
             let what = if keep { "commits" } else { "rolls back" };
-            let question =
-                format!("This permanently {what} the remaining branches of transaction {transaction}.");
+            let question = format!(
+                "This permanently {what} the remaining branches of transaction {transaction}."
+            );
             let transaction = transaction.clone();
             let command = AdminCommand::ResolveTransaction { transaction, keep };
             client.execute(command, options, Some(&question)).await

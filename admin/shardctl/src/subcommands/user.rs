@@ -1,6 +1,6 @@
 //! `shardctl user`: manages cluster users, their passwords and their privileges.
 
-use crate::cli::{Format, ChangeOptions};
+use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table};
 use crate::password::{PasswordSource, password};

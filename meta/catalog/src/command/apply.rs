@@ -16,7 +16,9 @@ impl Catalog {
         next.epoch += 1;
         match command {
             Command::PutShard { name, host, port } => next.put_shard(name, host, *port)?,
-            Command::PutExternalServer { name, host, port } => next.put_external_server(name, host, *port)?,
+            Command::PutExternalServer { name, host, port } => {
+                next.put_external_server(name, host, *port)?
+            }
             Command::RemoveExternalServer { name } => next.remove_external_server(name)?,
             Command::DisableShard { name, disabled } => {
                 let found = next.shards.values_mut().find(|s| s.name == *name);
@@ -104,7 +106,12 @@ impl Catalog {
         Ok(())
     }
 
-    fn grant(&mut self, name: &str, database: &str, privileges: PrivilegeSet) -> Result<(), Rejected> {
+    fn grant(
+        &mut self,
+        name: &str,
+        database: &str,
+        privileges: PrivilegeSet,
+    ) -> Result<(), Rejected> {
         let known = [EVERYWHERE, VIRTUAL_DATABASE].contains(&database)
             || self.databases.contains_key(database);
         if !known {
@@ -116,7 +123,8 @@ impl Catalog {
             false => privileges.expanded().only(Privilege::Read),
         };
         if privileges.is_empty() {
-            let why = format!("{database} is read-only: only the read privilege can be granted on it");
+            let why =
+                format!("{database} is read-only: only the read privilege can be granted on it");
             return Err(Rejected::Invalid(why));
         }
         self.user_mut(name)?.grant(database, privileges);
@@ -165,7 +173,12 @@ impl Catalog {
     /// Builds a shard or external server with unused ids. The ids of removed shards are not reused, because
     /// they still appear in transaction ids.
     pub(crate) fn with_new_ids(&self, name: &str, address: (&str, u16)) -> Shard {
-        let lists = [&self.shards, &self.joining, &self.external_servers, &self.removed_shards];
+        let lists = [
+            &self.shards,
+            &self.joining,
+            &self.external_servers,
+            &self.removed_shards,
+        ];
         let all = || lists.into_iter().flat_map(|list| list.values());
         let id = ShardId(all().map(|s| s.id.0).max().map_or(1, |last| last + 1));
         let instances = all().flat_map(Shard::instances);
@@ -178,11 +191,7 @@ impl Catalog {
         self.check_name_case(&new.objects)?;
         self.check_unlocked(&new.objects)?;
         self.check_no_shard_leaving()?;
-        if let Some((id, joining)) = self
-            .reshards
-            .iter()
-            .find(|(_, r)| !r.spec.joins.is_empty())
-        {
+        if let Some((id, joining)) = self.reshards.iter().find(|(_, r)| !r.spec.joins.is_empty()) {
             // The DDL would not reach the joining shard.
             let (object, text) = ("every shard".to_string(), joining.spec.text.clone());
             return Err(Rejected::Resharding(id.0, object, text));
@@ -247,7 +256,8 @@ impl Catalog {
     pub fn check_unlocked(&self, objects: &[TableName]) -> Result<(), Rejected> {
         self.check_not_resharding(objects)?;
         for other in self.jobs.values() {
-            let overlaps = |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
+            let overlaps =
+                |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
             if let Some(object) = objects.iter().find(overlaps) {
                 return Err(Rejected::busy(other, object));
             }
@@ -296,7 +306,10 @@ impl Catalog {
             .iter()
             .find(|k| new.definition.column(&k.name).is_none())
         {
-            let why = format!("{name} is sharded by the column {}, which no longer exists", k.name);
+            let why = format!(
+                "{name} is sharded by the column {}, which no longer exists",
+                k.name
+            );
             return Err(Rejected::Invalid(why));
         }
         let table = Table {

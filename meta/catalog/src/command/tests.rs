@@ -134,7 +134,10 @@ fn a_new_shard_without_the_rows_of_reference_tables_is_refused() {
     };
     let refused = c.apply(&put("s3", 3306)).unwrap_err().to_string();
     assert!(refused.contains("d.city"), "{refused}");
-    assert!(c.apply(&put("s2", 4000)).is_ok(), "an existing shard may change its address");
+    assert!(
+        c.apply(&put("s2", 4000)).is_ok(),
+        "an existing shard may change its address"
+    );
 }
 
 #[test]
@@ -179,7 +182,12 @@ fn a_definition_is_replaced_unless_it_lacks_the_sharding_key_or_a_job_runs() {
     let c = with_foreign_key();
     let child = c.table("d", "child").unwrap();
     assert!(child.definition.has_column_types());
-    assert!(!c.table("d", "parent").unwrap().definition.has_column_types());
+    assert!(
+        !c.table("d", "parent")
+            .unwrap()
+            .definition
+            .has_column_types()
+    );
     let mut other = (*child.definition).clone();
     other.columns[0].name = "ident".into();
     let refused = c.apply(&redefine("child", other)).unwrap_err().to_string();

@@ -1,8 +1,8 @@
 //! Sharding functions with their bounds converted to comparable key values, once per table group.
 
 use super::{Bounds, Partition};
-use crate::function::{FunctionKind, NoPartition, RangeBound, BoundLiteral};
-use crate::key::{HashText, KeyType, KeyValue, KeyUsage};
+use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};
+use crate::key::{HashText, KeyType, KeyUsage, KeyValue};
 use crate::model::ShardId;
 use crate::slot::{SLOTS, slot_of};
 use smallvec::SmallVec;
@@ -165,7 +165,10 @@ fn below_or_equal(upper: &[RangeBound], key: &[KeyValue]) -> bool {
 }
 
 fn wrong_kind(p: &Partition) -> String {
-    format!("partition {} has bounds for a different kind of sharding function", p.name)
+    format!(
+        "partition {} has bounds for a different kind of sharding function",
+        p.name
+    )
 }
 
 fn compile_hash(parts: &[Partition]) -> Result<CompiledKind, String> {

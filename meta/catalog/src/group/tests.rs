@@ -46,7 +46,11 @@ fn range(parts: &[(&str, u32)]) -> Function {
             .iter()
             .map(|(u, shard)| RangePartition {
                 name: format!("p{u}"),
-                upper: vec![if *u == "max" { BoundLiteral::MaxValue } else { num(u) }],
+                upper: vec![if *u == "max" {
+                    BoundLiteral::MaxValue
+                } else {
+                    num(u)
+                }],
                 shard: s(*shard),
             })
             .collect(),

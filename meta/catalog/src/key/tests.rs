@@ -11,14 +11,18 @@ const INT: KeyType = KeyType::Integer {
 fn integers() {
     assert_eq!(INT.from_int(5, KeyUsage::Store), Ok(KeyValue::Number(5)));
     assert_eq!(INT.from_int(300, KeyUsage::Store), Err(OUT_OF_RANGE));
-    assert_eq!(INT.from_int(300, KeyUsage::Compare), Ok(KeyValue::Number(300)));
+    assert_eq!(
+        INT.from_int(300, KeyUsage::Compare),
+        Ok(KeyValue::Number(300))
+    );
     assert_eq!(
         INT.from_text(b"5", true, KeyUsage::Compare),
         Ok(KeyValue::Number(5))
     );
     for odd in ["05", " 5", "5.0", "5x", "+5", "-0"] {
         assert!(
-            INT.from_text(odd.as_bytes(), true, KeyUsage::Compare).is_err(),
+            INT.from_text(odd.as_bytes(), true, KeyUsage::Compare)
+                .is_err(),
             "{odd}"
         );
     }
@@ -42,7 +46,10 @@ fn decimals_hash_as_the_server_prints_them() {
         ("12", "12.00"),
         ("1.500", "1.50"),
     ] {
-        assert_eq!(text(&t.from_decimal(input, KeyUsage::Compare).unwrap()), want);
+        assert_eq!(
+            text(&t.from_decimal(input, KeyUsage::Compare).unwrap()),
+            want
+        );
     }
     for bad in ["1.505", "12345"] {
         assert!(t.from_decimal(bad, KeyUsage::Compare).is_err(), "{bad}");
@@ -82,7 +89,10 @@ fn long_decimals_are_not_compared_as_doubles() {
     assert!(long.from_text(b"0.1", true, KeyUsage::Compare).is_err());
     assert!(long.from_double(5.0, KeyUsage::Compare).is_err());
     assert!(long.from_text(b"0.1", true, KeyUsage::Store).is_ok());
-    assert!(long.from_int(5, KeyUsage::Compare).is_ok() && long.from_double(5.0, KeyUsage::Store).is_ok());
+    assert!(
+        long.from_int(5, KeyUsage::Compare).is_ok()
+            && long.from_double(5.0, KeyUsage::Store).is_ok()
+    );
 }
 
 #[test]
@@ -111,9 +121,18 @@ fn excess_trailing_spaces_are_truncated_when_stored() {
         chars: 3,
     };
     let bytes = |s: &[u8], usage| text.from_text(s, true, usage).unwrap();
-    assert_eq!(bytes(b"abc  ", KeyUsage::Store), bytes(b"abc", KeyUsage::Store));
-    assert_ne!(bytes(b"abc  ", KeyUsage::Compare), bytes(b"abc", KeyUsage::Compare));
-    assert_ne!(bytes(b"ab ", KeyUsage::Store), bytes(b"ab", KeyUsage::Store));
+    assert_eq!(
+        bytes(b"abc  ", KeyUsage::Store),
+        bytes(b"abc", KeyUsage::Store)
+    );
+    assert_ne!(
+        bytes(b"abc  ", KeyUsage::Compare),
+        bytes(b"abc", KeyUsage::Compare)
+    );
+    assert_ne!(
+        bytes(b"ab ", KeyUsage::Store),
+        bytes(b"ab", KeyUsage::Store)
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Removal of a shard that no longer stores any data of its own.
 
-use super::{Goal, TableMove, NewReshard, ReshardLimits, ReshardPhase};
+use super::{Goal, NewReshard, ReshardLimits, ReshardPhase, TableMove};
 use crate::JobId;
 use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId, Table, TableName};
@@ -104,7 +104,9 @@ impl Catalog {
         let name = self.shard_name(shard);
         let mut others = self.shards.values().filter(|s| s.id != shard);
         if others.all(|s| s.disabled) {
-            return Err(invalid("no other shard is enabled to take new tables".to_string()));
+            return Err(invalid(
+                "no other shard is enabled to take new tables".to_string(),
+            ));
         }
         let is_view = |t: &&Table| matches!(t.placement, Placement::View(_));
         if let Some(view) = self.tables_only_on(shard).find(is_view) {
@@ -115,7 +117,10 @@ impl Catalog {
         }
         let tables: Vec<_> = self.tables_only_on(shard).collect();
         if !tables.is_empty() {
-            let names = tables.iter().take(LISTED_TABLES_MAX).map(|t| t.name.to_string());
+            let names = tables
+                .iter()
+                .take(LISTED_TABLES_MAX)
+                .map(|t| t.name.to_string());
             let mut names: Vec<_> = names.collect();
             if tables.len() > LISTED_TABLES_MAX {
                 names.push(format!("{} more", tables.len() - LISTED_TABLES_MAX));

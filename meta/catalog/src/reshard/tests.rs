@@ -84,12 +84,17 @@ fn tables_of_a_group_stay_together_through_cutover_and_rollback() {
         instead_of: 0,
     };
     let c = step(&c, 7, drive.clone()).unwrap();
-    assert!(step(&c, 8, drive).is_err(), "another proxy took the job first");
+    assert!(
+        step(&c, 8, drive).is_err(),
+        "another proxy took the job first"
+    );
     assert!(step(&c, 8, ReshardStep::StartBuffering).is_err());
     assert!(step(&c, 7, ReshardStep::Cutover { at_ms: 1 }).is_err());
     let buffering = step(&c, 7, ReshardStep::StartBuffering).unwrap();
     assert_eq!(
-        step(&buffering, 7, ReshardStep::StopBuffering).unwrap().reshards,
+        step(&buffering, 7, ReshardStep::StopBuffering)
+            .unwrap()
+            .reshards,
         c.reshards
     );
     let c = step(&buffering, 7, ReshardStep::Cutover { at_ms: 1 }).unwrap();
@@ -120,7 +125,10 @@ fn a_resharding_job_locks_its_tables() {
     assert!(matches!(again, Err(Rejected::Resharding(..))));
     for table in ["a", ""] {
         let objects = [TableName::new("d", table)];
-        assert!(matches!(c.check_unlocked(&objects), Err(Rejected::Resharding(..))));
+        assert!(matches!(
+            c.check_unlocked(&objects),
+            Err(Rejected::Resharding(..))
+        ));
     }
     assert!(c.check_unlocked(&[TableName::new("d", "other")]).is_ok());
     let mut changed = catalog();
@@ -130,7 +138,10 @@ fn a_resharding_job_locks_its_tables() {
         s.function = Some(other);
     }
     let late = changed.start_reshard(&spec).unwrap_err();
-    assert!(late.to_string().contains("has changed in the meantime"), "{late}");
+    assert!(
+        late.to_string().contains("has changed in the meantime"),
+        "{late}"
+    );
 }
 
 #[test]
@@ -143,7 +154,10 @@ fn a_move_that_involves_every_shard_blocks_new_shards() {
     };
     let mut spec = spread_spec(&c);
     let spread = c.apply(&Command::StartReshard(spec.clone())).unwrap();
-    assert!(spread.apply(&add).is_ok(), "other moves do not block a new shard");
+    assert!(
+        spread.apply(&add).is_ok(),
+        "other moves do not block a new shard"
+    );
     for moved in &mut spec.tables {
         moved.after = PlacementRecord::Reference;
     }

@@ -33,7 +33,10 @@ fn reply(incarnation: u64, result: Result<EpochLag, PeerError>) -> PeerOutcome<E
 }
 
 fn round_of(per_proxy: Vec<PeerOutcome<EpochLag>>) -> PeerReplies<EpochLag> {
-    PeerReplies { per_proxy, stale: None }
+    PeerReplies {
+        per_proxy,
+        stale: None,
+    }
 }
 
 fn used_by(session: u32, for_ms: u64) -> EpochLag {
@@ -102,10 +105,7 @@ fn an_unresponsive_proxy_times_out_unless_it_is_fenced() {
     let Round::Failed(why) = b.round(one(), at(4)) else {
         panic!("the barrier is still waiting");
     };
-    assert!(
-        why.to_string().contains("proxy p2 did not reply"),
-        "{why}"
-    );
+    assert!(why.to_string().contains("proxy p2 did not reply"), "{why}");
     let (mut b, at) = barrier();
     b.round(one(), at(0));
     let fenced = round_of(vec![reply(1, Ok(EpochLag::default()))]);
@@ -124,7 +124,10 @@ fn a_reply_resets_the_timeout() {
 #[test]
 fn a_proxy_that_reached_the_epoch_may_stop_replying() {
     let (mut b, at) = barrier();
-    let first = vec![reply(1, Ok(used_by(9, 1))), reply(2, Ok(EpochLag::default()))];
+    let first = vec![
+        reply(1, Ok(used_by(9, 1))),
+        reply(2, Ok(EpochLag::default())),
+    ];
     b.round(round_of(first), at(0));
     let second = vec![reply(1, Ok(EpochLag::default())), reply(2, late())];
     assert_eq!(b.round(round_of(second), at(20)), Round::Reached);

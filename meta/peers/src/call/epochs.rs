@@ -1,7 +1,7 @@
 //! Checks whether statements still use a catalog older than a given epoch. A schema change, import or cutover
 //! calls every proxy before it proceeds.
 
-use super::{Rpc, PeerReply, PeerCall};
+use super::{PeerCall, PeerReply, Rpc};
 use catalog::TableName;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

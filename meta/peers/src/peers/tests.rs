@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::call::epochs::EpochLag;
-use crate::call::{Counters, CountersRequest, KillRequest, KillOutcome, SessionView, SessionsRequest, SessionScope};
+use crate::call::{
+    Counters, CountersRequest, KillOutcome, KillRequest, SessionScope, SessionView, SessionsRequest,
+};
 use catalog::PeerPort;
 use serde_json::value::RawValue;
 use std::sync::Mutex;
@@ -230,7 +232,11 @@ async fn broadcast_lists_the_caller_first_and_reports_unresponsive_proxies() {
     let replies = tokio::time::timeout(DEADLINE, a.peers.call_all(sessions()));
     let replies = replies.await.unwrap();
     assert_eq!(replies.stale, None);
-    let names: Vec<_> = replies.per_proxy.iter().map(|h| h.proxy.name.as_str()).collect();
+    let names: Vec<_> = replies
+        .per_proxy
+        .iter()
+        .map(|h| h.proxy.name.as_str())
+        .collect();
     assert_eq!(names, ["p1", "p2", "p3", "p4", "p5"]);
     let results: Vec<_> = replies.per_proxy.iter().map(|h| &h.result).collect();
     assert!(results[0].is_ok() && results[1].is_ok(), "{results:?}");
@@ -281,7 +287,10 @@ async fn a_fenced_proxy_is_refused_though_its_connection_is_open() {
     assert_eq!(refused, Err(CallRefused::NotRegistered.into()));
     // After that the connection is closed without a reason.
     let refused = only(fenced.call_by_number(2, sessions()).await);
-    assert!(matches!(refused, Err(PeerError::Lost { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(PeerError::Lost { .. })),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -398,7 +407,10 @@ async fn without_the_service_the_cached_list_is_used_and_marked_stale() {
     service.1.store(true, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     let replies = a.peers.call_all(sessions()).await;
-    assert!(replies.per_proxy.iter().all(|h| h.result.is_ok()), "{replies:?}");
+    assert!(
+        replies.per_proxy.iter().all(|h| h.result.is_ok()),
+        "{replies:?}"
+    );
     assert_eq!(replies.per_proxy.len(), 2);
     assert!(replies.stale.unwrap().contains("it is down"));
 }

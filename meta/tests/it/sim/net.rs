@@ -169,7 +169,9 @@ impl Transport for SimTransport {
                     .and_then(Result::ok)
                     .ok_or(HttpError::NoResponse { at, why })
             };
-            tokio::time::timeout(time, round_trip).await.unwrap_or(Err(lost))
+            tokio::time::timeout(time, round_trip)
+                .await
+                .unwrap_or(Err(lost))
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::disk::Medium;
 use super::history::{Acknowledged, History, Read};
-use super::net::{SimRng, Net};
+use super::net::{Net, SimRng};
 use catalog::{Change, Command, Proposal, Registration, TableId};
 use meta::MetaNode;
 use meta_client::protocol::Renew;

@@ -3,7 +3,7 @@
 use crate::command::malformed::malformed_execute;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::{self, Run};
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
 use crate::statement::parameter_conversion;
 use errors::PrepareError;
@@ -32,7 +32,13 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_
     let values = (0..bound.params.len()).map(|n| value(bound, n));
     let mut values = values.collect::<Result<Vec<_>, _>>()?;
     let refusal = |place| PrepareError::ParameterInQuery { place };
-    Box::pin(parameter_conversion::fit(s, (run.text, &mut values), run, refusal)).await?;
+    Box::pin(parameter_conversion::fit(
+        s,
+        (run.text, &mut values),
+        run,
+        refusal,
+    ))
+    .await?;
     for (at, value) in placeholders.zip(values) {
         let counts = [&b"LIMIT"[..], b"OFFSET"].map(|w| is_word(run.text, tokens[at - 1], w));
         let literal = match value {

@@ -4,9 +4,9 @@
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::user::{EVERYWHERE, VIRTUAL_DATABASE};
-use catalog::{Catalog, Command, Rejected, Privilege, PrivilegeSet, Verifiers};
+use catalog::{Catalog, Command, Privilege, PrivilegeSet, Rejected, Verifiers};
 use errors::{AdminError, ClientError, LoginError, PrivilegeError};
 use meta_client::MetaError;
 use sql::account::{AccountStatement, GrantedPrivileges, NamedUser, Secret};
@@ -142,7 +142,8 @@ impl DdlExecutor<'_> {
             return Err(PrivilegeError::ConfigFileUser { user: name }.into());
         }
         if user.host.as_deref() == Some("localhost") {
-            self.notes.note(&PrivilegeError::AnyHost { user: name }.into());
+            self.notes
+                .note(&PrivilegeError::AnyHost { user: name }.into());
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Command, ShardId};
 use errors::AdminError;
 use shard::ShardError;
@@ -62,7 +62,10 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         if !is_plain {
             return Err(AdminError::SetGlobal.into());
         }
-        if RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        if RESERVED_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+        {
             let variable = name.clone();
             return Err(AdminError::GlobalClusterSetting { variable }.into());
         }
@@ -90,7 +93,8 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         if let Err(error) = executor.set_on(shard, &text, computed.as_ref()).await {
             // The account synchronization task applies the stored values later.
             let shard = run.catalog.shard_name(shard);
-            let text = format!("shard {shard} will get the setting when it is reachable again: {error}");
+            let text =
+                format!("shard {shard} will get the setting when it is reachable again: {error}");
             executor.notes.warn(DEFERRED_WARNING_CODE, text);
         }
     }
@@ -124,7 +128,9 @@ impl DdlExecutor<'_> {
     ) -> Result<BTreeMap<String, String>, ExecError> {
         let mut conn = self.connect_privileged(shard).await?;
         for name in names {
-            let is_harmless = RESULT_NEUTRAL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+            let is_harmless = RESULT_NEUTRAL_PREFIXES
+                .iter()
+                .any(|prefix| name.starts_with(prefix));
             if !is_harmless && conn.has_session_scope(name).await? {
                 let variable = name.clone();
                 return Err(AdminError::GlobalSessionDefault { variable }.into());

@@ -1,11 +1,11 @@
 //! Statements that manage sharding rules, start resharding, and cancel DDL jobs.
 
-use crate::ddl::{DdlExecutor, send_ok};
 use crate::ddl::lock::ddl_lock;
+use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
-use crate::session::diagnostics::Diagnostics;
 use crate::session::cancellation::cancellable_with_grace;
+use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecResult, Session};
 use catalog::{Command, JobId, PendingRule, TableName};
 use errors::MetadataError;

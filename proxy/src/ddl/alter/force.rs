@@ -3,7 +3,7 @@
 
 use crate::exec::Run;
 use crate::session::ddl_state::DdlConflict;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::reshard::{Goal, ReshardStep};
 use catalog::{Catalog, Command, JobId};
 use errors::{Cause, MetadataError};

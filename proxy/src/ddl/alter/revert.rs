@@ -3,8 +3,8 @@
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::execution::DATA_WARNING_CODES;
-use crate::ddl::job::shard_execution::{ShardResponse, CancelOn};
 use crate::ddl::job::progress::{ActiveJob, is_data_error};
+use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::{ShardId, ShardProgress, TableName};

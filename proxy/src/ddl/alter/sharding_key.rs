@@ -35,7 +35,8 @@ impl DdlExecutor<'_> {
             match action {
                 // Adding a primary key converts NULL to 0 in non-strict mode or with IGNORE.
                 AlterAction::UniqueKey(_)
-                    if has(b"PRIMARY") && (self.client.settings.mode.non_strict || has(b"IGNORE")) =>
+                    if has(b"PRIMARY")
+                        && (self.client.settings.mode.non_strict || has(b"IGNORE")) =>
                 {
                     let may_be_null = |k: &&KeyColumn| {
                         table.definition.column(&k.name).is_some_and(|c| c.nullable)
@@ -51,8 +52,8 @@ impl DdlExecutor<'_> {
                     let is_integer = matches!(key.kind, KeyType::Integer { .. });
                     let query = self.redefined((table, &key.name, is_integer), *tokens, run);
                     let (old, new) = query.await?.ok_or_else(|| refusal(key))?;
-                    let kind =
-                        schema::key::altered_key_type(key, &old, &new).ok_or_else(|| refusal(key))?;
+                    let kind = schema::key::altered_key_type(key, &old, &new)
+                        .ok_or_else(|| refusal(key))?;
                     if kind != key.kind {
                         // Triggers copy key values between columns, which must have the same type.
                         check_not_used_by_triggers(&self.worker.catalog(), &table.name, &[])?;

@@ -6,8 +6,8 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::{ActiveJob, is_data_error};
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::settings::is_on;
 use crate::session::cancellation::cancellable;
+use crate::session::settings::is_on;
 use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
 use router::plan::ddl::validation::for_validation_table;
@@ -56,7 +56,11 @@ pub(crate) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'
 
 impl DdlExecutor<'_> {
     /// Refuses to make a column AUTO_INCREMENT if each shard would number existing rows independently.
-    pub(crate) async fn check_add_auto_increment(&self, table: &Table, column: &str) -> Result<(), ExecError> {
+    pub(crate) async fn check_add_auto_increment(
+        &self,
+        table: &Table,
+        column: &str,
+    ) -> Result<(), ExecError> {
         let shards = self.shards_of(table);
         let known = table.definition.column(column);
         // An AUTO_INCREMENT column keeps its values; for an unknown column the server reports the error.

@@ -1,12 +1,12 @@
 //! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger, or
 //! through the parent table of a foreign key.
 
-use crate::ddl::DdlExecutor;
 use super::epoch_barrier::WARNING_CODE;
+use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use catalog::{Catalog, Command, DefinitionUpdate, Rejected, Table, TableName};
 use meta_client::{MetaError, Precondition};
-use schema::{is_current, definition_update};
+use schema::{definition_update, is_current};
 use sql::ObjectName;
 use sql::cursor::Cursor;
 use std::sync::Arc;
@@ -85,7 +85,9 @@ impl DdlExecutor<'_> {
                     self.worker.set_catalog(now);
                     return read;
                 }
-                Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => self.wait_for_catalog(now).await,
+                Err(MetaError::Rejected(Rejected::Epoch { now, .. })) => {
+                    self.wait_for_catalog(now).await
+                }
                 Err(error) => return Err(error.to_string()),
             }
         }

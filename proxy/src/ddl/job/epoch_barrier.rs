@@ -16,7 +16,11 @@ pub(crate) const WARNING_CODE: &str = "1105";
 impl DdlExecutor<'_> {
     /// Waits until every proxy plans with this epoch and no statement on `objects` uses an older one. The
     /// error names the blocking proxy or session.
-    pub(crate) async fn await_epoch(&mut self, epoch: u64, objects: &[TableName]) -> Result<(), ExecError> {
+    pub(crate) async fn await_epoch(
+        &mut self,
+        epoch: u64,
+        objects: &[TableName],
+    ) -> Result<(), ExecError> {
         let is_unsharded = |name| {
             self.find(name)
                 .is_some_and(|t| matches!(t.placement, Placement::Single(_)))
@@ -53,7 +57,8 @@ impl DdlExecutor<'_> {
             return;
         };
         tracing::warn!(%why, epoch, "a proxy has not received a schema change");
-        let text = format!("the change was applied, but not all proxies have received it yet: {why}");
+        let text =
+            format!("the change was applied, but not all proxies have received it yet: {why}");
         self.notes.warn(WARNING_CODE, text);
     }
 

@@ -1,8 +1,8 @@
 //! Runs a DDL job: executes the statement on each shard, and records progress before and after.
 
-use crate::ddl::DdlExecutor;
-use super::shard_execution::{ShardResponse, CancelOn};
 use super::progress::{ActiveJob, progress_of};
+use super::shard_execution::{CancelOn, ShardResponse};
+use crate::ddl::DdlExecutor;
 use crate::exec::backend::row_numbers;
 use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::ExecError;
@@ -81,7 +81,9 @@ impl DdlExecutor<'_> {
             }
         };
         let mut job = ActiveJob::new(id, progress, objects, ddl_lock);
-        if let Some(shard) = referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed) {
+        if let Some(shard) =
+            referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed)
+        {
             job.put_first(shard);
         }
         let is_truncate = self.is_truncate(statement);
@@ -150,7 +152,11 @@ impl DdlExecutor<'_> {
     /// Runs the statement on every shard that has not applied it. If it fails with nothing applied, the job
     /// is abandoned and the shard's error is returned. Otherwise the error lists the state of each shard, and
     /// repeating the statement resumes the job.
-    pub(crate) async fn run_job(&mut self, job: &mut ActiveJob, sql: &str) -> Result<(), ExecError> {
+    pub(crate) async fn run_job(
+        &mut self,
+        job: &mut ActiveJob,
+        sql: &str,
+    ) -> Result<(), ExecError> {
         self.run_job_or_undo(job, sql, None).await
     }
 
@@ -375,7 +381,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Finishes a job that all shards have applied, and applies `effect` to the catalog.
-    pub(crate) async fn finish_job(&mut self, job: &ActiveJob, effect: Effect) -> Result<(), ExecError> {
+    pub(crate) async fn finish_job(
+        &mut self,
+        job: &ActiveJob,
+        effect: Effect,
+    ) -> Result<(), ExecError> {
         let catalog = self
             .propose(Command::FinishJob {
                 job: job.id,
@@ -383,10 +393,7 @@ impl DdlExecutor<'_> {
             })
             .await?;
         self.await_propagation(catalog.epoch).await;
-        self.client
-            .ddl
-            .changed
-            .extend(job.objects.iter().cloned());
+        self.client.ddl.changed.extend(job.objects.iter().cloned());
         job.ddl_lock.release().await;
         Ok(())
     }

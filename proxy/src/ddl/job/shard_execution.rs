@@ -3,8 +3,8 @@
 use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::cancellation::StatementCanceller;
+use crate::session::diagnostics::{self, Diagnostics};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{Login, ServerConn, ShardError};
@@ -53,7 +53,8 @@ impl DdlExecutor<'_> {
         cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         let mut conn = self.connect_for_ddl(login).await?;
-        self.run_on_connection(&mut conn, login, sql, cancel_on).await
+        self.run_on_connection(&mut conn, login, sql, cancel_on)
+            .await
     }
 
     /// Opens a connection with the session's settings and current database.
@@ -80,9 +81,7 @@ impl DdlExecutor<'_> {
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         self.plan_clock(conn);
         let ending = cancel_on.on(login.clone(), conn.thread_id);
-        let response = ending
-            .wait(self.io, &self.client.info, conn.run(sql))
-            .await;
+        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
         attach_warnings(conn, response?.ok.unwrap_or_default()).await
     }
 
@@ -101,7 +100,9 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(OkPacket, Diagnostics), ExecError> {
         if let Some(sql) = self.drop_trigger_sql(name, run)? {
-            return Ok(self.run_as(manager, &sql, CancelOn::DisconnectOrKill).await?);
+            return Ok(self
+                .run_as(manager, &sql, CancelOn::DisconnectOrKill)
+                .await?);
         }
         if let Some((definer, text)) = self.with_definer(run)? {
             self.ensure_definer(&definer, shard).await?;
@@ -110,19 +111,21 @@ impl DdlExecutor<'_> {
                 true => manager.clone(),
                 false => self.definitions_login(shard)?,
             };
-            return Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?);
+            return Ok(self
+                .run_as(&login, &text, CancelOn::DisconnectOrKill)
+                .await?);
         }
         let text = String::from_utf8_lossy(run.text);
         let login = self.ddl_login(shard)?;
-        Ok(self.run_as(&login, &text, CancelOn::DisconnectOrKill).await?)
+        Ok(self
+            .run_as(&login, &text, CancelOn::DisconnectOrKill)
+            .await?)
     }
 
     /// The login for the user's DDL on a shard, which has no privileges beyond the user's.
     fn ddl_login(&self, shard: ShardId) -> Result<Login, ShardError> {
         let pool = self.worker.pool(shard)?;
-        Ok(pool
-            .login
-            .with_account(self.client.class.account.ddl()))
+        Ok(pool.login.with_account(self.client.class.account.ddl()))
     }
 
     /// The login that creates objects which the server evaluates at creation. It may set a definer, and
@@ -145,7 +148,10 @@ impl DdlExecutor<'_> {
     }
 
     /// Connects with the management account, or with the shard's only account.
-    pub(crate) async fn connect_privileged(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
+    pub(crate) async fn connect_privileged(
+        &self,
+        shard: ShardId,
+    ) -> Result<ServerConn, ShardError> {
         let login = match self.management_login(shard) {
             Some(manager) => manager,
             None => self.worker.pool(shard)?.login.clone(),
@@ -181,7 +187,9 @@ impl DdlExecutor<'_> {
         if let Some(login) = self.statement_login(shard) {
             let login = login?;
             let mut conn = self.connect_for_ddl(&login).await?;
-            let done = self.run_on_connection(&mut conn, &login, sql, cancel_on).await;
+            let done = self
+                .run_on_connection(&mut conn, &login, sql, cancel_on)
+                .await;
             self.sync_user_variables(&mut conn).await;
             return done;
         }
@@ -206,9 +214,7 @@ impl DdlExecutor<'_> {
         }
         self.plan_clock(conn);
         let ending = cancel_on.on(pool.login.with_account(conn.class.account), conn.thread_id);
-        let response = ending
-            .wait(self.io, &self.client.info, conn.run(sql))
-            .await;
+        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
         // DROP DATABASE may have dropped the current database.
         conn.dirty |= response.is_err();
         let done = attach_warnings(conn, response?.ok.unwrap_or_default()).await;
@@ -226,7 +232,12 @@ impl DdlExecutor<'_> {
         let mariadb = self.worker.flavor.get().mariadb;
         let taken = async {
             let names = conn.user_variable_names(mariadb).await?.unwrap_or_default();
-            crate::exec::session_state::user_variables::sync_from((&self.worker, self.client), conn, &names).await
+            crate::exec::session_state::user_variables::sync_from(
+                (&self.worker, self.client),
+                conn,
+                &names,
+            )
+            .await
         };
         if taken.await.is_err() {
             tracing::debug!("cannot read user variables after CREATE TABLE ... SELECT");
@@ -250,9 +261,7 @@ impl DdlExecutor<'_> {
             conn.plan_clock(time);
         }
         let ending = cancel_on.on(login, conn.thread_id);
-        let response = ending
-            .wait(self.io, &self.client.info, conn.run(sql))
-            .await;
+        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
         attach_warnings(conn, response?.ok.unwrap_or_default()).await
     }
 }

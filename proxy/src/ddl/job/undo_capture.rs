@@ -8,7 +8,7 @@ use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::init_session;
-use txn::undo::setup::{UndoSetup, has_undo_tables, disable_undo_log};
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
 /// The pause between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -52,7 +52,8 @@ impl DdlExecutor<'_> {
             return Ok(None);
         };
         let class = ConnClass::default();
-        let mut conn = ServerConn::connect(handle.privileged_login(), class, Rc::default(), 1).await?;
+        let mut conn =
+            ServerConn::connect(handle.privileged_login(), class, Rc::default(), 1).await?;
         if !has_undo_tables(&mut conn).await? {
             return Ok(None);
         }

@@ -6,9 +6,9 @@
 
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
-use crate::session::ddl_state::DdlConflict;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::ddl_state::DdlConflict;
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, JobId, Rejected, ShardId, TableName};
 use errors::MetadataError;
 use meta_client::MetaError;
@@ -119,7 +119,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Tries to take the named lock. Returns the connection that holds it, or `None` if it is in use.
-    async fn try_get_lock(&self, shard: ShardId, lock: &str) -> Result<Option<ServerConn>, ShardError> {
+    async fn try_get_lock(
+        &self,
+        shard: ShardId,
+        lock: &str,
+    ) -> Result<Option<ServerConn>, ShardError> {
         let mut conn = self.connect_own(shard).await?;
         conn.set_session(IDLE_TIMEOUT_SETTING).await?;
         Ok(conn.get_lock(lock, 0).await?.then_some(conn))
@@ -150,7 +154,10 @@ impl DdlExecutor<'_> {
         if job.objects == objects && own == Some(&shard) {
             return;
         }
-        let (lock, object) = (lock_name(&catalog, &job.objects), display_name(&job.objects));
+        let (lock, object) = (
+            lock_name(&catalog, &job.objects),
+            display_name(&job.objects),
+        );
         let request = async {
             let mut conn = self.connect_own(shard).await?;
             conn.is_lock_taken(&lock).await
@@ -179,7 +186,10 @@ impl DdlExecutor<'_> {
 
     /// Waits for the session whose job blocked this one, if the statement can no longer restart. Returns true
     /// if it waited.
-    pub(crate) async fn wait_for_blocking_job(&mut self, objects: &[TableName]) -> Result<bool, ExecError> {
+    pub(crate) async fn wait_for_blocking_job(
+        &mut self,
+        objects: &[TableName],
+    ) -> Result<bool, ExecError> {
         if self.client.ddl.changed.is_empty() {
             return Ok(false);
         }
@@ -247,7 +257,11 @@ pub(crate) async fn check_not_running(s: &mut Session, job: JobId) -> Result<(),
 }
 
 /// Waits for a conflict to end and loads the latest catalog, so that the statement can restart.
-pub(crate) async fn wait(s: &mut Session, conflict: &DdlConflict, deadline: Instant) -> Result<(), ExecError> {
+pub(crate) async fn wait(
+    s: &mut Session,
+    conflict: &DdlConflict,
+    deadline: Instant,
+) -> Result<(), ExecError> {
     let executor = DdlExecutor::of(s);
     executor.wait_for(conflict, deadline).await?;
     let now = executor.worker.shared.meta.watch().borrow().clone();

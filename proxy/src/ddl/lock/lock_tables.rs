@@ -4,7 +4,7 @@
 use crate::ddl::DdlExecutor;
 use crate::ddl::alter::validation::depends_on_rows;
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::{DdlError, WriteError};
 use router::statement_flags::is_word;
@@ -15,7 +15,11 @@ use std::slice::from_ref;
 /// Refuses DDL that cannot run under LOCK TABLES. Returns true if the statement is to be skipped: dumps
 /// contain ALTER TABLE ... DISABLE KEYS and ENABLE KEYS, which only speed up index builds and which InnoDB
 /// ignores.
-pub(crate) fn check_under_locks(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<bool, ExecError> {
+pub(crate) fn check_under_locks(
+    s: &mut Session,
+    ddl: &Ddl,
+    run: Run<'_>,
+) -> Result<bool, ExecError> {
     let (tables, actions) = match ddl {
         Ddl::AlterTable { .. } if toggles_keys(run) => return Ok(true),
         Ddl::CreateTable(t) if t.temporary => return Ok(false),

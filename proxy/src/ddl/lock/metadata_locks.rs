@@ -1,8 +1,8 @@
 //! Locks tables on all shards before DROP, TRUNCATE or RENAME starts on any of them. Otherwise a transaction
 //! that uses the tables could see one shard changed and another unchanged.
 
-use crate::ddl::job::shard_execution::{ShardResponse, CancelOn};
 use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
 use crate::ddl::{DdlExecutor, LockedTables};
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, err_packet};
@@ -39,7 +39,11 @@ const RENAME_WAIT_S: u32 = 3;
 
 impl DdlExecutor<'_> {
     /// Runs TRUNCATE TABLE or DROP TABLE for one table, with the table locked on all its shards.
-    pub(crate) async fn step_with_locks(&mut self, step: JobStep, effect: Effect) -> Result<(), ExecError> {
+    pub(crate) async fn step_with_locks(
+        &mut self,
+        step: JobStep,
+        effect: Effect,
+    ) -> Result<(), ExecError> {
         let JobStep {
             objects,
             shards,
@@ -65,7 +69,9 @@ impl DdlExecutor<'_> {
             return Ok(());
         }
         let (groups, limit) = ([vec![table.clone()]], self.lock_wait_timeout());
-        let locked = self.lock_with_retries(&groups, (shards, false), limit).await;
+        let locked = self
+            .lock_with_retries(&groups, (shards, false), limit)
+            .await;
         self.table_locks.clear();
         locked
     }
@@ -98,7 +104,10 @@ impl DdlExecutor<'_> {
             false => vec![tables.to_vec()],
         };
         let timeout = self.lock_wait_timeout();
-        match self.lock_with_retries(&groups, (shards, separate), timeout).await {
+        match self
+            .lock_with_retries(&groups, (shards, separate), timeout)
+            .await
+        {
             Ok(()) => Ok(()),
             Err(why) => Err(self.abandon_after_lock_error(job, why).await),
         }
@@ -127,7 +136,9 @@ impl DdlExecutor<'_> {
         self.table_locks.clear();
         match found {
             // Start on that shard: the DDL waits there for `lock_wait_timeout` with nothing applied.
-            Err(ShardError::Server { shard, err }) if err.code == ER_LOCK_WAIT_TIMEOUT && limit > PROBE_MAX => {
+            Err(ShardError::Server { shard, err })
+                if err.code == ER_LOCK_WAIT_TIMEOUT && limit > PROBE_MAX =>
+            {
                 let catalog = self.worker.catalog();
                 if let Some(blocked) = catalog.shard_named(&shard) {
                     job.put_first(blocked.id);
@@ -209,7 +220,8 @@ impl DdlExecutor<'_> {
                 Some(Err(ShardError::Server { err, .. })) if err.code == ER_LOCK_WAIT_TIMEOUT => {
                     timed_out = Some(lock.shard);
                 }
-                Some(Err(ShardError::Server { err, .. })) if !WAIT_ABORTED_CODES.contains(&err.code) => {}
+                Some(Err(ShardError::Server { err, .. }))
+                    if !WAIT_ABORTED_CODES.contains(&err.code) => {}
                 Some(Err(e)) => return Err(e),
                 None => timed_out = Some(lock.shard),
             }
@@ -222,7 +234,12 @@ impl DdlExecutor<'_> {
 
     /// Runs a statement that is not allowed under LOCK TABLES. Each table is unlocked once the statement is
     /// queued for it, in the server's locking order, so that no other statement can get in between.
-    pub(crate) async fn run_with_lock_handover(&mut self, first: LockedTables, sql: &str, cancel_on: CancelOn) -> ShardResponse {
+    pub(crate) async fn run_with_lock_handover(
+        &mut self,
+        first: LockedTables,
+        sql: &str,
+        cancel_on: CancelOn,
+    ) -> ShardResponse {
         let (shard, login) = (first.shard, first.login.clone());
         let mut locks = vec![first];
         while let Some(more) = self.take_table_lock(shard) {

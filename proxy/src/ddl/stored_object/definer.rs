@@ -46,7 +46,10 @@ enum DefinerClause {
 impl DdlExecutor<'_> {
     /// Returns the definer account and the statement rewritten to name it; `None` if the statement sets no
     /// definer.
-    pub(crate) fn with_definer(&self, run: Run<'_>) -> Result<Option<(Definer, Vec<u8>)>, ExecError> {
+    pub(crate) fn with_definer(
+        &self,
+        run: Run<'_>,
+    ) -> Result<Option<(Definer, Vec<u8>)>, ExecError> {
         let mut cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
         let Some(clause) = find_definer_clause(&mut cursor) else {
             return Ok(None);
@@ -103,7 +106,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Creates the definer's account on a shard if it is missing, with the privileges from the catalog.
-    pub(crate) async fn ensure_definer(&self, definer: &Definer, shard: ShardId) -> Result<(), ExecError> {
+    pub(crate) async fn ensure_definer(
+        &self,
+        definer: &Definer,
+        shard: ShardId,
+    ) -> Result<(), ExecError> {
         let Some(manager) = self.management_login(shard) else {
             return Ok(());
         };
@@ -226,5 +233,8 @@ fn find_definer_clause(c: &mut Cursor<'_>) -> Option<DefinerClause> {
     } else if c.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
         c.next();
     }
-    Some(DefinerClause::Named(start..c.end_of_last(), (!own).then_some(name)))
+    Some(DefinerClause::Named(
+        start..c.end_of_last(),
+        (!own).then_some(name),
+    ))
 }

@@ -1,19 +1,19 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
+use super::trigger;
 use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::{DdlExecutor, send_ok};
-use super::trigger;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::transaction::control;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
 use errors::{ClientError, DdlError};
-use router::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::check_routine;
+use router::table_references::{CommonPlacement, referenced_tables};
 use sql::ObjectName;
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     let is_reference = |t: &&Arc<Table>| t.placement == Placement::Reference;
     let mut reference_tables = names.tables.iter().filter(is_reference);
     // The routine would change only its own shard's copy of the reference table.
-    let changes_copy =
-        reference_tables.any(|t| router::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
+    let changes_copy = reference_tables
+        .any(|t| router::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
     match common {
         CommonPlacement::NoTables => {}
         CommonPlacement::OneShard(shard) if shard == default_shard && !changes_copy => {}
@@ -49,7 +49,13 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
     control::commit_all(s).await?;
-    define(s, name, (default_shard, common != CommonPlacement::NoTables), run).await
+    define(
+        s,
+        name,
+        (default_shard, common != CommonPlacement::NoTables),
+        run,
+    )
+    .await
 }
 
 async fn define(
@@ -61,16 +67,21 @@ async fn define(
     let mut executor = DdlExecutor::of(s);
     let tables = executor.tables_of_trigger(name, run);
     if tables.is_empty() {
-        executor.drop_unknown_trigger(name, default_shard, run).await?;
+        executor
+            .drop_unknown_trigger(name, default_shard, run)
+            .await?;
     }
-    let job = executor.start_trigger_job(&tables, default_shard, run).await?;
+    let job = executor
+        .start_trigger_job(&tables, default_shard, run)
+        .await?;
     let Some(manager) = executor.management_login(default_shard) else {
         let done = leased::run(s, default_shard, None, run).await;
         let mut executor = DdlExecutor::of(s);
         let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
         executor.end_trigger_job(job, &tables, is_done).await;
         let done = done?;
-        let already_existed = matches!(&done.conditions, Conditions::Known(notes) if existed(notes));
+        let already_existed =
+            matches!(&done.conditions, Conditions::Known(notes) if existed(notes));
         if is_done && !already_existed {
             executor
                 .on_other_shards(name, (default_shard, uses_tables), run)
@@ -80,7 +91,9 @@ async fn define(
         return Ok(done);
     };
     let defined = executor.define(&manager, default_shard, name, run).await;
-    executor.end_trigger_job(job, &tables, defined.is_ok()).await;
+    executor
+        .end_trigger_job(job, &tables, defined.is_ok())
+        .await;
     let (ok, mut warnings) = defined?;
     let mut executor = DdlExecutor::of(s);
     if !existed(&warnings) {
@@ -114,14 +127,20 @@ impl DdlExecutor<'_> {
 
     /// Finishes or abandons the job. Errors do not affect the statement's result; repeating the statement
     /// resumes a job that is left over.
-    async fn end_trigger_job(&mut self, job: Option<ActiveJob>, tables: &[TableName], is_done: bool) {
+    async fn end_trigger_job(
+        &mut self,
+        job: Option<ActiveJob>,
+        tables: &[TableName],
+        is_done: bool,
+    ) {
         let Some(mut job) = job else { return };
         let ended = async {
             // In a resumed job, the statement may have failed because an earlier attempt applied it.
             if !is_done && !job.resumed {
                 return self.abandon_job(&job).await;
             }
-            self.record_progress(&mut job, 0, ShardProgress::Done).await?;
+            self.record_progress(&mut job, 0, ShardProgress::Done)
+                .await?;
             // Update the definition atomically with the job, or plans could miss the trigger.
             let table = tables.last().and_then(|name| self.find(name));
             if let Some(table) = table
@@ -139,5 +158,8 @@ impl DdlExecutor<'_> {
 
 /// Returns true if IF NOT EXISTS left an existing routine unchanged (ER_SP_ALREADY_EXISTS).
 fn existed(warnings: &Diagnostics) -> bool {
-    warnings.conditions.iter().any(|(_, code, _)| code == "1304")
+    warnings
+        .conditions
+        .iter()
+        .any(|(_, code, _)| code == "1304")
 }

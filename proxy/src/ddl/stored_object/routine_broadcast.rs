@@ -97,7 +97,10 @@ impl DdlExecutor<'_> {
             };
             if let Err(e) = applied {
                 // If only some shards had the function, results would depend on where the rows are.
-                for shard in done.into_iter().filter(|_| verb == RoutineOperation::Create) {
+                for shard in done
+                    .into_iter()
+                    .filter(|_| verb == RoutineOperation::Create)
+                {
                     if let Err(error) = self.run_on(shard, &drop, CancelOn::Kill).await {
                         tracing::warn!(%error, drop, "cannot drop a routine that exists on some shards only");
                     }
@@ -120,7 +123,9 @@ impl DdlExecutor<'_> {
             self.run_on(shard, drop, CancelOn::Kill).await?;
         }
         match self.run_on(shard, sql, CancelOn::Kill).await {
-            Err(ShardError::Server { err, .. }) if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST => {
+            Err(ShardError::Server { err, .. })
+                if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST =>
+            {
                 Ok(())
             }
             other => other.map(|_| ()),

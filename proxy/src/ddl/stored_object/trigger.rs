@@ -4,7 +4,7 @@ use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, DefinerMode, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use router::plan::ddl::check::check_routine;
@@ -91,14 +91,22 @@ fn validate(
         let table = table.name.to_string();
         DdlError::UnsupportedTrigger { table, why }
     })?;
-    let used = read.statements().iter().filter(|o| o.table != table.name.table);
+    let used = read
+        .statements()
+        .iter()
+        .filter(|o| o.table != table.name.table);
     let used: BTreeSet<_> = used
         .map(|o| TableName::new(&table.name.database, &o.table))
         .collect();
     Ok(used.into_iter().collect())
 }
 
-async fn on_each_shard(s: &mut Session, table: &Arc<Table>, action: TriggerAction, run: Run<'_>) -> ExecResult {
+async fn on_each_shard(
+    s: &mut Session,
+    table: &Arc<Table>,
+    action: TriggerAction,
+    run: Run<'_>,
+) -> ExecResult {
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
     control::commit_all(s).await?;
@@ -114,7 +122,9 @@ async fn on_each_shard(s: &mut Session, table: &Arc<Table>, action: TriggerActio
     };
     executor.definer_mode = DefinerMode::Stored;
     let shards = executor.shards_of(table);
-    let mut job = executor.start_job(&statement.text, objects, &shards).await?;
+    let mut job = executor
+        .start_job(&statement.text, objects, &shards)
+        .await?;
     let undo = statement.undo.as_deref();
     executor
         .run_job_or_undo(&mut job, &statement.text, undo)
@@ -138,7 +148,12 @@ impl DdlExecutor<'_> {
         }
         let name = self.full_name(name)?;
         let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
-        for shard in run.catalog.shard_ids().into_iter().filter(|s| *s != default_shard) {
+        for shard in run
+            .catalog
+            .shard_ids()
+            .into_iter()
+            .filter(|s| *s != default_shard)
+        {
             if let Some(manager) = self.management_login(shard) {
                 self.run_as(&manager, &drop, CancelOn::Kill).await?;
             }

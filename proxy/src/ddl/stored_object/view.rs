@@ -9,9 +9,9 @@ use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
 use errors::{DdlError, ErrorClass, NameError};
 use meta_client::MetaError;
-use router::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use router::plan::ddl::steps;
 use router::plan::ddl::text::SchemaObject;
+use router::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use router::views::{self, ViewRows};
 use router::{PlanContext, StatementFlags};
 use sql::ObjectName;
@@ -124,7 +124,12 @@ impl DdlExecutor<'_> {
         ended.await.err().unwrap_or(why)
     }
 
-    fn locate_view(&self, name: &TableName, query: usize, run: Run<'_>) -> Result<ViewLocation, ExecError> {
+    fn locate_view(
+        &self,
+        name: &TableName,
+        query: usize,
+        run: Run<'_>,
+    ) -> Result<ViewLocation, ExecError> {
         let catalog = self.worker.catalog();
         let database = self.client.database.name();
         let tokens = run.lexed.tokens.get(query..).unwrap_or_default();

@@ -11,13 +11,21 @@ use meta_client::MetaError;
 impl DdlExecutor<'_> {
     /// Raises the table's sequence to the highest AUTO_INCREMENT value on its shards, if the statement
     /// mentions AUTO_INCREMENT. The sequence never decreases.
-    pub(crate) async fn raise_auto_increment(&mut self, table: &Table, run: Run<'_>) -> Result<(), ExecError> {
-        let is_option = |t: &sql::Token| router::statement_flags::is_word(run.text, *t, b"AUTO_INCREMENT");
+    pub(crate) async fn raise_auto_increment(
+        &mut self,
+        table: &Table,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let is_option =
+            |t: &sql::Token| router::statement_flags::is_word(run.text, *t, b"AUTO_INCREMENT");
         let uses_sequence = matches!(
             table.placement,
             Placement::Sharded(_) | Placement::Reference
         );
-        if !uses_sequence || table.auto_increment.is_none() || !run.lexed.tokens.iter().any(is_option) {
+        if !uses_sequence
+            || table.auto_increment.is_none()
+            || !run.lexed.tokens.iter().any(is_option)
+        {
             return Ok(());
         }
         let mut next = 1;
@@ -46,7 +54,11 @@ impl DdlExecutor<'_> {
         Ok(self.worker.shared.ids.observe(table.id, next - 1).await?)
     }
 
-    async fn auto_increment_on(&self, shard: catalog::ShardId, table: &Table) -> Result<u64, ExecError> {
+    async fn auto_increment_on(
+        &self,
+        shard: catalog::ShardId,
+        table: &Table,
+    ) -> Result<u64, ExecError> {
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
         let pool = self.worker.pool(shard)?;
         let mut lease = pool.lease(class, &fresh, None).await?;

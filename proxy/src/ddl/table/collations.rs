@@ -35,7 +35,8 @@ impl DdlExecutor<'_> {
             };
             // The shards have applied the DDL, so a client disconnect must not interrupt this.
             if let Err(error) = work.await {
-                let progress = job.sent(n, &format!("setting the default collation failed: {error}"));
+                let progress =
+                    job.sent(n, &format!("setting the default collation failed: {error}"));
                 self.record_progress(job, n, progress).await?;
                 return Err(self.partial_failure(job));
             }

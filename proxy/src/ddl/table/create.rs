@@ -8,12 +8,12 @@ use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
-use router::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::{check_definition, check_replaced};
 use router::plan::ddl::steps::JobStep;
 use router::plan::ddl::text::SchemaObject;
-use schema::size::table_size;
+use router::table_references::{CommonPlacement, referenced_tables};
 use schema::dependents::TableDistribution;
+use schema::size::table_size;
 use schema::{key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
@@ -36,7 +36,11 @@ fn unparsable_rule(table: &TableName, why: impl ToString) -> ExecError {
 }
 
 impl DdlExecutor<'_> {
-    pub(crate) async fn create_table(&mut self, t: &CreateTable, run: Run<'_>) -> Result<(), ExecError> {
+    pub(crate) async fn create_table(
+        &mut self,
+        t: &CreateTable,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
         let name = self.full_name(&t.table)?;
         let catalog = self.worker.catalog();
         if !catalog.databases.contains_key(&name.database) {
@@ -104,7 +108,8 @@ impl DdlExecutor<'_> {
         let mut job = self
             .start_job(&statement, vec![name.clone()], &shards)
             .await?;
-        self.check_dependents(&job, &name, target.spread(), &shards).await?;
+        self.check_dependents(&job, &name, target.spread(), &shards)
+            .await?;
         let mut is_new = !job.resumed;
         if is_new && t.if_not_exists {
             let found = self.shards_with_table(&name, &shards).await;
@@ -205,8 +210,8 @@ impl DdlExecutor<'_> {
         };
         let text = pending.clause.as_bytes();
         let mode = LexMode::default();
-        let lexed =
-            Lexed::new(text, mode, self.worker.flavor.get()).map_err(|e| unparsable_rule(name, e))?;
+        let lexed = Lexed::new(text, mode, self.worker.flavor.get())
+            .map_err(|e| unparsable_rule(name, e))?;
         let rule = parse_rule(&mut Cursor::new(text, &lexed.tokens, mode));
         rule.map(Some).map_err(|e| unparsable_rule(name, e))
     }
@@ -232,7 +237,10 @@ impl DdlExecutor<'_> {
             if t.query.is_some() {
                 self.check_query_placement(default_shard, run)?;
             }
-            return Ok((vec![default_shard], TargetPlacement::Fixed(Placement::Single(default_shard))));
+            return Ok((
+                vec![default_shard],
+                TargetPlacement::Fixed(Placement::Single(default_shard)),
+            ));
         };
         if t.query.is_some() {
             let table = name.to_string();
@@ -244,7 +252,10 @@ impl DdlExecutor<'_> {
                 Some(n) => catalog.shard_named(n).map_or(default_shard, |s| s.id),
                 None => default_shard,
             };
-            return Ok((vec![shard], TargetPlacement::Fixed(Placement::Single(shard))));
+            return Ok((
+                vec![shard],
+                TargetPlacement::Fixed(Placement::Single(shard)),
+            ));
         }
         router::plan::ddl::check::check_sequences(run.text, &run.lexed.tokens)?;
         if rule.by == ShardBy::Reference {

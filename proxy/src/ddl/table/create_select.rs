@@ -1,21 +1,21 @@
 //! Cross-shard CREATE TABLE ... SELECT. A server derives the table definition from the query; the proxy then
 //! creates the table and fills it with INSERT ... SELECT.
 
-use crate::ddl::DdlExecutor;
 use super::create_select_job::PendingTable;
-use crate::exec::read::gather::result_metadata;
-use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::ddl::DdlExecutor;
 use crate::exec;
 use crate::exec::Run;
 use crate::exec::dispatch::statement;
+use crate::exec::read::gather::result_metadata;
+use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use catalog::{ShardId, TableName};
 use errors::DdlError;
-use router::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::text::NewTable;
 use router::statement_flags::is_word;
+use router::table_references::{CommonPlacement, referenced_tables};
 use router::{Plan, Refusal};
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
@@ -72,7 +72,12 @@ pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
     }
     let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
     let run = Run { text: &text, ..run };
-    Some(run_with_variables(s, &settings, async |s| create_and_fill(s, t, &parts, run).await).await)
+    Some(
+        run_with_variables(s, &settings, async |s| {
+            create_and_fill(s, t, &parts, run).await
+        })
+        .await,
+    )
 }
 
 impl CreateSelect {
@@ -92,7 +97,9 @@ impl CreateSelect {
         let head = head.take_while(|t| (t.start as usize) < self.query);
         let has = |word: &&str| head.clone().any(|t| is_word(run.text, *t, word.as_bytes()));
         match (&stop, PERMANENT_ONLY_OPTIONS.into_iter().find(has)) {
-            (ExecError::Server(err), Some(option)) if TEMPORARY_TABLE_ERRORS.contains(&err.code) => {
+            (ExecError::Server(err), Some(option))
+                if TEMPORARY_TABLE_ERRORS.contains(&err.code) =>
+            {
                 let table = self.name.to_string();
                 DdlError::SelectWithOption { table, option }.into()
             }
@@ -127,7 +134,9 @@ pub(crate) fn is_single_shard(
     let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
     let is_local = match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => true,
-        CommonPlacement::OneShard(shard) => Some(shard) == run.catalog.default_shard(Some(&name.database)),
+        CommonPlacement::OneShard(shard) => {
+            Some(shard) == run.catalog.default_shard(Some(&name.database))
+        }
         _ => false,
     };
     is_local && !has_rule
@@ -155,7 +164,11 @@ pub(crate) async fn run_temporary(
 }
 
 /// Splits the statement, and returns the token index at which its query starts. `None` if unsupported.
-pub(crate) fn split_statement(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<(CreateSelect, usize)> {
+pub(crate) fn split_statement(
+    s: &mut Session,
+    t: &CreateTable,
+    run: Run<'_>,
+) -> Option<(CreateSelect, usize)> {
     let plain = s.client.settings.is_utf8() || run.text.is_ascii();
     let possible = t.foreign_keys.is_empty() && plain;
     if !possible || run.bound.is_some() {
@@ -164,7 +177,8 @@ pub(crate) fn split_statement(s: &mut Session, t: &CreateTable, run: Run<'_>) ->
     let name = DdlExecutor::of(s).full_name(&t.table).ok()?;
     let at = t.query?;
     let query = &run.lexed.tokens[at..];
-    if referenced_tables(run.catalog, s.client.database.name(), run.text, query).information_schema {
+    if referenced_tables(run.catalog, s.client.database.name(), run.text, query).information_schema
+    {
         return None;
     }
     let before = |word: &[u8]| {
@@ -179,7 +193,12 @@ pub(crate) fn split_statement(s: &mut Session, t: &CreateTable, run: Run<'_>) ->
     Some((parts, at))
 }
 
-async fn create_and_fill_temporary(s: &mut Session, parts: &CreateSelect, owner: ShardId, run: Run<'_>) -> ExecResult {
+async fn create_and_fill_temporary(
+    s: &mut Session,
+    parts: &CreateSelect,
+    owner: ShardId,
+    run: Run<'_>,
+) -> ExecResult {
     let create_sql = String::from_utf8_lossy(run.text);
     let (definition, columns) = definition_of(s, parts, &create_sql, run).await?;
     let table = parts.name.quoted();
@@ -198,13 +217,19 @@ async fn create_and_fill_temporary(s: &mut Session, parts: &CreateSelect, owner:
     filled
 }
 
-async fn create_and_fill(s: &mut Session, t: &CreateTable, parts: &CreateSelect, run: Run<'_>) -> ExecResult {
+async fn create_and_fill(
+    s: &mut Session,
+    t: &CreateTable,
+    parts: &CreateSelect,
+    run: Run<'_>,
+) -> ExecResult {
     let found = definition_of(s, parts, &as_temporary_table(t, run), run).await;
     let (definition, columns) = found.map_err(|stop| parts.map_error(stop, run))?;
     let definition = with_rule(&definition, t, run);
     let text = NewTable::default().text(&parts.name.quoted(), &definition);
     let pending = create_pending(s, &text, run).await?;
-    pending.fill(s, async |s| fill(s, parts, &columns, run).await)
+    pending
+        .fill(s, async |s| fill(s, parts, &columns, run).await)
         .await
 }
 

@@ -2,14 +2,14 @@
 //! committed, so the table enters the catalog complete or not at all. Until then only the creating session
 //! can see it.
 
-use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::exec::transaction::control;
 use crate::session::ddl_state::DdlConflict;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::job::Effect;
 use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
@@ -55,7 +55,8 @@ impl DdlExecutor<'_> {
                 .start_job(&statement, vec![name.clone()], &shards)
                 .await?;
         }
-        self.check_dependents(&job, &name, target.spread(), &shards).await?;
+        self.check_dependents(&job, &name, target.spread(), &shards)
+            .await?;
         let create = async {
             // After this check, any table of this name on a shard belongs to the job and may be dropped.
             if !self.shards_with_table(&name, &shards).await?.is_empty() {
@@ -122,12 +123,15 @@ impl DdlExecutor<'_> {
             return false;
         };
         let mut job = ActiveJob::new(id, d.shards.clone(), objects.clone(), DdlLock::default());
-        let dropped = tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
+        let dropped =
+            tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
         let is_gone = matches!(dropped, Ok(Ok(())));
         if !is_gone {
             let text = "cannot drop the incomplete table on all shards; drop it there manually";
-            self.notes
-                .warn(crate::ddl::job::epoch_barrier::WARNING_CODE, text.to_string());
+            self.notes.warn(
+                crate::ddl::job::epoch_barrier::WARNING_CODE,
+                text.to_string(),
+            );
         }
         is_gone
     }
@@ -149,7 +153,8 @@ impl PendingTable {
         }
         let mark = s.io.mark();
         let mut done = rows(s).await;
-        let succeeded = |done: &ExecResult| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
+        let succeeded =
+            |done: &ExecResult| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
         if succeeded(&done)
             && let Err(stop) = self.finish(s).await
         {
@@ -161,7 +166,9 @@ impl PendingTable {
         s.client.ddl.filling = None;
         if !succeeded(&done) {
             s.branches.rollback_all().await;
-            DdlExecutor::of(s).discard_pending_table(&mut self.job).await;
+            DdlExecutor::of(s)
+                .discard_pending_table(&mut self.job)
+                .await;
         }
         done
     }

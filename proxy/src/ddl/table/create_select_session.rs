@@ -4,13 +4,13 @@
 
 use super::create_select::{create_pending, definition_settings, is_single_shard, split_statement};
 use crate::ddl::{DdlExecutor, send_ok};
-use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::transaction::control;
+use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::session_state::user_variables;
+use crate::exec::transaction::control;
 use crate::session::diagnostics::{self, Diagnostics};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
 use router::plan::ddl::text::NewTable;
@@ -92,7 +92,10 @@ async fn run_query(
     text: &str,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let branch = s.branches.acquire(&s.worker, &s.client, owner, true).await?;
+    let branch = s
+        .branches
+        .acquire(&s.worker, &s.client, owner, true)
+        .await?;
     branch.pins.temporary_tables = true;
     branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
     let ok = leased::run_internal(s, owner, text)

@@ -1,8 +1,8 @@
 //! DROP, RENAME and TRUNCATE TABLE, and CREATE, ALTER and DROP DATABASE.
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::progress::exchanges_names;
 use crate::ddl::job::catalog_refresh::child_tables;
+use crate::ddl::job::progress::exchanges_names;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::Effect;
@@ -40,10 +40,17 @@ fn order_by_triggers(
 
 /// Orders tables to imitate MySQL, which drops all or none regardless of foreign keys among them. Tables
 /// referenced by a table that stays come first, so they fail early; then children precede their parents.
-fn order_by_foreign_keys(catalog: &catalog::Catalog, mut remaining: Vec<TableName>) -> Vec<TableName> {
+fn order_by_foreign_keys(
+    catalog: &catalog::Catalog,
+    mut remaining: Vec<TableName>,
+) -> Vec<TableName> {
     let children = |name: &TableName| child_tables(catalog, std::slice::from_ref(name));
     let is_referenced = |name: &TableName| children(name).iter().any(|c| !remaining.contains(c));
-    let mut order: Vec<TableName> = remaining.iter().filter(|n| is_referenced(n)).cloned().collect();
+    let mut order: Vec<TableName> = remaining
+        .iter()
+        .filter(|n| is_referenced(n))
+        .cloned()
+        .collect();
     remaining.retain(|name| !order.contains(name));
     while !remaining.is_empty() {
         let is_free = |name: &TableName| {
@@ -199,7 +206,8 @@ impl DdlExecutor<'_> {
         }
         for (name, placement) in placements {
             let spread = TableDistribution::of(placement);
-            self.check_dependents(&job, name, spread, &step.shards).await?;
+            self.check_dependents(&job, name, spread, &step.shards)
+                .await?;
         }
         let tables = renames.iter().map(|(from, _)| from).filter(|t| {
             let known = self.find(t);
@@ -209,7 +217,8 @@ impl DdlExecutor<'_> {
         // With NOWAIT, the proxy must not wait for locks either.
         let waits = !step.sql.to_ascii_uppercase().contains("NOWAIT");
         if waits && !tables.is_empty() {
-            self.lock_for_job(&job, &tables, (&step.shards, true)).await?;
+            self.lock_for_job(&job, &tables, (&step.shards, true))
+                .await?;
         }
         let done = self.run_job(&mut job, &step.sql).await;
         self.table_locks.clear();
@@ -231,8 +240,8 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
-        let is_own =
-            router::scope::is_reserved_database(name) || router::virtual_tables::is_own(&catalog, name);
+        let is_own = router::scope::is_reserved_database(name)
+            || router::virtual_tables::is_own(&catalog, name);
         if is_own || catalog.databases.contains_key(name) {
             let database = name.to_string();
             let exists = NameError::DatabaseExists { database };
@@ -270,7 +279,8 @@ impl DdlExecutor<'_> {
             return Err(e);
         }
         self.run_job(&mut job, &sql).await?;
-        self.sync_default_collation(&mut job, name, default_shard).await?;
+        self.sync_default_collation(&mut job, name, default_shard)
+            .await?;
         self.finish_job(&job, effect).await
     }
 
@@ -278,7 +288,10 @@ impl DdlExecutor<'_> {
     async fn grant_to_accounts(&self, shards: &[ShardId], database: &str) -> Result<(), ExecError> {
         for shard in shards {
             if let Some(login) = self.management_login(*shard) {
-                ManagementConn::connect(&login).await?.grant_all(database).await?;
+                ManagementConn::connect(&login)
+                    .await?
+                    .grant_all(database)
+                    .await?;
             }
         }
         Ok(())
@@ -290,14 +303,23 @@ impl DdlExecutor<'_> {
             let Some(login) = self.management_login(*shard) else {
                 continue;
             };
-            let revoked = async { ManagementConn::connect(&login).await?.revoke_all(database).await };
+            let revoked = async {
+                ManagementConn::connect(&login)
+                    .await?
+                    .revoke_all(database)
+                    .await
+            };
             if let Err(error) = revoked.await {
                 tracing::warn!(%error, database, "cannot revoke privileges on a dropped database");
             }
         }
     }
 
-    pub(crate) async fn drop_database(&mut self, name: &str, if_exists: bool) -> Result<(), ExecError> {
+    pub(crate) async fn drop_database(
+        &mut self,
+        name: &str,
+        if_exists: bool,
+    ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
         if router::scope::is_system_schema(name) {
             let database = name.to_string();

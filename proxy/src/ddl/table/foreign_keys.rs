@@ -1,8 +1,8 @@
 //! Validates the foreign keys of new and altered tables. Parent and child rows must be on the same shard, and
 //! no referential action may change a sharding key.
 
-use crate::ddl::DdlExecutor;
 use super::create::TargetPlacement;
+use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use crate::session::settings::is_on;
 use catalog::definition::{Action, ForeignKey};
@@ -41,7 +41,9 @@ impl DdlExecutor<'_> {
             TargetPlacement::Rule(_) => {
                 let target = self.parent_table(name, fk)?;
                 match self.find(&target).map(|t| t.placement.clone()) {
-                    Some(Placement::Single(_) | Placement::View(_)) => Err(cross_shard_error(name, &target)),
+                    Some(Placement::Single(_) | Placement::View(_)) => {
+                        Err(cross_shard_error(name, &target))
+                    }
                     None if target != *name => self.check_missing_parent(&target),
                     _ => Ok(()),
                 }
@@ -70,7 +72,11 @@ impl DdlExecutor<'_> {
         self.check_reference(name, placement, &key)
     }
 
-    fn parent_table(&self, name: &TableName, fk: &ForeignKeyClause) -> Result<TableName, ExecError> {
+    fn parent_table(
+        &self,
+        name: &TableName,
+        fk: &ForeignKeyClause,
+    ) -> Result<TableName, ExecError> {
         let database = fk.table.database.clone();
         let target = self.full_name(&sql::ObjectName {
             database: database.or_else(|| Some(name.database.clone())),

@@ -1,11 +1,11 @@
 //! Table maintenance statements: ANALYZE, OPTIMIZE, CHECK, REPAIR and CHECKSUM TABLE.
 
 use crate::ddl::DdlExecutor;
-use crate::exec::{Run, default_shard};
 use crate::exec::backend::leased;
 use crate::exec::transaction::control;
+use crate::exec::{Run, default_shard};
 use crate::session::diagnostics::{self, Diagnostics};
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::show;
 use catalog::ShardId;
 use errors::{ClientError, DdlError};
@@ -37,7 +37,8 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         }
     }
     let first = run.lexed.tokens.first();
-    let checksum = first.is_some_and(|t| router::statement_flags::is_word(run.text, *t, b"CHECKSUM"));
+    let checksum =
+        first.is_some_and(|t| router::statement_flags::is_word(run.text, *t, b"CHECKSUM"));
     // CHECKSUM TABLE only reads and causes no implicit commit.
     if !checksum {
         control::commit_all(s).await?;
@@ -138,7 +139,11 @@ fn add_missing(
 }
 
 /// Finds a table's shards. For a table that is not in the catalog, the default shard responds.
-fn locate_table(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Result<TableResult, ExecError> {
+fn locate_table(
+    s: &mut Session,
+    name: &ObjectName,
+    run: Run<'_>,
+) -> Result<TableResult, ExecError> {
     let executor = DdlExecutor::of(s);
     let (shards, is_sharded) = match executor.table(name) {
         Ok((_, table)) => (executor.shards_of(&table), table.sharding().is_some()),
@@ -160,7 +165,9 @@ async fn query_shard(
 ) -> Result<ResultSet, ExecError> {
     let part = leased::query_rows(s, shard, &String::from_utf8_lossy(text)).await?;
     let mut fetched = diagnostics::fetch(s.branches.held(shard)?.conn()?).await?;
-    fetched.conditions.retain(|c| !warnings.conditions.contains(c));
+    fetched
+        .conditions
+        .retain(|c| !warnings.conditions.contains(c));
     warnings.add(fetched);
     Ok(part)
 }
@@ -182,7 +189,8 @@ fn add_checksum(all: &mut [Row], part: &[Row]) {
 /// only if all shards report OK.
 fn add_messages(all: &mut Vec<Row>, part: Vec<Row>) {
     const OK_MESSAGES: [&str; 2] = ["OK", "Table is already up to date"];
-    let is_ok = |row: &Row| matches!(&row[..], [.., Some(text)] if OK_MESSAGES.contains(&text.as_str()));
+    let is_ok =
+        |row: &Row| matches!(&row[..], [.., Some(text)] if OK_MESSAGES.contains(&text.as_str()));
     let mut part = part.into_iter().peekable();
     while let Some(row) = part.next() {
         let is_status = part.peek().is_none_or(|next| next.first() != row.first());

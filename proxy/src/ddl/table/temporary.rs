@@ -1,14 +1,14 @@
 //! DDL on temporary tables. A statement runs on the connection that owns the table, which shadows a permanent
 //! table of the same name, as on a single server.
 
-use crate::ddl::DdlExecutor;
 use super::{create_select, create_select_session};
-use crate::exec::backend::request::Request;
-use crate::exec::session_state::temporary_tables::{definition, owning_shards, existing_tables};
+use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::request::Request;
+use crate::exec::session_state::temporary_tables::{definition, existing_tables, owning_shards};
 use crate::exec::transaction::control;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
 use router::plan::ddl::text::{NewTable, rename_table};
@@ -50,7 +50,9 @@ pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Exec
         Ddl::AlterTable { table, .. }
         | Ddl::Truncate(table)
         | Ddl::CreateIndex { table, .. }
-        | Ddl::DropIndex(table) => run_if_temporary(s, shard, std::iter::once(table), ddl, run).await,
+        | Ddl::DropIndex(table) => {
+            run_if_temporary(s, shard, std::iter::once(table), ddl, run).await
+        }
         Ddl::CreateTable(t) if !t.temporary => create_from_temporary(s, shard, t, run).await,
         Ddl::CreateView { .. } => reject_temporary_use(s, shard, run)
             .await
@@ -154,7 +156,11 @@ async fn create_from_temporary(
 }
 
 /// Returns an error if the statement uses a temporary table, which other connections cannot see.
-async fn reject_temporary_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<Option<ExecError>, ExecError> {
+async fn reject_temporary_use(
+    s: &mut Session,
+    shard: ShardId,
+    run: Run<'_>,
+) -> Result<Option<ExecError>, ExecError> {
     let tokens = &run.lexed.tokens;
     let name = |at: usize| name_of(run.text, tokens[at]);
     let object = |at: usize| {
@@ -176,7 +182,11 @@ async fn reject_temporary_use(s: &mut Session, shard: ShardId, run: Run<'_>) -> 
 }
 
 /// Refuses a temporary table that would shadow a table stored on other shards, where it would not be visible.
-pub(crate) fn check_name(s: &mut Session, t: &CreateTable, owner: ShardId) -> Result<(), ExecError> {
+pub(crate) fn check_name(
+    s: &mut Session,
+    t: &CreateTable,
+    owner: ShardId,
+) -> Result<(), ExecError> {
     let executor = DdlExecutor::of(s);
     let hidden = executor
         .full_name(&t.table)

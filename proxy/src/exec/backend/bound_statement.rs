@@ -40,7 +40,10 @@ impl BoundStatement<'_> {
     }
 
     /// Binds the same values to a one-off statement that replaces this one. Never opens a cursor.
-    pub(crate) fn for_substitute<'b>(&'b self, statement: &'b ClientStatement) -> BoundStatement<'b> {
+    pub(crate) fn for_substitute<'b>(
+        &'b self,
+        statement: &'b ClientStatement,
+    ) -> BoundStatement<'b> {
         BoundStatement {
             statement,
             params: self.params.clone(),

@@ -3,7 +3,7 @@
 
 use super::bound_statement::BoundStatement;
 use crate::session::prepared_statements::ClientStatement;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::ShardId;
 

@@ -8,10 +8,10 @@ use super::request::Request;
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, state_changes, user_variables};
 use crate::metrics::count;
+use crate::session::cancellation::{StatementCanceller, cancellable, spawn_kill};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::transaction::Transaction;
-use crate::session::cancellation::{StatementCanceller, spawn_kill, cancellable};
-use crate::session::{ExecResult, Outcome, Session, ExecError, diagnostics};
+use crate::session::{ExecError, ExecResult, Outcome, Session, diagnostics};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{AvailabilityError, WriteError};
@@ -34,7 +34,12 @@ const DURING_COMMIT: u16 = 1180;
 
 /// Runs the statement, with session values substituted if needed. `pin` is the reason, if any, to keep the
 /// connection with the session.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, pin: Option<Pin>, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    s: &mut Session,
+    shard: ShardId,
+    pin: Option<Pin>,
+    run: Run<'_>,
+) -> ExecResult {
     let request = request(s, run);
     run_request(s, shard, (request, pin, run.plan.flags), run).await
 }
@@ -152,7 +157,10 @@ pub(crate) fn request(s: &Session, run: Run<'_>) -> Request {
     // Replace DATABASE() too if connections have no database, or cannot leave the one they are in.
     let database = &s.client.database;
     let may_be_in_one = database.name().is_none() && !s.branches.are_unused();
-    if !run.plan.flags.uses_session_values() && database.name_if_not_on_servers().is_none() && !may_be_in_one {
+    if !run.plan.flags.uses_session_values()
+        && database.name_if_not_on_servers().is_none()
+        && !may_be_in_one
+    {
         return run.request();
     }
     let text = session_functions::replace(s, run.text, &run.lexed.tokens);
@@ -317,8 +325,7 @@ pub(crate) async fn send(
     (flags, time): (StatementFlags, Option<&str>),
 ) -> Result<Result<(), ErrPacket>, ExecError> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let variables =
-        flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
+    let variables = flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
     let queued = async {
         let branch = match flags.changes_nothing {
             true => {
@@ -446,7 +453,12 @@ pub(crate) fn relay_failed(e: RelayError, conn: &mut shard::ServerConn) -> ExecE
 }
 
 /// Updates the session from a relayed response and builds the statement's outcome.
-pub(crate) async fn apply_response(s: &mut Session, shard: ShardId, end: RelayEnd, flags: StatementFlags) -> ExecResult {
+pub(crate) async fn apply_response(
+    s: &mut Session,
+    shard: ShardId,
+    end: RelayEnd,
+    flags: StatementFlags,
+) -> ExecResult {
     let mut outcome = Outcome {
         path: Path::Exclusive,
         bytes: end.bytes,
@@ -537,7 +549,11 @@ fn needs_insert_id(flags: StatementFlags, end: &RelayEnd) -> bool {
 }
 
 /// Updates the session after stored code may have changed the connection's state.
-async fn after_stored_code(s: &mut Session, shard: ShardId, may_run: bool) -> Result<(), ExecError> {
+async fn after_stored_code(
+    s: &mut Session,
+    shard: ShardId,
+    may_run: bool,
+) -> Result<(), ExecError> {
     user_variables::sync_all(s, shard).await?;
     if !may_run {
         return Ok(());

@@ -1,13 +1,13 @@
 //! Runs fast reads on pipelined connections that sessions share.
 
+use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::metrics::count;
-use crate::cached_plan::CachedPlan;
 use crate::registry::Kill;
 use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
-use crate::session::{Outcome, Session, ExecError};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use errors::SessionError;
 use router::{Access, QueryPlan};
@@ -162,7 +162,12 @@ async fn submit(
             SlotEvent::Done(end) => {
                 let (took, fastest) = (end.service_us, pipe.fastest_us());
                 let learned = &plan.eligibility;
-                pipe.note_mean(learned.record_pipelined_run(took, end.bytes, end.warnings, fastest));
+                pipe.note_mean(learned.record_pipelined_run(
+                    took,
+                    end.bytes,
+                    end.warnings,
+                    fastest,
+                ));
                 return Ok(Some(end));
             }
             SlotEvent::Part => {

@@ -1,8 +1,8 @@
 //! Relays a shard's response to the client. Packets are forwarded undecoded; only those that end a result are
 //! inspected.
 
-mod local_file;
 mod column_names;
+mod local_file;
 mod options;
 mod packets;
 

@@ -1,9 +1,9 @@
 //! Extra connections that a statement leases outside its session's transaction.
 
-use crate::exec::session_state::isolation::isolation_variable;
 use super::row_streams::ServerConns;
+use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::kill_abandoned;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{Lease, ServerConn, ShardError};
@@ -41,7 +41,11 @@ pub(crate) struct SideConns(Vec<(ShardId, SideLease)>);
 
 impl SideConns {
     /// Leases the connections with the session's settings, but at the isolation `level`.
-    pub(crate) async fn of(s: &Session, shards: &[ShardId], level: &str) -> Result<Self, ExecError> {
+    pub(crate) async fn of(
+        s: &Session,
+        shards: &[ShardId],
+        level: &str,
+    ) -> Result<Self, ExecError> {
         let mut settings = (*s.client.settings.plain).clone();
         settings.set("autocommit", "DEFAULT");
         settings.set(isolation_variable(s), level);

@@ -1,10 +1,10 @@
 //! Admission control for every statement, whatever its plan: cutover buffering, privileges, traffic rules and
 //! catalog epoch tracking.
 
-use crate::exec::Run;
 use super::cutover_buffer;
-use crate::exec::session_state::temporary_tables;
 use crate::cached_plan::WriteSet;
+use crate::exec::Run;
+use crate::exec::session_state::temporary_tables;
 use crate::session::{ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
@@ -20,7 +20,11 @@ pub(crate) trait Executor: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult {}
 impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
 
 /// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
-pub(crate) async fn run_admitted(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+pub(crate) async fn run_admitted(
+    s: &mut Session,
+    run: Run<'_>,
+    execute: impl Executor,
+) -> ExecResult {
     s.client.statement_time.take();
     s.branches.note_epoch(run.catalog.epoch);
     s.client.set_plan(run.plan);
@@ -47,8 +51,8 @@ async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -
     done
 }
 
-/// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause was probably
-/// forgotten.
+/// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause
+/// was probably forgotten.
 pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(), ClientError> {
     match changes.lacks_where && !worker.shared.config.allow_writes_without_where {
         true => Err(WriteError::MissingWhere.into()),

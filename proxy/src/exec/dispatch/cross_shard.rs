@@ -1,23 +1,28 @@
 //! Runs cross-shard operators, whose results the proxy combines. The proxy's own processing time is measured
 //! separately, so that it is not attributed to a shard.
 
-use crate::exec::read::merge::MergeOutcome;
-use crate::exec::transaction::cross_shard_write::Write;
-use crate::exec::{Run, any_shard};
-use crate::exec::read::{gather, merge, partial_aggregate, scatter};
-use crate::exec::transaction::{key_moves, snapshot, cross_shard_write};
 use crate::exec::backend::leased;
-use crate::exec::lock::{reference_keys, reference_tables};
 use crate::exec::dml::staged_write;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::exec::lock::{reference_keys, reference_tables};
+use crate::exec::read::merge::MergeOutcome;
+use crate::exec::read::{gather, merge, partial_aggregate, scatter};
+use crate::exec::transaction::cross_shard_write::Write;
+use crate::exec::transaction::{cross_shard_write, key_moves, snapshot};
+use crate::exec::{Run, any_shard};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{AvailabilityError, Cause, ReadError};
-use router::{QueryPlan, Operator};
+use router::{Operator, QueryPlan};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
 /// Runs a cross-shard operator.
-pub(crate) async fn run(s: &mut Session, f: &QueryPlan, operator: Operator, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    s: &mut Session,
+    f: &QueryPlan,
+    operator: Operator,
+    run: Run<'_>,
+) -> ExecResult {
     let has_snapshot =
         s.client.transactions.consistent_read && snapshot::open_for_read(s, f, run).await?;
     let (done, busy) = match key_moves::begin(s, (f, &operator), run).await {
@@ -47,11 +52,19 @@ async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
 
 /// Routes again without a gather if the binlog format forbids one. Some locking reads gather only to lock
 /// fewer rows. Nothing has been read at that point.
-fn route_without_gather(s: &Session, f: &QueryPlan, done: &ExecResult, run: Run<'_>) -> Option<Operator> {
+fn route_without_gather(
+    s: &Session,
+    f: &QueryPlan,
+    done: &ExecResult,
+    run: Run<'_>,
+) -> Option<Operator> {
     let Err(ExecError::Error(error)) = done else {
         return None;
     };
-    if !matches!(error.cause(), Cause::Read(ReadError::GatherBinlogFormat { .. })) {
+    if !matches!(
+        error.cause(),
+        Cause::Read(ReadError::GatherBinlogFormat { .. })
+    ) {
         return None;
     }
     let mut cx = run.route_context(s);
@@ -64,7 +77,12 @@ fn route_without_gather(s: &Session, f: &QueryPlan, done: &ExecResult, run: Run<
     })
 }
 
-async fn run_operator(s: &mut Session, f: &QueryPlan, operator: Operator, run: Run<'_>) -> ExecResult {
+async fn run_operator(
+    s: &mut Session,
+    f: &QueryPlan,
+    operator: Operator,
+    run: Run<'_>,
+) -> ExecResult {
     match operator {
         Operator::Resolve(both) => Box::pin(run_operator(s, f, both.1, run)).await,
         Operator::Lookup(both) => Box::pin(run_operator(s, f, both.1, run)).await,

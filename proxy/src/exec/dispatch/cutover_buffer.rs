@@ -6,11 +6,11 @@
 //! began before a table arrived on its current shard must not read it: its snapshot has an incomplete shadow
 //! table.
 
+use crate::cached_plan::CachedPlan;
 use crate::exec;
 use crate::resharded_tables::{ReshardState, ReshardedTable};
-use crate::cached_plan::CachedPlan;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use catalog::reshard::claims_on;
 use errors::{MetadataError, TransactionError};

@@ -1,20 +1,20 @@
 //! INSERT into sharded and reference tables: generates ids and routes the rows to their shards.
 
-use crate::exec::backend::bound_statement::statement_key;
 use super::query_plan::run_query_plan;
+use crate::exec::backend::bound_statement::statement_key;
+use crate::exec::backend::collation_weights;
 use crate::exec::backend::leased;
 use crate::exec::backend::leased::ResponseInfo;
-use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::backend::request::Request;
+use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::dml::insert_returning;
 use crate::exec::dml::insert_returning::Returning;
+use crate::exec::dml::last_insert_id;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, now_text};
 use crate::exec::{Run, any_shard};
-use crate::exec::dml::last_insert_id;
-use crate::exec::backend::collation_weights;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::Table;
 use router::plan::dml::insert::{PartSql, RowId};
 use router::{InsertPlan, RowIds};
@@ -103,8 +103,13 @@ async fn run_with_id_lookup(
     let lookup_shards = &shards[..if write.replicated { 1 } else { shards.len() }];
     let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
     let mut done = cross_shard_write::execute(s, write).await?;
-    let first =
-        last_insert_id::first_inserted(s, (table, lookup_shards), generated, (&mut done.ok, &mut done.warnings)).await;
+    let first = last_insert_id::first_inserted(
+        s,
+        (table, lookup_shards),
+        generated,
+        (&mut done.ok, &mut done.warnings),
+    )
+    .await;
     // If no row is new, a server reports the last row's id, or the value of LAST_INSERT_ID(expr) for it.
     let last = done.responses.get(has_last_row.unwrap_or(0));
     let last = last.and_then(|a| Some(a.ok.as_ref()?.last_insert_id).filter(|id| *id != 0));
@@ -116,7 +121,11 @@ async fn run_with_id_lookup(
 }
 
 /// Generates ids for the rows that lack one, in row order, each above the explicit ids of earlier rows.
-async fn generate_ids(s: &Session, insert: &InsertPlan, ids: &RowIds) -> Result<Vec<u64>, ExecError> {
+async fn generate_ids(
+    s: &Session,
+    insert: &InsertPlan,
+    ids: &RowIds,
+) -> Result<Vec<u64>, ExecError> {
     let (mut out, mut given) = (Vec::new(), None);
     let last = max_explicit_id(s, &insert.table);
     let rows = ids.rows.chunk_by(|a, b| is_generated(a) == is_generated(b));

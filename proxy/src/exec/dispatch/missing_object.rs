@@ -1,10 +1,10 @@
 //! Clarifies "does not exist" errors. Sequences, and stored routines that use tables, exist only on their
 //! database's default shard, so the error of another shard would mislead the client.
 
-use crate::exec::Run;
 use super::stored_functions::own_lease;
+use crate::exec::Run;
 use crate::session::client_io::ClientIo;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::TableName;
 use errors::ReadError;
 use sql::ident::quote_qualified;

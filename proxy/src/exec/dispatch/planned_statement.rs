@@ -1,8 +1,8 @@
 //! Planning of SQL text that replaces, or is part of, a client's statement.
 
-use crate::exec::{Run, plan};
 use crate::cached_plan::CachedPlan;
-use crate::session::{Session, ExecError};
+use crate::exec::{Run, plan};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use router::Refusal;
 use sql::Lexed;

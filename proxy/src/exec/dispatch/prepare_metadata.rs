@@ -1,11 +1,11 @@
 //! Column and parameter metadata of a statement being prepared, obtained from a shard.
 
-use crate::exec::backend::bound_statement::statement_key;
-use crate::exec::Run;
-use crate::exec::session_state::session_functions;
 use crate::cached_plan::CachedPlan;
+use crate::exec::Run;
+use crate::exec::backend::bound_statement::statement_key;
+use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId};
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
@@ -21,7 +21,11 @@ pub(crate) async fn describe(s: &mut Session, run: Run<'_>) -> Result<Option<Pre
 }
 
 /// Describes one text. An `is_one_off` text embeds current rows and will not recur, so it is not cached.
-async fn describe_text(s: &mut Session, run: Run<'_>, is_one_off: bool) -> Result<Option<Prepared>, ExecError> {
+async fn describe_text(
+    s: &mut Session,
+    run: Run<'_>,
+    is_one_off: bool,
+) -> Result<Option<Prepared>, ExecError> {
     if let Some(text) = super::statement::system_table_query(s, run).await? {
         let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
         let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
@@ -57,7 +61,11 @@ async fn describe_text(s: &mut Session, run: Run<'_>, is_one_off: bool) -> Resul
 
 /// Describes a statement on unsharded tables of different shards, which no single server can prepare. Returns
 /// `None` if the statement has no gather plan.
-async fn describe_with_gather(s: &mut Session, run: Run<'_>, text: &[u8]) -> Result<Option<Prepared>, ExecError> {
+async fn describe_with_gather(
+    s: &mut Session,
+    run: Run<'_>,
+    text: &[u8],
+) -> Result<Option<Prepared>, ExecError> {
     let Plan::Query(f) = &run.plan.plan else {
         return Ok(None);
     };
@@ -68,7 +76,12 @@ async fn describe_with_gather(s: &mut Session, run: Run<'_>, text: &[u8]) -> Res
     let route = gather.without_rows(&run.route_context(s))?;
     // Release idle connections before waiting for others.
     s.branches.release_idle();
-    let prepared = crate::exec::read::gather::result_metadata::prepare_statement(s, run.catalog, (&route, staged), text);
+    let prepared = crate::exec::read::gather::result_metadata::prepare_statement(
+        s,
+        run.catalog,
+        (&route, staged),
+        text,
+    );
     Ok(Some(prepared.await?))
 }
 

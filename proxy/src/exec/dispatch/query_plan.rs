@@ -1,17 +1,17 @@
 //! Executes a query plan: routes it by the values of this execution and runs the resulting operator.
 
-use crate::exec::backend::cursor::close_cursor;
-use crate::exec::{Run, any_shard, shard_without_tables};
-use crate::exec::read::{validate, scalar_subquery};
-use crate::exec::transaction::procedure_check;
-use crate::exec::dml::lookup;
-use crate::exec::backend::{leased, pipelined, collation_weights};
-use crate::exec::system::table_sizes;
 use super::cross_shard;
+use crate::exec::backend::cursor::close_cursor;
+use crate::exec::backend::{collation_weights, leased, pipelined};
+use crate::exec::dml::lookup;
+use crate::exec::read::{scalar_subquery, validate};
+use crate::exec::system::table_sizes;
+use crate::exec::transaction::procedure_check;
+use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use errors::{Cause, ReadError};
 use router::plan::select::merge::ResolveRoute;
-use router::{QueryPlan, Operator};
+use router::{Operator, QueryPlan};
 
 /// Routes a query plan and runs the chosen operator.
 pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
@@ -85,8 +85,9 @@ async fn resolve_and_run(
 ) -> ExecResult {
     validate::check(s, &route.shards, 0, run).await?;
     s.branches.release_idle();
-    let rest =
-        async |s: &mut Session, f: &QueryPlan, run: Run<'_>| Box::pin(run_query_plan(s, f, run)).await;
+    let rest = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
+        Box::pin(run_query_plan(s, f, run)).await
+    };
     if let Some(done) = scalar_subquery::run(s, (f, &route), run, rest).await {
         return done;
     }

@@ -2,13 +2,13 @@
 
 use super::admission::run_admitted;
 use super::query_plan::run_query_plan;
-use crate::exec::{Run, plan};
+use super::{insert, missing_object, stored_functions, temporary_join};
+use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
 use crate::exec::system::{account_tables, virtual_tables};
-use super::{temporary_join, missing_object, insert, stored_functions};
-use crate::exec::session_state::{set_var_hints, session_functions, temporary_tables};
 use crate::exec::transaction::control;
+use crate::exec::{Run, plan};
 use crate::session::prepared_statements::ClientStatement;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use errors::{AdminError, InsertError};
 use router::{Local, Plan, Refusal};
 use sql::Lexed;
@@ -74,7 +74,10 @@ async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 /// Rewrites a query on system tables that no shard has, embedding their current rows. Returns `None` for any
 /// other statement.
-pub(crate) async fn system_table_query(s: &mut Session, run: Run<'_>) -> Result<Option<Vec<u8>>, ExecError> {
+pub(crate) async fn system_table_query(
+    s: &mut Session,
+    run: Run<'_>,
+) -> Result<Option<Vec<u8>>, ExecError> {
     let Plan::Local(local) = &run.plan.plan else {
         return Ok(None);
     };

@@ -3,10 +3,10 @@
 //! The definitions are read for every execution. Changing a function does not change the catalog, so a cache
 //! could not be invalidated.
 
-use crate::exec::{Run, new_plan};
 use crate::cached_plan::CachedPlan;
+use crate::exec::{Run, new_plan};
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ErrorClass;
 use router::Plan;

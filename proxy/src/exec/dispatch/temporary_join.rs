@@ -4,20 +4,22 @@
 //! list of values; otherwise the rows of the other tables are gathered on that connection.
 
 use super::admission::Executor;
-use crate::exec::read::gather::pinned_connection;
-use crate::exec::session_state::isolation::locks_gaps;
 use super::planned_statement::PlannedText;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::read::gather::pinned_connection;
+use crate::exec::session_state::isolation::locks_gaps;
 use crate::session::branch::Branch;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::Refusal;
-use router::table_references::referenced_tables;
 use router::plan::TemporaryPlan;
-use router::plan::select::gather::{check_unlocked, gather_for_new_table, gather_for_temporary_insert};
+use router::plan::select::gather::{
+    check_unlocked, gather_for_new_table, gather_for_temporary_insert,
+};
 use router::statement_flags::is_word;
+use router::table_references::referenced_tables;
 use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind};
@@ -91,7 +93,8 @@ async fn table_exists(
     let table = name.quoted();
     if run.catalog.jobs.values().any(|j| j.objects.contains(name)) {
         // A permanent table that a DDL job is still creating is readable there too.
-        let shown = query_session(s, owner, async |conn| conn.table_definition(&table).await).await?;
+        let shown =
+            query_session(s, owner, async |conn| conn.table_definition(&table).await).await?;
         return Ok(shown.is_some_and(|create| schema::show_create::is_temporary_table(&create)));
     }
     let found = query_session(s, owner, async |conn| conn.check_readable(&table).await).await?;
@@ -152,7 +155,11 @@ async fn inline_subqueries(
 
 /// Returns a subquery's result as a list of values. `None` if it is correlated, returns too many rows, or has
 /// values that would compare differently as literals.
-async fn subquery_values(s: &mut Session, owner: ShardId, sql: &str) -> Result<Option<String>, ExecError> {
+async fn subquery_values(
+    s: &mut Session,
+    owner: ShardId,
+    sql: &str,
+) -> Result<Option<String>, ExecError> {
     let columns = query_session(s, owner, async |conn| conn.first_rows(sql, 0).await).await?;
     let columns = columns.and_then(|a| Some(a.rows().ok()?.0));
     if !columns.is_some_and(|columns| columns.iter().all(is_exact)) {

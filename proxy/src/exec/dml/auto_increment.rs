@@ -1,13 +1,17 @@
 //! AUTO_INCREMENT values for the new rows of one statement.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::Table;
 
 /// The largest `auto_increment_increment` that a server accepts.
 const STEP_MAX: u64 = 65_535;
 
 /// Allocates `count` ids spaced by the session's, or else the servers', `auto_increment_increment`.
-pub(crate) async fn allocate_ids(s: &Session, table: &Table, count: u64) -> Result<Vec<u64>, ExecError> {
+pub(crate) async fn allocate_ids(
+    s: &Session,
+    table: &Table,
+    count: u64,
+) -> Result<Vec<u64>, ExecError> {
     let set = |name: &str, default: u64| -> u64 {
         let value = s.client.settings.all.get(name);
         value

@@ -2,7 +2,7 @@
 
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write;
-use crate::exec::transaction::cross_shard_write::{WriteResult, Write};
+use crate::exec::transaction::cross_shard_write::{Write, WriteResult};
 use crate::session::outcome::Path;
 use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
@@ -47,7 +47,9 @@ pub(crate) async fn run(
     let shards: Vec<ShardId> = write.parts.iter().map(|(shard, _)| *shard).collect();
     let counted = if write.replicated { 1 } else { shards.len() };
     let WriteResult {
-        responses, warnings, ..
+        responses,
+        warnings,
+        ..
     } = cross_shard_write::execute(s, write).await?;
     let counted = responses.get(..counted).unwrap_or(&responses);
     let returned = returning.rows(counted, run.format()).map_err(|e| {
@@ -90,7 +92,11 @@ impl Returning<'_> {
         self.ids.iter().map(id).collect()
     }
 
-    fn rows(&self, responses: &[ServerResponse], format: RowFormat) -> Result<ReturnedRows, Malformed> {
+    fn rows(
+        &self,
+        responses: &[ServerResponse],
+        format: RowFormat,
+    ) -> Result<ReturnedRows, Malformed> {
         let (mut columns, mut rows, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
         let id_at = self.ids_by_position();
         for (result, positions) in responses.iter().zip(&self.positions) {
@@ -102,7 +108,8 @@ impl Returning<'_> {
             let visible = part_columns.len().checked_sub(usize::from(self.with_ids));
             let visible = visible.ok_or(Malformed("RETURNING result has no columns"))?;
             // With IGNORE there may be fewer rows than positions; only the ids tell which were skipped.
-            let (mut positions, mut skipped) = (positions.iter(), positions.len().saturating_sub(raw.len()));
+            let (mut positions, mut skipped) =
+                (positions.iter(), positions.len().saturating_sub(raw.len()));
             for row in raw {
                 let mut cut = Vec::with_capacity(row.len());
                 shape.put_first(row, visible, &mut cut)?;
@@ -111,7 +118,8 @@ impl Returning<'_> {
                     false => None,
                 };
                 ids.extend(id);
-                let matches_id = |position: &usize| id.is_some() && id_at.get(*position) == Some(&id);
+                let matches_id =
+                    |position: &usize| id.is_some() && id_at.get(*position) == Some(&id);
                 let passed = positions
                     .clone()
                     .take(skipped + 1)
@@ -120,7 +128,9 @@ impl Returning<'_> {
                 skipped -= passed;
                 let position = positions.nth(passed);
                 rows.push((
-                    *position.ok_or(Malformed("RETURNING result has more rows than were inserted"))?,
+                    *position.ok_or(Malformed(
+                        "RETURNING result has more rows than were inserted",
+                    ))?,
                     cut,
                 ));
             }

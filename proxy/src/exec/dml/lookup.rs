@@ -2,16 +2,16 @@
 //! the rows are locked there, and only that shard runs the statement. The other shards would take gap locks
 //! for the ids that they do not have.
 
-use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
-use crate::exec::backend::row_streams::ServerConns;
-use crate::exec::transaction::cross_shard_write;
-use crate::exec::transaction::cross_shard_write::Write;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::row_streams::ServerConns;
+use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
 use crate::exec::lock::row_locks;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::transaction::cross_shard_write;
+use crate::exec::transaction::cross_shard_write::Write;
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{KeyValue, ShardId};
 use router::QueryPlan;
 use router::args::ParamRef;
@@ -109,7 +109,11 @@ async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<Shard
 }
 
 /// Locks the rows. Returns true if all are still on the shard and the statement will not move them.
-async fn lock_rows(s: &mut Session, route: &LookupRoute, shard: ShardId) -> Result<bool, ExecError> {
+async fn lock_rows(
+    s: &mut Session,
+    route: &LookupRoute,
+    shard: ShardId,
+) -> Result<bool, ExecError> {
     let stays = |key: Option<&[KeyValue]>, _: ParamRef<'_>| route.keeps(key.unwrap_or_default());
     let staying = row_locks::lock(
         s,

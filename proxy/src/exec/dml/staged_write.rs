@@ -5,35 +5,37 @@
 //! locked. The server executes the statement, with its checks, warnings and row counts. Each changed row is
 //! then written to its shard by primary key, or inserted there.
 
-mod insert;
-mod update_delete;
-mod error_mapping;
 mod cascade;
-mod row_by_row;
-mod row_routing;
+mod error_mapping;
+mod insert;
 mod response;
 mod returning;
+mod row_by_row;
+mod row_routing;
+mod update_delete;
 mod writer;
 
 use self::response::WriteResponse;
-use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::read::gather::final_query::run_request;
-use crate::exec::read::gather::temp_tables::{read_table_ddl, target_definition};
-use crate::exec::read::gather::connection::{GatherConn, copy_settings};
-use crate::exec::read::gather::source::Sources;
-use crate::exec::read::gather::{request, row_copy};
-use crate::exec::backend::relay::{Part, RelayOptions, relay};
-use crate::exec::transaction::cross_shard_write::common_time;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::{Part, RelayOptions, relay};
+use crate::exec::read::gather::connection::{GatherConn, copy_settings};
+use crate::exec::read::gather::final_query::run_request;
+use crate::exec::read::gather::source::Sources;
+use crate::exec::read::gather::temp_tables::{read_table_ddl, target_definition};
+use crate::exec::read::gather::{request, row_copy};
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::transaction::cross_shard_write::common_time;
+use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
-use crate::session::cancellation::{StatementCanceller, cancellable};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
-use router::plan::dml::staged_write::{CascadeHandling, StagingTable, StageRoute, StagedWrite, StagedEffect};
+use router::plan::dml::staged_write::{
+    CascadeHandling, StageRoute, StagedEffect, StagedWrite, StagingTable,
+};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -43,14 +45,16 @@ const SAVEPOINT: &str = "__shardwright_stage";
 /// Runs a staged write and sends its response.
 pub(crate) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> ExecResult {
     leased::check_local_file(s, run)?;
-    let mut response = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, route, run).await).await;
+    let mut response =
+        run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, route, run).await).await;
     if route.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
         // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
         let whole = route.with_whole_targets();
         let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
         response = Box::pin(again).await;
     }
-    let response = response.map_err(|error| error_mapping::refuse_if_ignored(&route.staged, error))?;
+    let response =
+        response.map_err(|error| error_mapping::refuse_if_ignored(&route.staged, error))?;
     if let Some((mut gather, request)) = response.returning {
         s.client.info.set_written(true);
         let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
@@ -91,7 +95,11 @@ fn error_after_apply(error: ExecError) -> ExecError {
 
 /// Repeats a DELETE with LIMIT while cascades remove some of its rows, because a server would delete that
 /// many other rows instead.
-async fn run_to_limit(s: &mut Session, route: &StageRoute, run: Run<'_>) -> Result<WriteResponse, ExecError> {
+async fn run_to_limit(
+    s: &mut Session,
+    route: &StageRoute,
+    run: Run<'_>,
+) -> Result<WriteResponse, ExecError> {
     let mut response = run_once(s, route, run, u64::MAX).await?;
     while response.cascaded > 0 && route.staged.order.cascaded == CascadeHandling::Replaced {
         let further = Box::pin(run_once(s, route, run, response.cascaded)).await?;
@@ -205,7 +213,10 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Exec
         return Ok(());
     }
     for table in &route.staged.targets {
-        let (shard, name) = (shard_with(table, route.gather.gather_shard), table.name.quoted());
+        let (shard, name) = (
+            shard_with(table, route.gather.gather_shard),
+            table.name.quoted(),
+        );
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
@@ -244,9 +255,7 @@ async fn prepare_tables(
             let mut sources = Sources::new(worker, client, branches, (1, false));
             let create = read_table_ddl(&mut sources, shard, name).await?;
             let target = target_definition((&create, worker.flavor.get()), name, staged)?;
-            gather
-                .create(name, &target.columns, &target.create)
-                .await?;
+            gather.create(name, &target.columns, &target.create).await?;
             gathered.targets.push((name.clone(), target));
         }
         let mut changing = Vec::new();
@@ -285,7 +294,10 @@ async fn load_data(
     let (pool, _) = gather.pool_and_login()?;
     let conn = gather.conn()?;
     conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
-    run.request().queue(conn).await?.map_err(ExecError::Server)?;
+    run.request()
+        .queue(conn)
+        .await?
+        .map_err(ExecError::Server)?;
     let max = s.worker.shared.pool.load_bytes_max;
     let options = RelayOptions {
         part: Part::File,

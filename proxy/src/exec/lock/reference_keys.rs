@@ -4,14 +4,14 @@
 //! A transaction first locks the rows predicted by a non-locking read: the other tables' rows, as a server
 //! would, and then the reference rows on the first shard, where sessions queue. This only avoids deadlocks.
 
+use crate::exec::Run;
 use crate::exec::read::gather::reference_locks::for_each_row;
 use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::read::gather::source::Sources;
-use crate::exec::session_state::isolation::isolation_variable;
-use crate::exec::Run;
 use crate::exec::read::scatter;
+use crate::exec::session_state::isolation::isolation_variable;
 use crate::exec::transaction::cross_shard_write;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use router::plan::locking::key_locks::KeyLockRoute;
@@ -55,7 +55,9 @@ pub(crate) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> 
         let used = used_rows(s, route, run).await?;
         let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
         for (slot, held) in used.iter().chain(&locked) {
-            if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) = (missing.get_mut(slot), held) {
+            if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) =
+                (missing.get_mut(slot), held)
+            {
                 keys.retain(|key| !held.contains(key));
             }
         }
@@ -116,7 +118,11 @@ async fn expected_rows(
 }
 
 /// Returns the reference rows that satisfy the conditions. The result's rows are locked, and so included.
-async fn used_rows(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> Result<KeysByTable, ExecError> {
+async fn used_rows(
+    s: &mut Session,
+    route: &KeyLockRoute,
+    run: Run<'_>,
+) -> Result<KeysByTable, ExecError> {
     let time = time_of(s, run);
     run_cancellable(s, async |sources| {
         let mut sources = sources.for_client_text();
@@ -151,7 +157,9 @@ async fn read_keys(
     let note = |stream: &RowStream| {
         let (columns, format) = (stream.columns(), RowFormat::Binary);
         for (n, rows) in found.iter_mut().enumerate() {
-            let RowKeys::Listed(keys) = rows else { continue };
+            let RowKeys::Listed(keys) = rows else {
+                continue;
+            };
             let key = match (RowShape { columns, format }).cell(stream.row(), n) {
                 // The outer join matched no row of this table.
                 Ok(Some([])) => continue,

@@ -4,11 +4,11 @@
 //! Sessions queue on the first shard while holding no locks elsewhere. The result rows cannot change once
 //! they are locked there, so the other shards find the same rows.
 
-use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::read::scatter;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::TransactionError;

@@ -3,11 +3,11 @@
 
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::Sources;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
-use router::row_key::key_of;
 use router::plan::dml::insert::{ExistingRows, explicit_id_refusal};
+use router::row_key::key_of;
 use shard::StreamEnd;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;

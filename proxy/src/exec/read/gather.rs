@@ -6,33 +6,33 @@
 //! statement ends, the tables are dropped, or disappear with their connection.
 
 pub(crate) mod aggregates;
-pub(crate) mod final_query;
-mod view_collation;
+pub(crate) mod connection;
+mod exact_definition;
 mod fetcher;
-pub(crate) mod result_metadata;
-pub(crate) mod temp_tables;
-mod limit_locking;
+pub(crate) mod final_query;
 mod key_order;
 mod limit_join;
-mod pushdown_error;
-pub(crate) mod pinned_connection;
+mod limit_locking;
 mod pass;
+pub(crate) mod pinned_connection;
 pub(crate) mod probe;
-mod semi_join;
+mod pushdown_error;
 pub(crate) mod reference_locks;
 pub(crate) mod request;
+pub(crate) mod result_metadata;
 pub(crate) mod row_copy;
-pub(crate) mod connection;
+mod semi_join;
 pub(crate) mod shard_query;
 pub(crate) mod source;
-mod exact_definition;
+pub(crate) mod temp_tables;
+mod view_collation;
 
-use self::final_query::run_statement;
 use self::connection::GatherConn;
+use self::final_query::run_statement;
 use crate::exec::Run;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::multi_step::Steps;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use errors::SessionError;
 use router::plan::select::gather::GatherRoute;
 use std::time::Duration;
@@ -72,7 +72,11 @@ async fn copy_rows(
 ) -> Result<usize, ExecError> {
     let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
     let steps = s.branches.steps.clone();
-    let gathered = with_time_limit((limit, &steps), row_copy::copy(s, gather, (route, None), run)).await;
+    let gathered = with_time_limit(
+        (limit, &steps),
+        row_copy::copy(s, gather, (route, None), run),
+    )
+    .await;
     // The timeout may expire in the middle of a response that is not meant for the client.
     Ok(gathered.inspect_err(|_| s.io.rewind(mark))?.bytes)
 }

@@ -3,7 +3,7 @@
 use crate::exec::{Run, plan};
 use crate::session::Session;
 use crate::session::prepared_statements::ClientStatement;
-use router::{QueryPlan, Plan};
+use router::{Plan, QueryPlan};
 use sql::Lexed;
 use wire::command::execute::ParamList;
 

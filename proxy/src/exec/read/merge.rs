@@ -3,39 +3,39 @@
 //! Nothing is sent to the client until the columns of all shards are known. If the values cannot be compared
 //! exactly, the statement falls back to a gather.
 
-mod skip_locked_keys;
+mod column_metadata;
 mod contention;
 pub(crate) mod decimal;
-mod column_metadata;
 mod double_text;
-mod limit_locking;
-mod row_layout;
+mod drain;
 mod fold;
 mod gap_locks;
 mod group;
-mod unlocked_probe;
+mod limit_locking;
 mod request;
-mod stream_merge;
+mod row_layout;
 mod shard_reads;
 mod skip_locked;
+mod skip_locked_keys;
 mod sort;
-mod drain;
+mod stream_merge;
+mod unlocked_probe;
 mod value;
 
-use self::limit_locking::LockPlan;
 use self::fold::{TRUNCATION_CODE, Truncations};
+use self::limit_locking::LockPlan;
 use self::request::request;
-use self::stream_merge::{Abort, Merge, MergedRows};
 use self::shard_reads::{client_error, send};
-use crate::exec::backend::row_streams::{ServerConns, Streams};
-use crate::exec::Run;
+use self::stream_merge::{Abort, Merge, MergedRows};
 use super::validate;
-use crate::exec::transaction::key_moves;
+use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::transaction::key_moves;
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
-use crate::session::{Outcome, Session, ExecError};
+use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::ReadError;
@@ -72,7 +72,11 @@ impl ServerConns for Branches {
 }
 
 /// Runs the statement on each shard and merges the results.
-pub(crate) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Result<MergeOutcome, ExecError> {
+pub(crate) async fn run(
+    s: &mut Session,
+    route: &MergeRoute,
+    run: Run<'_>,
+) -> Result<MergeOutcome, ExecError> {
     let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
     if has_long_groups || s.has_short_sort_length() {
         // Strings that are sorted by a prefix only are not merged.
@@ -193,7 +197,8 @@ async fn attempt(
     merge.described = described.as_deref();
     let merged = merge.run(route, run.format()).await;
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
-    let (found_rows, taken, truncations) = (merge.found_rows(), merge.taken, merge.folds.truncations);
+    let (found_rows, taken, truncations) =
+        (merge.found_rows(), merge.taken, merge.folds.truncations);
     let stopped = drain::drain_all(s, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     let merged = match (merged, plan) {
@@ -220,7 +225,8 @@ async fn attempt(
         Ok(writer) => {
             stopped?;
             let truncations = route.has_concat().then_some(&truncations);
-            let (end, outcome) = build_outcome(s, &streams, (writer.rows, found_rows), truncations).await?;
+            let (end, outcome) =
+                build_outcome(s, &streams, (writer.rows, found_rows), truncations).await?;
             key_moves::check(s)?;
             skip_locked::release(s, &unused.unwrap_or_default()).await?;
             let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
@@ -237,7 +243,9 @@ async fn attempt(
 
 /// True for a shard error caused only by what the rewrite added to the statement.
 fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
-    let ExecError::Server(e) = error else { return false };
+    let ExecError::Server(e) = error else {
+        return false;
+    };
     e.code == NOT_GROUPED || e.code == OUT_OF_SORT_MEMORY && route.fold.is_some()
 }
 
@@ -257,7 +265,9 @@ fn fall_back(
         (Abort::Failed(error), _) if is_flushed => return Err(error),
         (Abort::NoRows, Some(shard)) => MergeOutcome::NoRows(*shard),
         // The same statement may be mergeable with other values.
-        (Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate), _) => MergeOutcome::Declined,
+        (Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate), _) => {
+            MergeOutcome::Declined
+        }
         _ => MergeOutcome::Unsupported,
     };
     s.io.rewind(mark);

@@ -2,19 +2,19 @@
 //! and the client's statement combines them there. `COALESCE(SUM(x), 0)` thus moves one row per shard instead
 //! of all rows.
 
+use super::gather::connection::{GatherConn, copy_settings};
 use super::gather::result_metadata::describe_columns;
 use super::gather::temp_tables::with_gather_timeout;
-use super::gather::connection::{GatherConn, copy_settings};
 use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
 use super::merge::MergeOutcome;
-use crate::exec::backend::request::Request;
 use crate::exec::Run;
+use crate::exec::backend::request::Request;
 use crate::exec::transaction::cross_shard_write;
+use crate::session::cancellation::cancellable;
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
-use crate::session::cancellation::cancellable;
-use crate::session::{Outcome, Session, ExecError};
+use crate::session::{ExecError, Outcome, Session};
 use errors::{Cause, ClientError, ReadError};
 use router::plan::dml::insert::Param;
 use router::plan::select::merge::{PartRoute, PartialRoute};
@@ -91,7 +91,11 @@ async fn load_tables(
     let is_too_much =
         |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
     let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
-    let result = with_time_limit((limit, &steps), with_gather_timeout((&s.worker, &steps), filling)).await;
+    let result = with_time_limit(
+        (limit, &steps),
+        with_gather_timeout((&s.worker, &steps), filling),
+    )
+    .await;
     let bytes = match s.branches.after_steps(&s.client, result).await {
         Err(ExecError::Error(e)) if route.is_linked && is_too_much(&e) => None,
         other => other?,
@@ -258,7 +262,11 @@ async fn relay_rows(
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     cancellable(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
     let count = columns.len();
-    let columns: Vec<ResultColumn> = columns.iter().zip(rows.columns()).map(with_runtime_flags).collect();
+    let columns: Vec<ResultColumn> = columns
+        .iter()
+        .zip(rows.columns())
+        .map(with_runtime_flags)
+        .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
     let mut is_flushed = false;

@@ -5,12 +5,12 @@ mod constant;
 
 use super::gather::shard_query::start;
 use super::gather::source::Sources;
-use crate::exec::session_state::isolation::isolation_level;
-use crate::exec::backend::row_streams::ServerConns;
-use crate::exec::Run;
 use super::internal_query;
-use crate::exec::transaction::{snapshot, cross_shard_write};
-use crate::session::{ExecResult, Session, ExecError};
+use crate::exec::Run;
+use crate::exec::backend::row_streams::ServerConns;
+use crate::exec::session_state::isolation::isolation_level;
+use crate::exec::transaction::{cross_shard_write, snapshot};
+use crate::session::{ExecError, ExecResult, Session};
 use router::QueryPlan;
 use router::args::ParamRef;
 use router::plan::select::merge::{ResolveRoute, SubqueryRoute};

@@ -1,12 +1,12 @@
 //! Scatter reads: all shards run the query in parallel, and their rows are concatenated.
 
-use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::Run;
-use crate::exec::transaction::{key_moves, cross_shard_write};
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::transaction::{cross_shard_write, key_moves};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use std::cell::Cell;
@@ -115,7 +115,11 @@ async fn relay_rows(
 
 /// Sends the statement to each shard in ascending order, so that two sessions never wait for each other's
 /// connections.
-pub(crate) async fn send(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
+pub(crate) async fn send(
+    s: &mut Session,
+    shards: &[ShardId],
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     let request = leased::request(s, run);
     let flags = run.plan.flags;
     leased::acquire_all(s, shards, flags).await?;

@@ -5,7 +5,7 @@ use super::gather::result_metadata::describe_columns;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -35,7 +35,11 @@ pub(crate) async fn check(
     let variables = flags.reads_user_variables;
     let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
     cancellable(worker, &s.io, &client.info, acquiring).await??;
-    match leased::run_command(s, shard, async |conn| describe_columns(conn, run.text).await).await {
+    match leased::run_command(s, shard, async |conn| {
+        describe_columns(conn, run.text).await
+    })
+    .await
+    {
         Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
         Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
             s.check_after_error(shards).await;

@@ -14,7 +14,8 @@ const BIG: u64 = 1_000_000_000_000;
 pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let client = &s.client;
     let mut splices = Splices::default();
-    for (range, with) in router::undo_trigger_filter::replaced(client.database.name(), text, tokens) {
+    for (range, with) in router::undo_trigger_filter::replaced(client.database.name(), text, tokens)
+    {
         splices.replace(range, with);
     }
     let server_id_tokens = router::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
@@ -129,7 +130,10 @@ fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> 
         "DATABASE" | "SCHEMA" if client.database.name().is_none() => {
             Some("NULLIF(DATABASE(), DATABASE())".to_string())
         }
-        "DATABASE" | "SCHEMA" => client.database.name_if_not_on_servers().map(|d| quote(d.into())),
+        "DATABASE" | "SCHEMA" => client
+            .database
+            .name_if_not_on_servers()
+            .map(|d| quote(d.into())),
         "USER" | "SESSION_USER" | "SYSTEM_USER" => Some(quote(format!("{user}@{host}"))),
         _ => None,
     }

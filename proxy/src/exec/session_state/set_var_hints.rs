@@ -5,7 +5,7 @@
 use super::statement_variables::{cache_values, run_with_variables};
 use crate::exec::{Run, any_shard};
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
 use router::{Operator, Plan};
@@ -98,10 +98,15 @@ async fn evaluate_hints(
         conn.plan_session(fresh, None);
         hinted_variables(conn, &String::from_utf8_lossy(comment), &names).await
     };
-    let assigned: Assigned = match cancellable(&s.worker, &s.io, &s.client.info, evaluating).await?? {
-        Some(values) => values.into(),
-        None => return Err(unsupported("hints that the server accepts without a warning")),
-    };
+    let assigned: Assigned =
+        match cancellable(&s.worker, &s.io, &s.client.info, evaluating).await?? {
+            Some(values) => values.into(),
+            None => {
+                return Err(unsupported(
+                    "hints that the server accepts without a warning",
+                ));
+            }
+        };
     // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
         cache_values(s, comment, &assigned);
@@ -117,7 +122,9 @@ fn check_parsing(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), E
         let current = s.client.settings.all.get("sql_mode").unwrap_or(&default);
         let differs = |mode: &&str| current.contains(mode) != hinted.contains(mode);
         if PARSER_MODES.iter().any(differs) {
-            return Err(unsupported("a sql_mode that parses statements the same way as the session's"));
+            return Err(unsupported(
+                "a sql_mode that parses statements the same way as the session's",
+            ));
         }
     }
     let text = |t: &Token| &run.text[t.range()];

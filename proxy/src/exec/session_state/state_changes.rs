@@ -2,7 +2,7 @@
 //! can be read back, and pins the connection for the rest.
 
 use crate::session::setting_checks::check_supported;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use shard::Settings;
 use shard::commands::variable_literals::system_variables;
@@ -36,7 +36,11 @@ const NEVER_READ: [&str; 7] = [
 /// Copies to the session the system variables changed by the last statement on a shard's connection. `state`
 /// is the session state of its OK packet, if any. If only these and user variables may have changed, the
 /// connection can be shared again; otherwise it stays pinned until it is closed.
-pub(crate) async fn sync_variables(s: &mut Session, shard: ShardId, state: &[u8]) -> Result<(), ExecError> {
+pub(crate) async fn sync_variables(
+    s: &mut Session,
+    shard: ShardId,
+    state: &[u8],
+) -> Result<(), ExecError> {
     let changed = changed_variables(s, shard, state).await?;
     let conn = s.branches.held(shard)?.conn()?;
     let readable = |n: &&String| !NEVER_READ.contains(&n.as_str());

@@ -1,7 +1,7 @@
 //! Detects a session's temporary tables by querying its connections.
 
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
 use router::Plan;
@@ -84,9 +84,9 @@ async fn read_definition(
 ) -> Result<Option<String>, ExecError> {
     let conn = s.branches.held(shard)?.conn()?;
     match conn.table_definition(&table.quoted()).await {
-        Ok(text) => {
-            Ok(schema::show_create::is_temporary_table(&text).then(|| schema::with_backticks(text)))
-        }
+        Ok(text) => Ok(
+            schema::show_create::is_temporary_table(&text).then(|| schema::with_backticks(text))
+        ),
         // Treating this as "not temporary" would direct the statement at the permanent table.
         Err(ShardError::Server { err, .. }) if INTERRUPTED.contains(&err.code) => {
             Err(ExecError::Server(err))

@@ -2,9 +2,9 @@
 //! connections.
 
 use crate::exec::Run;
-use crate::session::setting_checks::{SETTINGS_BYTES_MAX, check_size};
 use crate::session::client_state::ClientState;
-use crate::session::{Session, ExecError};
+use crate::session::setting_checks::{SETTINGS_BYTES_MAX, check_size};
+use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::ShardId;
 use shard::commands::variable_literals::{VariableValue, user_variables, user_variables_within};

@@ -2,7 +2,7 @@
 
 use crate::exec::Run;
 use crate::exec::session_state::session_functions;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::SettingError;
 use router::Refusal;
 use sql::ident::{quote_name, quote_string};

@@ -1,11 +1,11 @@
 //! `SET autocommit`, which the proxy handles itself because all branches of a transaction end together.
 
-use super::read_back;
 use super::assignments::{ServerSet, value_text};
+use super::read_back;
 use crate::exec::Run;
 use crate::exec::transaction::control;
 use crate::session::setting_checks::store_settings;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 
 const NAME: &str = "autocommit";
@@ -58,7 +58,12 @@ async fn evaluate(
         other => other,
     })?;
     // Restore the connection's previous value.
-    let before = s.client.settings.all.get(PROBE_VARIABLE).unwrap_or("DEFAULT");
+    let before = s
+        .client
+        .settings
+        .all
+        .get(PROBE_VARIABLE)
+        .unwrap_or("DEFAULT");
     let back = format!("{PROBE_VARIABLE} = {before}");
     let conn = s.branches.held(done.shard)?.conn()?;
     conn.set_session(&back).await?;

@@ -1,11 +1,11 @@
 //! `SET @a = (SELECT ...)` with a cross-shard subquery, run as `SELECT ... INTO`.
 
-use super::read_back::shard_for;
 use super::assignments::{ServerSet, lex};
-use crate::exec::dispatch::planned_statement::PlannedText;
+use super::read_back::shard_for;
 use crate::exec::Run;
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::locking::subquery_locks::with_shared_subqueries;
 use router::statement_flags::is_word;
 use sql::ident::quote_name;
@@ -26,7 +26,11 @@ pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<
 }
 
 /// Reads all values, then assigns them.
-pub(super) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), ExecError> {
+pub(super) async fn run(
+    s: &mut Session,
+    list: &[Assignment],
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     // Read all values into a derived table first: one may use the old value of another variable.
     let (mut text, mut into) = (b"SELECT * ".to_vec(), Vec::new());
     let mut values = Vec::new();

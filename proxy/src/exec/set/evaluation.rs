@@ -1,11 +1,11 @@
 //! Applies a SET to the session as a server evaluated it, caching the effect of constant assignments.
 
 use super::assignments::{ServerSet, is_tracking_variable, value_text};
-use super::{transaction_characteristics, read_back, session_tracking};
+use super::{read_back, session_tracking, transaction_characteristics};
 use crate::exec::Run;
-use crate::session::setting_checks::{check_size, retains_query_text, check_supported};
 use crate::session::outcome::Conditions;
-use crate::session::{Session, ExecError};
+use crate::session::setting_checks::{check_size, check_supported, retains_query_text};
+use crate::session::{ExecError, Session};
 use shard::Settings;
 use shard::commands::variable_literals::is_null_literal;
 use sql::ident::quote_name;
@@ -138,7 +138,11 @@ fn is_plain(value: &[u8]) -> bool {
 }
 
 /// Evaluates the value of a variable that is never set on a shard.
-async fn evaluate_value(s: &mut Session, a: &Assignment, run: Run<'_>) -> Result<String, ExecError> {
+async fn evaluate_value(
+    s: &mut Session,
+    a: &Assignment,
+    run: Run<'_>,
+) -> Result<String, ExecError> {
     let value = value_text(s, a, run)?;
     if a.kind != SetValueKind::Expression && is_plain(&value) {
         return Ok(literal_of(&String::from_utf8_lossy(&value)));

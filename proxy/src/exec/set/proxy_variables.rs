@@ -1,7 +1,7 @@
 //! SET of the proxy's `shardwright_*` variables, which no server knows.
 
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::{SettingError, TransactionError};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use txn::TransactionMode;

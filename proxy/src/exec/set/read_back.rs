@@ -1,11 +1,11 @@
 //! Runs a SET on a server connection and reads the variables back.
 
 use super::assignments::{ServerSet, lex};
-use crate::exec::{Run, any_shard, default_shard, or_any_available, shard_without_tables};
 use crate::exec::session_state::{state_changes, user_variables};
-use crate::session::diagnostics::{self, Diagnostics};
+use crate::exec::{Run, any_shard, default_shard, or_any_available, shard_without_tables};
 use crate::session::cancellation::StatementCanceller;
-use crate::session::{Session, ExecError};
+use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::SettingError;
 use router::{Operator, Plan, PlannedStatement, RouteContext, SessionFacts};
@@ -28,7 +28,11 @@ pub(super) struct SetResult {
 
 /// Runs the SET on a connection with the session's settings, and reads back every variable that it names. A
 /// SET that the server refuses changes no setting.
-pub(super) async fn run(s: &mut Session, set: &ServerSet, run: Run<'_>) -> Result<SetResult, ExecError> {
+pub(super) async fn run(
+    s: &mut Session,
+    set: &ServerSet,
+    run: Run<'_>,
+) -> Result<SetResult, ExecError> {
     let flags = run.plan.flags;
     let shard = shard_for(s, set)?.ok_or(SettingError::CrossShardSet)?;
     let branch = s
@@ -133,7 +137,11 @@ pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>,
     if set.expressions.is_empty() {
         return match s.branches.iter().next() {
             Some(branch) => Ok(Some(branch.shard)),
-            None => Ok(Some(or_any_available(s, &catalog, default_shard(s, &catalog)?))),
+            None => Ok(Some(or_any_available(
+                s,
+                &catalog,
+                default_shard(s, &catalog)?,
+            ))),
         };
     }
     let mut select = b"SELECT ".to_vec();

@@ -2,10 +2,10 @@
 //! response to a SET. Drivers rely on these reports to decode results and to learn the isolation level.
 
 use super::assignments::is_tracking_variable;
-use crate::exec::{Run, any_shard};
 use crate::exec::backend::leased;
+use crate::exec::{Run, any_shard};
 use crate::session::settings::SessionSettings;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::SettingError;
 use shard::Settings;
 use sql::set::{Assignment, SetTarget};
@@ -32,7 +32,9 @@ pub(super) fn normalize(variable: &str, literal: &str) -> Result<String, Setting
         }
         ("system_variables", _) => Err("a comma-separated list of variable names, or *"),
         ("transaction_info" | "gtids", "0" | "off") => Ok("'OFF'".to_string()),
-        ("transaction_info" | "gtids", _) => Err("only OFF, because each shard would report its own state"),
+        ("transaction_info" | "gtids", _) => {
+            Err("only OFF, because each shard would report its own state")
+        }
         _ => {
             return Err(SettingError::UnknownProxyVariable {
                 variable: variable.to_string(),

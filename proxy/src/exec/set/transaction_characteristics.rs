@@ -1,10 +1,10 @@
 //! Transaction characteristics. SET SESSION TRANSACTION, `tx_isolation` and similar settings apply to later
 //! transactions; an open transaction keeps its own, even on shards that it has not used yet.
 
-use crate::exec::{Run, default_shard, or_any_available};
 use crate::exec::backend::leased;
+use crate::exec::{Run, default_shard, or_any_available};
 use crate::session::settings::is_on;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::SettingError;
 use shard::Settings;
 use sql::set::{Assignment, SetTarget};
@@ -67,7 +67,11 @@ fn level_of(value: &str) -> String {
 }
 
 /// Records the open transaction's characteristics before the session's settings change.
-pub(super) async fn preserve(s: &mut Session, after: &Settings, run: Run<'_>) -> Result<(), ExecError> {
+pub(super) async fn preserve(
+    s: &mut Session,
+    after: &Settings,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     if !s.branches.in_transaction() {
         return Ok(());
     }

@@ -1,7 +1,7 @@
 //! Queries on `mysql.user` and `mysql.db`, served from the users in the catalog and the configuration file.
 
-use crate::exec::Run;
 use super::table_substitution::{Substitution, substitute_tables};
+use crate::exec::Run;
 use crate::session::Session;
 use catalog::user::EVERYWHERE;
 use catalog::{Catalog, Privilege, PrivilegeSet};

@@ -1,10 +1,10 @@
 //! KILL of a local session, or of a session on the proxy whose number is encoded in the connection id.
 
 use crate::registry::number_of;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::{PrivilegeError, SessionError};
-use peers::call::{KillRequest, KillOutcome};
-use peers::{PeerReplies, PeerOutcome};
+use peers::call::{KillOutcome, KillRequest};
+use peers::{PeerOutcome, PeerReplies};
 
 /// Kills a statement (`query`) or a whole session, on whichever proxy serves it.
 pub(crate) async fn kill(s: &mut Session, id: u64, query: bool) -> Result<(), ExecError> {

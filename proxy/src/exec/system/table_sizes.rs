@@ -5,7 +5,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Catalog, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::Refusal;

@@ -7,9 +7,9 @@ mod rows;
 
 use self::cell::{Cell, Rows};
 use self::columns::Columns;
-use crate::exec::Run;
 use super::table_substitution::{Substitution, substitute_tables};
-use crate::session::{Session, ExecError};
+use crate::exec::Run;
+use crate::session::{ExecError, Session};
 use errors::PrivilegeError;
 use peers::SessionScope;
 use router::listing;

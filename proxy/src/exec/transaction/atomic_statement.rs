@@ -1,7 +1,7 @@
 //! Statement atomicity for a client statement that consists of several writes.
 
 use super::{control, cross_shard_write};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 
 /// Runs the writes atomically: in an implicit transaction, or after a savepoint if the client has a
 /// transaction open.

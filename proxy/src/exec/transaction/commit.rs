@@ -1,13 +1,13 @@
 //! COMMIT: a plain commit on one shard, or the protocol of the transaction mode on several.
 
-mod key_move_announcement;
-mod two_phase;
 mod best_effort;
 mod compensation;
+mod key_move_announcement;
+mod two_phase;
 
 use crate::session::branch::Branch;
 use crate::session::transaction::Transaction;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use smallvec::SmallVec;
@@ -24,7 +24,10 @@ async fn check_shards_in_cluster(s: &mut Session) -> Result<(), ExecError> {
     let Some(removed) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
         return Ok(());
     };
-    let cause = format!("{} has been removed from the cluster", catalog.shard_name(*removed));
+    let cause = format!(
+        "{} has been removed from the cluster",
+        catalog.shard_name(*removed)
+    );
     s.branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }

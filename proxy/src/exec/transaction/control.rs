@@ -2,10 +2,10 @@
 //! together.
 
 pub(crate) use super::commit::commit_all;
-use crate::exec::Run;
 use super::{lock_tables, snapshot};
+use crate::exec::Run;
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::SameName;
 use errors::TransactionError;
 use shard::{Begin, NextTransaction, ServerConn, ShardError};

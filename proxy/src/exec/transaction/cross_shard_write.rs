@@ -1,15 +1,15 @@
 //! Atomic cross-shard writes: either all parts succeed or all are rolled back.
 
+use super::{control, key_moves};
 use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::request::Request;
-use super::{key_moves, control};
-use crate::exec::lock::row_locks;
 use crate::exec::backend::row_numbers;
+use crate::exec::lock::row_locks;
+use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
-use crate::session::cancellation::{StatementCanceller, cancellable};
-use crate::session::{Outcome, Session, ExecError, err_packet};
+use crate::session::{ExecError, Outcome, Session, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
@@ -291,7 +291,11 @@ async fn run_parallel(
     Ok(failed)
 }
 
-async fn run_parts(s: &mut Session, write: &Write, implicit: bool) -> Result<WriteResult, ExecError> {
+async fn run_parts(
+    s: &mut Session,
+    write: &Write,
+    implicit: bool,
+) -> Result<WriteResult, ExecError> {
     if !write.existing.is_empty() {
         Box::pin(row_locks::lock_existing(s, &write.existing)).await?;
     }
@@ -300,7 +304,9 @@ async fn run_parts(s: &mut Session, write: &Write, implicit: bool) -> Result<Wri
     let ahead = if write.replicated { all.min(1) } else { all };
     let mut failed = run_parallel(s, (write, implicit), ahead, &mut responses).await?;
     // A non-transactional table keeps the changes made before an error, so every shard must get equally far.
-    let is_interrupted = failed.as_ref().is_some_and(|e| INTERRUPTIONS.contains(&e.code));
+    let is_interrupted = failed
+        .as_ref()
+        .is_some_and(|e| INTERRUPTIONS.contains(&e.code));
     if !is_interrupted && responses.len() == ahead && ahead < all {
         let rest = run_parallel(s, (write, implicit), all, &mut responses).await;
         if rest.is_err() && !implicit && s.branches.in_transaction() {
@@ -343,7 +349,10 @@ async fn collect_warnings(
                 write.renumber(n, text);
             }
             if write.counts_by_shard() {
-                row_numbers::add_shard_to_warnings(&mut shard_warnings, s.worker.catalog().shard_name(shard));
+                row_numbers::add_shard_to_warnings(
+                    &mut shard_warnings,
+                    s.worker.catalog().shard_name(shard),
+                );
             }
             out.add(shard_warnings);
             if write.replicated {
@@ -359,7 +368,12 @@ async fn collect_warnings(
 
 /// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
 /// still have an earlier statement's savepoint.
-async fn rollback_statement(s: &mut Session, implicit: bool, sent: &[ShardId], err: ErrPacket) -> ExecError {
+async fn rollback_statement(
+    s: &mut Session,
+    implicit: bool,
+    sent: &[ShardId],
+    err: ErrPacket,
+) -> ExecError {
     if implicit {
         return ExecError::Server(err);
     }

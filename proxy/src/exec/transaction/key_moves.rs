@@ -6,12 +6,12 @@ mod barrier;
 use crate::exec::Run;
 use crate::exec::session_state::isolation::locks_gaps;
 use crate::session::key_move_watch::MoveWatch;
-use crate::session::{ExecResult, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ShardId, TableName};
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
 use router::plan::select::gather::GatherRoute;
-use router::{Access, QueryPlan, Operator};
+use router::{Access, Operator, QueryPlan};
 use smallvec::SmallVec;
 use txn::key_moves::MoveStatus;
 
@@ -76,7 +76,8 @@ pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
     {
         return Ok(());
     }
-    let why = "a transaction that changes sharding keys began to commit while the statement was running";
+    let why =
+        "a transaction that changes sharding keys began to commit while the statement was running";
     Err(rows_moved_error(&watch.names, why.to_string()))
 }
 

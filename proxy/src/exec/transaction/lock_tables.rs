@@ -2,9 +2,9 @@
 //! two sessions cannot deadlock.
 
 use super::commit::commit_all;
-use crate::exec::{Run, default_shard};
 use crate::exec::backend::leased;
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::exec::{Run, default_shard};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::NameError;
 use router::Refusal;

@@ -3,7 +3,7 @@
 //! Branches that can be prepared reject this themselves; the coordinator, which commits last, does not. The
 //! procedure's definition is therefore read from its server and checked.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use router::Refusal;
@@ -30,7 +30,8 @@ pub(crate) async fn check(
     }
     let current = s.client.database.name().unwrap_or_default().to_string();
     let in_database = |database: &str, calls: Vec<(Option<String>, String)>| {
-        let qualify = |(d, name): (Option<String>, String)| (d.unwrap_or(database.to_string()), name);
+        let qualify =
+            |(d, name): (Option<String>, String)| (d.unwrap_or(database.to_string()), name);
         calls.into_iter().map(qualify).collect::<Vec<_>>()
     };
     let mut pending = in_database(&current, called(text, tokens));

@@ -3,7 +3,7 @@
 
 use crate::exec::Run;
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use errors::TransactionError;
 use peers::call::{HoldCommits, ReleaseCommits};
@@ -144,7 +144,9 @@ async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, Ex
         s.branches.next = next;
         return match was_paused {
             true => in_recovery(),
-            false => Ok(Err("the shards took too long to start the transaction".to_string())),
+            false => Ok(Err(
+                "the shards took too long to start the transaction".to_string()
+            )),
         };
     }
     Ok(Ok(()))

@@ -3,7 +3,7 @@
 use super::epochs::WORKER_TIMEOUT;
 use crate::process_state::Shared;
 use crate::worker_request::WorkerRequest;
-use peers::call::{Contender, AbortVictim};
+use peers::call::{AbortVictim, Contender};
 use tokio::sync::mpsc::Sender;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};

@@ -305,7 +305,8 @@ fn modified_auto_increment(start: Cursor<'_>, end: usize) -> Option<AlterAction>
     let column = defined_column(&mut c).filter(|_| !start.is_word("ADD"))?;
     let name = c.at(c.index - 1).name()?;
     let is_explicit = (c.index..end).any(|i| c.at(i).is_word("AUTO_INCREMENT"));
-    (is_explicit || is_serial(start, end)).then_some(AlterAction::MakeAutoIncrement { column, name })
+    (is_explicit || is_serial(start, end))
+        .then_some(AlterAction::MakeAutoIncrement { column, name })
 }
 
 /// Returns the fully indexed columns of each UNIQUE or PRIMARY KEY in an ADD, MODIFY or CHANGE action.

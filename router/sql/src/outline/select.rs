@@ -188,8 +188,7 @@ impl Outline<'_> {
         }
         let mut rest = self.top_level(TokenRange::new(verb + 1, end));
         Some(
-            rest
-                .find(|at| self.keyword(*at, true).is_some())
+            rest.find(|at| self.keyword(*at, true).is_some())
                 .unwrap_or(end),
         )
     }

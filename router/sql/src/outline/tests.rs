@@ -161,7 +161,9 @@ fn conjuncts_of_a_condition() {
 fn parentheses() {
     let l = Lexed::new(b"a)(", LexMode::default(), Flavor::default()).unwrap();
     assert!(Outline::new(b"a)(", &l.tokens).is_none());
-    outlined("(a) + (b)", |o, _| assert_eq!(o.strip_parentheses(o.whole()), None));
+    outlined("(a) + (b)", |o, _| {
+        assert_eq!(o.strip_parentheses(o.whole()), None)
+    });
     outlined("((a))", |o, text| {
         let inner = o.strip_parentheses(o.whole()).unwrap();
         assert_eq!(text(inner), "(a)");

@@ -21,7 +21,9 @@ impl Outline<'_> {
             enclosing.pop_if(|inside| inside.end == at);
             enclosing.extend(self.inside(at));
             if self.is_word(at, &["SELECT"])
-                && let Some(items) = self.select(at, enclosing.last().unwrap_or(&whole).end).items
+                && let Some(items) = self
+                    .select(at, enclosing.last().unwrap_or(&whole).end)
+                    .items
             {
                 let unaliased = self
                     .list(items.content)

@@ -227,7 +227,10 @@ mod tests {
             "binary a.",
         ] {
             let hazard = condition(text).map(|p| p.hazard);
-            assert!(matches!(hazard, None | Some(Some(ParseHazard::Prefix))), "{text}");
+            assert!(
+                matches!(hazard, None | Some(Some(ParseHazard::Prefix))),
+                "{text}"
+            );
         }
     }
 }

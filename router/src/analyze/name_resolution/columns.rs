@@ -92,7 +92,9 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
         for item in &block.items {
             match &item.kind {
                 ItemKind::Value(expression) => {
-                    let name = expression.plain_column().and_then(|c| c.name.last().copied());
+                    let name = expression
+                        .plain_column()
+                        .and_then(|c| c.name.last().copied());
                     out.push(item.alias.or(name).map(|n| n.value.clone()));
                 }
                 ItemKind::All => {

@@ -3,7 +3,7 @@
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
 use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
-use crate::analyze::name_resolution::columns::{Columns, ColumnCache};
+use crate::analyze::name_resolution::columns::{ColumnCache, Columns};
 use catalog::SameName;
 use sqlparser::ast::{Expr, Ident, Value};
 
@@ -42,10 +42,10 @@ fn is_named_by_literal(item: &SelectedItem<'_>) -> bool {
     let ItemKind::Value(expression) = &item.kind else {
         return false;
     };
-    let number =
-        matches!(expression.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
+    let number = matches!(expression.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
     let is_name_const = |name: String| name.trim_matches('`').eq_ignore_ascii_case("NAME_CONST");
-    let names_itself = matches!(expression.expr, Expr::Function(f) if is_name_const(f.name.to_string()));
+    let names_itself =
+        matches!(expression.expr, Expr::Function(f) if is_name_const(f.name.to_string()));
     let is_text = expression.columns.is_empty() && expression.calls.is_empty() && !number;
     item.alias.is_none() && (is_text || names_itself)
 }

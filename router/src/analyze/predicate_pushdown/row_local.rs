@@ -2,7 +2,7 @@
 
 use super::type_check::has_special_is_null;
 use crate::analyze::Analysis;
-use crate::analyze::block::{ColumnRef, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, ColumnRef};
 use crate::analyze::calls::Call;
 use crate::analyze::expr_children::{Part, parts};
 use crate::functions::Effects;
@@ -20,7 +20,9 @@ impl Analysis<'_> {
     /// excluded: their columns can have more digits and other collations than in a temporary table.
     pub(super) fn is_row_local(&self, expression: &AnalyzedExpr<'_>, table: &Table) -> bool {
         let mut calls = expression.calls.iter().map(|c| &self.calls[*c]);
-        !table.is_view() && calls.all(depends_only_on_arguments) && !depends_on_position(expression.expr, table)
+        !table.is_view()
+            && calls.all(depends_only_on_arguments)
+            && !depends_on_position(expression.expr, table)
     }
 
     /// True for DAY in `TIMESTAMPDIFF(DAY, a, b)`.
@@ -40,7 +42,9 @@ fn depends_only_on_arguments(call: &Call) -> bool {
     besides_clock == Some(Effects::default())
         && !call.is_stored
         && !call.combines_rows()
-        && !COLUMN_FUNCTIONS.iter().any(|n| name.eq_ignore_ascii_case(n))
+        && !COLUMN_FUNCTIONS
+            .iter()
+            .any(|n| name.eq_ignore_ascii_case(n))
 }
 
 /// True if `e` contains a full-text search, or an IS NULL whose meaning depends on its position.

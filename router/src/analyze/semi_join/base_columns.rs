@@ -2,7 +2,7 @@
 
 use super::InstanceColumn;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, ItemKind, AnalyzedExpr, QueryId};
+use crate::analyze::block::{AnalyzedExpr, Block, ItemKind, QueryId};
 use crate::analyze::instance::Relation;
 use catalog::SameName;
 
@@ -11,12 +11,18 @@ const DEPTH_MAX: usize = 16;
 
 impl<'a> Analysis<'a> {
     /// The base table column that contains every value of the given column.
-    pub(super) fn value_source_column(&self, column: InstanceColumn<'a>) -> Option<InstanceColumn<'a>> {
+    pub(super) fn value_source_column(
+        &self,
+        column: InstanceColumn<'a>,
+    ) -> Option<InstanceColumn<'a>> {
         self.follow(column, |_, _, _| true)
     }
 
     /// The base table column on which a filter by value is equivalent to the same filter on the given column.
-    pub(super) fn filter_target_column(&self, column: InstanceColumn<'a>) -> Option<InstanceColumn<'a>> {
+    pub(super) fn filter_target_column(
+        &self,
+        column: InstanceColumn<'a>,
+    ) -> Option<InstanceColumn<'a>> {
         // A CTE may have other readers, so only derived tables qualify.
         self.follow(column, |relation, query, inner| {
             matches!(relation, Relation::Derived { .. }) && self.is_partitioned_by(query, inner)
@@ -48,7 +54,9 @@ impl<'a> Analysis<'a> {
         for item in &block.items {
             match &item.kind {
                 ItemKind::Value(expression) => {
-                    let own = expression.plain_column().and_then(|c| c.name.last().copied());
+                    let own = expression
+                        .plain_column()
+                        .and_then(|c| c.name.last().copied());
                     // An item without an alias is named by its text, which could equal this name.
                     if item.alias.or(own)?.value.is_name(name) {
                         return self.own_column(block, expression);
@@ -71,7 +79,11 @@ impl<'a> Analysis<'a> {
         self.own_column(block, block.value(0)?)
     }
 
-    fn own_column(&self, block: &Block<'a>, expression: &AnalyzedExpr<'a>) -> Option<InstanceColumn<'a>> {
+    fn own_column(
+        &self,
+        block: &Block<'a>,
+        expression: &AnalyzedExpr<'a>,
+    ) -> Option<InstanceColumn<'a>> {
         let column = self.instance_column(expression.plain_column()?)?;
         block.instances.contains(&column.0).then_some(column)
     }
@@ -90,7 +102,10 @@ impl<'a> Analysis<'a> {
             false => block.group_by.iter().any(is_match) && !block.has_rollup,
         };
         let is_limited = q.ast.limit_clause.is_some() || q.ast.fetch.is_some();
-        let has_window = self.block_properties(block).into_iter().any(|c| c.has_window);
+        let has_window = self
+            .block_properties(block)
+            .into_iter()
+            .any(|c| c.has_window);
         has_independent_groups && !is_limited && !has_window && !self.is_on_nullable_side(column.0)
     }
 }

@@ -81,7 +81,9 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let (rows, is_renamed) = match &instance.relation {
             Relation::Table(t) => match &t.placement {
                 Placement::Reference => return Some(Distribution::Replicated),
-                Placement::Sharded(s) => return Some(Distribution::Sharded(Rc::new(ShardedRows::of(s)))),
+                Placement::Sharded(s) => {
+                    return Some(Distribution::Sharded(Rc::new(ShardedRows::of(s))));
+                }
                 Placement::Single(_) | Placement::View(_) => return None,
             },
             Relation::Dual => return Some(Distribution::Replicated),
@@ -135,8 +137,12 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
                 left,
                 right,
             } => match (self.body(left)?, self.body(right)?) {
-                (Distribution::Replicated, Distribution::Replicated) => Some(Distribution::Replicated),
-                (Distribution::Sharded(rows), Distribution::Sharded(_)) if *all && *operator == SetOperator::Union => {
+                (Distribution::Replicated, Distribution::Replicated) => {
+                    Some(Distribution::Replicated)
+                }
+                (Distribution::Sharded(rows), Distribution::Sharded(_))
+                    if *all && *operator == SetOperator::Union =>
+                {
                     Some(rows.with(Vec::new()))
                 }
                 _ => None,
@@ -160,7 +166,11 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     }
 
     /// The select list columns that equal a key column, by output name.
-    fn key_columns(&self, block: &'s Block<'a>, sources: &ShardedSources<'s>) -> Vec<(&'s str, usize)> {
+    fn key_columns(
+        &self,
+        block: &'s Block<'a>,
+        sources: &ShardedSources<'s>,
+    ) -> Vec<(&'s str, usize)> {
         let mut out = Vec::new();
         for item in &block.items {
             match &item.kind {

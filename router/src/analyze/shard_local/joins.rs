@@ -2,9 +2,9 @@
 //! the same shard.
 
 use super::LocalityChecker;
-use super::distribution::{ShardedRows, Distribution};
+use super::distribution::{Distribution, ShardedRows};
 use crate::analyze::block::{
-    Block, BlockId, Body, FromItem, JoinKind, Binding, ColumnRef, AnalyzedExpr, QueryId,
+    AnalyzedExpr, Binding, Block, BlockId, Body, ColumnRef, FromItem, JoinKind, QueryId,
 };
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::TableInstanceId;
@@ -30,7 +30,9 @@ impl<'s> ShardedSources<'s> {
     }
 
     /// The sources that contribute a row to every row of the block.
-    pub(super) fn non_nullable(&self) -> impl Iterator<Item = &(TableInstanceId, Rc<ShardedRows<'s>>)> {
+    pub(super) fn non_nullable(
+        &self,
+    ) -> impl Iterator<Item = &(TableInstanceId, Rc<ShardedRows<'s>>)> {
         let all = self.tables.iter();
         all.filter(|(i, _)| !self.nullable_tables.contains(i))
     }
@@ -48,18 +50,29 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let edges = self.edges(block);
         let reaches_all =
             |start: &TableInstanceId| self.reached(vec![*start], &all, &edges).len() == all.len();
-        if !all.is_empty() && !all.iter().any(reaches_all) || preserves_replicated_rows(&block.from, &all) {
+        if !all.is_empty() && !all.iter().any(reaches_all)
+            || preserves_replicated_rows(&block.from, &all)
+        {
             return None;
         }
         let mut nullable_tables = Vec::new();
-        block.from.iter().for_each(|f| f.nullable_tables(&mut nullable_tables));
-        let sources = ShardedSources { tables, nullable_tables };
+        block
+            .from
+            .iter()
+            .for_each(|f| f.nullable_tables(&mut nullable_tables));
+        let sources = ShardedSources {
+            tables,
+            nullable_tables,
+        };
         let fits = |expression: &&AnalyzedExpr<'a>| {
             let mut queries = expression.queries.iter();
-            queries.all(|q| self.is_colocated_subquery(*q, &all) || self.is_key_in(block, expression, &sources))
+            queries.all(|q| {
+                self.is_colocated_subquery(*q, &all) || self.is_key_in(block, expression, &sources)
+            })
         };
         let expressions = self.expressions(id);
-        let all_fit = expressions.iter().all(fits) && self.has_windows_by_key(id, &expressions, &sources);
+        let all_fit =
+            expressions.iter().all(fits) && self.has_windows_by_key(id, &expressions, &sources);
         all_fit.then_some(sources)
     }
 
@@ -84,8 +97,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         Some(out)
     }
 
-    /// True if all rows that a subquery can use for an outer row are on that row's shard. `outer_tables` lists the
-    /// outer tables whose keys determine the shard.
+    /// True if all rows that a subquery can use for an outer row are on that row's shard. `outer_tables`
+    /// lists the outer tables whose keys determine the shard.
     fn is_colocated_subquery(&self, q: QueryId, outer_tables: &[TableInstanceId]) -> bool {
         let query = &self.a.queries[q];
         let mut tail = query.expressions().into_iter().flat_map(|p| &p.queries);
@@ -99,7 +112,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
             Body::Block(b) => self.is_colocated_block(*b, outer_tables),
             Body::Query(q) => self.is_colocated_subquery(*q, outer_tables),
             Body::Set { left, right, .. } => {
-                self.is_colocated_body(left, outer_tables) && self.is_colocated_body(right, outer_tables)
+                self.is_colocated_body(left, outer_tables)
+                    && self.is_colocated_body(right, outer_tables)
             }
             Body::Rows(expressions) => expressions.iter().all(|p| p.queries.is_empty()),
             Body::Unknown => false,
@@ -115,11 +129,17 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let reached = self.reached(outer_tables.to_vec(), &own, &self.edges(block));
         let expressions = self.expressions(id);
         let mut queries = expressions.iter().flat_map(|p| &p.queries);
-        own.iter().all(|i| reached.contains(i)) && queries.all(|q| self.is_colocated_subquery(*q, &reached))
+        own.iter().all(|i| reached.contains(i))
+            && queries.all(|q| self.is_colocated_subquery(*q, &reached))
     }
 
     /// True for a condition `key IN (SELECT key ...)`: rows with an equal key are on the same shard.
-    fn is_key_in(&self, block: &Block<'a>, expression: &AnalyzedExpr<'a>, sources: &ShardedSources<'s>) -> bool {
+    fn is_key_in(
+        &self,
+        block: &Block<'a>,
+        expression: &AnalyzedExpr<'a>,
+        sources: &ShardedSources<'s>,
+    ) -> bool {
         let Expr::InSubquery {
             expr,
             negated: false,
@@ -132,7 +152,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let ([column], [q]) = (&expression.columns[..], &expression.queries[..]) else {
             return false;
         };
-        let Some(Distribution::Sharded(rows)) = self.query(*q).filter(|_| is_condition && is_name(expr))
+        let Some(Distribution::Sharded(rows)) =
+            self.query(*q).filter(|_| is_condition && is_name(expr))
         else {
             return false;
         };
@@ -149,7 +170,11 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     }
 
     /// The index of the key column that a column reference equals in every row of the block.
-    pub(super) fn part_of(&self, column: &ColumnRef<'a>, sources: &ShardedSources<'s>) -> Option<usize> {
+    pub(super) fn part_of(
+        &self,
+        column: &ColumnRef<'a>,
+        sources: &ShardedSources<'s>,
+    ) -> Option<usize> {
         let (i, part) = self.key_column(column)?;
         let mut non_nullable = sources.non_nullable();
         non_nullable.any(|(own, _)| *own == i).then_some(part)

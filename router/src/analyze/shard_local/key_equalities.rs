@@ -2,10 +2,10 @@
 
 use super::LocalityChecker;
 use super::distribution::Distribution;
-use crate::analyze::block::{Block, FromItem, Join, JoinKind, Binding, ColumnRef, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, ColumnRef, FromItem, Join, JoinKind};
 use crate::analyze::expr_children::is_name;
-use crate::analyze::key_constraints::KeyColumnRef;
 use crate::analyze::instance::TableInstanceId;
+use crate::analyze::key_constraints::KeyColumnRef;
 use sqlparser::ast::{BinaryOperator, Expr};
 
 /// A directed equality: a constraint on the first column also holds for the second, in every relevant row.
@@ -29,7 +29,12 @@ impl<'a> LocalityChecker<'_, 'a> {
     }
 
     /// True if each key column of table `i` equals the same key column of a reached table.
-    fn is_joined_on_key(&self, i: TableInstanceId, reached: &[TableInstanceId], edges: &[Edge]) -> bool {
+    fn is_joined_on_key(
+        &self,
+        i: TableInstanceId,
+        reached: &[TableInstanceId],
+        edges: &[Edge],
+    ) -> bool {
         let Some(Distribution::Sharded(own)) = self.instance(i) else {
             return false;
         };
@@ -39,9 +44,8 @@ impl<'a> LocalityChecker<'_, 'a> {
         };
         let equals = |part: usize| {
             let mut edges = edges.iter().filter(|(_, to)| *to == (i, part));
-            edges.any(|((from, at), _)| {
-                *at == part && reached.contains(from) && is_colocated(*from)
-            })
+            edges
+                .any(|((from, at), _)| *at == part && reached.contains(from) && is_colocated(*from))
         };
         (0..own.key.len()).all(equals)
     }
@@ -83,7 +87,12 @@ impl<'a> LocalityChecker<'_, 'a> {
     }
 
     /// Adds the edges of `a = b` between two key columns. The condition constrains only the tables in `into`.
-    fn add_equality(&self, expression: &AnalyzedExpr<'a>, into: &[TableInstanceId], out: &mut Vec<Edge>) {
+    fn add_equality(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        into: &[TableInstanceId],
+        out: &mut Vec<Edge>,
+    ) {
         let Expr::BinaryOp {
             left,
             op: BinaryOperator::Eq,

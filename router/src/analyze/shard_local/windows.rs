@@ -2,7 +2,7 @@
 
 use super::LocalityChecker;
 use super::joins::ShardedSources;
-use crate::analyze::block::{BlockId, BlockKind, ColumnRef, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, BlockId, BlockKind, ColumnRef};
 use crate::analyze::expr_children::{Part, parts};
 use catalog::SameName;
 use sqlparser::ast::{Expr, Ident, NamedWindowExpr, Select, WindowSpec, WindowType};
@@ -18,7 +18,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         expressions: &[&'s AnalyzedExpr<'a>],
         sources: &ShardedSources<'s>,
     ) -> bool {
-        let is_windowed = |p: &&&AnalyzedExpr<'a>| p.calls.iter().any(|c| self.a.calls[*c].is_windowed);
+        let is_windowed =
+            |p: &&&AnalyzedExpr<'a>| p.calls.iter().any(|c| self.a.calls[*c].is_windowed);
         let mut windowed = expressions.iter().filter(is_windowed).peekable();
         if sources.is_replicated() || windowed.peek().is_none() {
             return true;

@@ -38,7 +38,11 @@ pub fn referencing_table_shard(catalog: &Catalog, tables: &[TableName]) -> Optio
 }
 
 /// The shards on which a new table is created under `rule`.
-pub(crate) fn shards_by(catalog: &Catalog, rule: Option<&Rule>, default_shard: ShardId) -> Vec<ShardId> {
+pub(crate) fn shards_by(
+    catalog: &Catalog,
+    rule: Option<&Rule>,
+    default_shard: ShardId,
+) -> Vec<ShardId> {
     match rule.map(|r| &r.by) {
         None | Some(ShardBy::Single { shard: None }) => vec![default_shard],
         Some(ShardBy::Single { shard: Some(name) }) => {

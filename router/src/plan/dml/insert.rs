@@ -1,23 +1,23 @@
 //! Plans INSERT and REPLACE into sharded and reference tables: the shard of each row, and the ids to
 //! generate.
 
-mod on_duplicate;
 mod existing_rows;
 mod explicit_ids;
-mod not_null;
-mod source_columns;
 mod implicit_defaults;
+mod last_insert_id;
+mod not_null;
+mod on_duplicate;
 mod route;
 mod row_alias;
-mod last_insert_id;
+mod source_columns;
 mod split;
 mod subqueries;
 
 use crate::Refusal;
 use crate::analyze::unknown_call::unknown_call;
-use crate::table_references::CommonPlacement;
-use crate::plan::{Access, QueryPlan, Plan, Planner, Target};
+use crate::plan::{Access, Plan, Planner, QueryPlan, Target};
 use crate::statement_flags::StatementFlags;
+use crate::table_references::CommonPlacement;
 use crate::views;
 use catalog::SameName;
 use catalog::{Placement, ShardId, Table, TableName};
@@ -28,14 +28,14 @@ use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
 
-pub(in crate::plan) use on_duplicate::check_on_duplicate;
 pub use existing_rows::{ExistingRows, explicit_id_refusal};
 pub use explicit_ids::ExplicitIds;
 pub(in crate::plan) use explicit_ids::gives_id;
-pub(in crate::plan) use source_columns::source_column_rewrites;
-pub use route::{InsertRoute, RowId, RowIds};
 pub use last_insert_id::sets_id_row_by_row;
-pub use split::{Param, InsertPart, PartSql};
+pub(in crate::plan) use on_duplicate::check_on_duplicate;
+pub use route::{InsertRoute, RowId, RowIds};
+pub(in crate::plan) use source_columns::source_column_rewrites;
+pub use split::{InsertPart, Param, PartSql};
 
 /// The plan of an INSERT or REPLACE.
 #[derive(Debug, Clone)]
@@ -83,7 +83,8 @@ pub(crate) fn plan_distributed(
         return planner.staged_upsert(insert, table, why);
     }
     let has_query = matches!(insert.source, Rows::Select(_))
-        || reads_rows(planner.text, planner.tokens) && !subqueries::run_on_any_shard(planner, table, insert);
+        || reads_rows(planner.text, planner.tokens)
+            && !subqueries::run_on_any_shard(planner, table, insert);
     let differs = planner.flags.non_deterministic && table.sharding().is_none();
     // A result set does not report the values that the statement assigned.
     let assigns = planner.flags.sets_last_insert_id || planner.flags.writes_user_variables;
@@ -141,7 +142,12 @@ fn single(
             }
         }
     }
-    let tables = planner.names.tables.iter().map(|t| t.name.clone()).collect();
+    let tables = planner
+        .names
+        .tables
+        .iter()
+        .map(|t| t.name.clone())
+        .collect();
     Ok(on_one_shard(planner, shard, tables))
 }
 
@@ -159,7 +165,11 @@ fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableNam
 
 /// True if a subquery reads a table, even the target: each shard would read only its own rows.
 fn reads_rows(text: &[u8], tokens: &[Token]) -> bool {
-    let has = |w: &[u8]| tokens.iter().any(|t| crate::statement_flags::is_word(text, *t, w));
+    let has = |w: &[u8]| {
+        tokens
+            .iter()
+            .any(|t| crate::statement_flags::is_word(text, *t, w))
+    };
     has(b"SELECT") && has(b"FROM") || has(b"TABLE")
 }
 
@@ -173,7 +183,11 @@ fn unknown_in_rows(planner: Planner<'_>, insert: &Insert) -> Option<String> {
     unknown_call(planner.text, &tokens[start..], planner.ctx.flavor)
 }
 
-fn sharded(planner: Planner<'_>, table: &Arc<Table>, insert: &Insert) -> Result<InsertPlan, Refusal> {
+fn sharded(
+    planner: Planner<'_>,
+    table: &Arc<Table>,
+    insert: &Insert,
+) -> Result<InsertPlan, Refusal> {
     let flags = planner.flags;
     let listed = insert.columns.as_ref().filter(|c| !c.is_empty());
     let columns: Vec<&str> = match listed {
@@ -253,7 +267,8 @@ impl InsertPlan {
         let values = (0..self.row_count()).flat_map(|row| self.values(row));
         let computed = values.filter(|v| v.kind == ValueKind::Expression);
         let tokens = computed.flat_map(|v| v.tokens.clone());
-        let mut names = tokens.filter_map(|at| name_of(planner.text, *planner.tokens.get(at as usize)?));
+        let mut names =
+            tokens.filter_map(|at| name_of(planner.text, *planner.tokens.get(at as usize)?));
         match names.any(|name| auto.column.is_name(&name)) {
             true => Err(InsertError::AutoIncrementRead {
                 column: auto.column.clone(),

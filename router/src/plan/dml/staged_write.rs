@@ -1,36 +1,36 @@
 //! Plans staged writes, for DML that no shard can run on its own rows alone: the statement runs on gathered
 //! temporary tables, and its changes are then applied to the shards.
 
-mod staging_table;
-mod foreign_key_actions;
-mod reference_search;
 mod apply_order;
+mod delete_returning;
+mod foreign_key_actions;
 mod per_row_update;
+mod reference_search;
 mod row_statement;
+mod staging_table;
 mod triggers;
 mod upsert;
-mod delete_returning;
 
-pub use staging_table::{StagingTable, ROW_COLUMN, StagingDefinition};
-pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use apply_order::{CascadeHandling, ChangeOrder};
-pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
-pub use row_statement::RowStatement;
-pub use upsert::Upsert;
 pub use delete_returning::without_condition;
+pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
+pub(in crate::plan) use reference_search::searched_write_refusal;
+pub use row_statement::RowStatement;
+pub use staging_table::{ROW_COLUMN, StagingDefinition, StagingTable};
+pub use upsert::Upsert;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
 use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
-use crate::table_references::{ReferencedTables, referenced_tables};
+use crate::plan::dml::insert::source_column_rewrites;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::select::gather::reopen::subquery_reads_target;
 use crate::plan::select::gather::{GatherRoute, ResultUse};
-use crate::plan::dml::insert::source_column_rewrites;
-use crate::plan::{Access, QueryPlan, KeyedTable, Plan, Planner, Target};
+use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
 use crate::statement_flags::{StatementFlags, is_word};
+use crate::table_references::{ReferencedTables, referenced_tables};
 use catalog::SameName;
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
@@ -242,7 +242,11 @@ impl Planner<'_> {
     }
 
     /// Plans the changes of an UPDATE or DELETE, or refuses it if staging cannot reproduce them.
-    fn check_change(self, analysis: Option<&Analysis<'_>>, why: &str) -> Result<StagedWrite, Refusal> {
+    fn check_change(
+        self,
+        analysis: Option<&Analysis<'_>>,
+        why: &str,
+    ) -> Result<StagedWrite, Refusal> {
         let mut targets = self.targets(analysis);
         let staged = StagedWrite {
             order: self.change_order(analysis, &mut targets),

@@ -1,11 +1,11 @@
 //! Plans INSERT, UPDATE and DELETE through a view of one sharded or reference table.
 
-use crate::plan::query_plan::CrossShardPlan;
-use crate::plan::{QueryPlan, Plan, Planner, Target};
 use super::insert;
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::plan::dml::staged_write::searched_write_refusal;
+use crate::plan::query_plan::CrossShardPlan;
+use crate::plan::{Plan, Planner, QueryPlan, Target};
 use crate::views::updatable::{NEEDS_STAGING, USES_OTHERS, UpdatableView, refusal};
 use errors::ErrorClass;
 use sql::Statement;

@@ -1,14 +1,14 @@
 //! FOR UPDATE on reference tables without a gather. The statement runs on its own shards, a second query
 //! there returns the keys of the reference rows that it used, and the other shards lock these by primary key.
 
-use crate::plan::Planner;
-use crate::plan::select::filter::FilterText;
-use crate::plan::query_plan::Shards;
-use crate::plan::select::gather::NO_LIMIT;
 use super::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use super::lock_clause::TableLock;
 use crate::analyze::Analysis;
 use crate::args::Args;
+use crate::plan::Planner;
+use crate::plan::query_plan::Shards;
+use crate::plan::select::filter::FilterText;
+use crate::plan::select::gather::NO_LIMIT;
 use catalog::{Placement, SameName, TableName};
 use sql::TokenRange;
 use sql::ident::quote_name;

@@ -1,9 +1,9 @@
 //! Parses locking clauses and finds the tables that they apply to. As on a single server, a clause applies to
 //! the FROM of its own SELECT, not to subqueries, derived tables or other branches of a UNION.
 
-use crate::plan::Planner;
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockId;
+use crate::plan::Planner;
 use crate::statement_flags::is_word;
 use sql::ident::name_of;
 use sql::splice::excerpt;

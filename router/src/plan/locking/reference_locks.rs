@@ -1,12 +1,12 @@
 //! Plans FOR UPDATE on reference tables, which locks the rows on every shard, starting with the first. Shared
 //! locks, including those of foreign key checks, are taken on any one shard and conflict with it there.
 
-use crate::plan::query_plan::{CrossShardPlan, check_write};
 use super::key_locks::KeyLocks;
-use crate::plan::routing::query_planner::keyed;
-use crate::plan::{QueryPlan, Operator, Plan, Planner, RouteContext, Target};
 use crate::Refusal;
 use crate::analyze::Analysis;
+use crate::plan::query_plan::{CrossShardPlan, check_write};
+use crate::plan::routing::query_planner::keyed;
+use crate::plan::{Operator, Plan, Planner, QueryPlan, RouteContext, Target};
 use crate::statement_flags::is_word;
 use crate::views::reads_reference_table;
 use catalog::{Placement, Table};
@@ -89,16 +89,22 @@ impl<'a> Planner<'a> {
     }
 
     /// Plans the strategies that need no gather; `None` if there are none.
-    fn direct_locks(self, f: &QueryPlan, analysis: Option<&Analysis<'_>>) -> Option<DirectLockPlan> {
+    fn direct_locks(
+        self,
+        f: &QueryPlan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Option<DirectLockPlan> {
         let mut tables = self.names.tables.iter();
-        let is_reference_only = self.can_run_twice() && tables.all(|t| t.placement == Placement::Reference);
+        let is_reference_only =
+            self.can_run_twice() && tables.all(|t| t.placement == Placement::Reference);
         let by_keys = analysis.and_then(|a| self.key_locks(a));
         let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
         let has_limit = has(b"LIMIT") || has(b"FETCH") || has(b"OFFSET") || has(b"ROWNUM");
         let repeatability = match analysis.filter(|a| a.is_understood && a.blocks.len() == 1) {
             None => Repeatability::Uncertain,
             Some(a) if has_limit => {
-                let is_one = is_reference_only && a.instances.len() == 1 && !self.flags.calc_found_rows;
+                let is_one =
+                    is_reference_only && a.instances.len() == 1 && !self.flags.calc_found_rows;
                 match is_one && a.limit_pushdown(0).is_some_and(|first| first.is_total) {
                     true => Repeatability::WithGapLocks,
                     false => Repeatability::Uncertain,

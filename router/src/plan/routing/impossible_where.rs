@@ -25,7 +25,10 @@ impl ImpossibleCondition {
     /// Collects what may exclude all rows of a statement: its LIMIT, and its conditions if all sharded tables
     /// are in the outermost block.
     pub(crate) fn of(a: &Analysis<'_>, flags: StatementFlags) -> Vec<ImpossibleCondition> {
-        let whole = a.queries.first().filter(|q| q.position == QueryPosition::Statement);
+        let whole = a
+            .queries
+            .first()
+            .filter(|q| q.position == QueryPosition::Statement);
         let limit_applies = a.doubt.is_none() && !flags.calc_found_rows && !flags.changes_rows;
         let limit = whole
             .filter(|_| limit_applies)
@@ -62,7 +65,9 @@ impl ImpossibleCondition {
         };
         match self {
             ImpossibleCondition::Always => true,
-            ImpossibleCondition::IfDifferent(a, b) => number(a).zip(number(b)).is_some_and(|(a, b)| a != b),
+            ImpossibleCondition::IfDifferent(a, b) => {
+                number(a).zip(number(b)).is_some_and(|(a, b)| a != b)
+            }
             ImpossibleCondition::IfNoRows(rows) => args.count(rows) == Some(0),
             ImpossibleCondition::IfZero(a) => number(a) == Some(0),
         }
@@ -72,7 +77,9 @@ impl ImpossibleCondition {
 fn condition(a: &Analysis<'_>, e: &Expr) -> Option<ImpossibleCondition> {
     match e {
         Expr::Nested(e) => condition(a, e),
-        Expr::Value(v) if matches!(v.value, Value::Boolean(false)) => Some(ImpossibleCondition::Always),
+        Expr::Value(v) if matches!(v.value, Value::Boolean(false)) => {
+            Some(ImpossibleCondition::Always)
+        }
         Expr::Value(_) => source(a.tokens, e).map(ImpossibleCondition::IfZero),
         Expr::BinaryOp {
             left,

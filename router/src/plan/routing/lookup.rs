@@ -2,13 +2,13 @@
 //! is not the sharding key, and assign every column, including that key (decision 55).
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, BlockKind, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Block, BlockKind};
 use crate::analyze::condition::source;
 use crate::analyze::dml::changed_columns;
 use crate::args::{Args, ValueSource};
 use crate::plan::locking::lock_clause::TableLock;
-use crate::plan::{Access, QueryPlan, KeyedTable, Operator, Plan, Planner, RouteContext, Shards};
-use catalog::{KeyColumn, KeyType, KeyValue, SameName, ShardId, Table, KeyUsage};
+use crate::plan::{Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards};
+use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, ShardId, Table};
 use smallvec::SmallVec;
 use sql::ident::quote_name;
 use sqlparser::ast::{BinaryOperator, Expr};
@@ -80,7 +80,8 @@ impl Planner<'_> {
         let ([block], [_]) = (&a.blocks[..], &a.instances[..]) else {
             return None;
         };
-        let keyed = KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
+        let keyed =
+            KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
         let lock = match block.kind {
             BlockKind::Select(_) => Some((*self.locks_of_instances(a)?.first()?)?),
             _ => None,
@@ -98,7 +99,8 @@ impl Planner<'_> {
             || flags.sets_last_insert_id
             || flags.stored_code;
         // FETCH FIRST ROW ONLY is a LIMIT without a number.
-        let id = unique_id(&keyed.table).filter(|_| !needs_more_than_ok && !self.has_word(b"FETCH"));
+        let id =
+            unique_id(&keyed.table).filter(|_| !needs_more_than_ok && !self.has_word(b"FETCH"));
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
         (!assigned.is_empty() || !ids.is_empty()).then_some(RowLookup {
@@ -163,7 +165,11 @@ fn assigned_keys(
 }
 
 /// The values of `column = value` or `column IN (values)`.
-fn values_of(a: &Analysis<'_>, condition: &AnalyzedExpr<'_>, column: &str) -> Option<Vec<ValueSource>> {
+fn values_of(
+    a: &Analysis<'_>,
+    condition: &AnalyzedExpr<'_>,
+    column: &str,
+) -> Option<Vec<ValueSource>> {
     let is_column = |e: &Expr| {
         let is_name = matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         let name = condition.columns.first().and_then(|c| c.name.last());
@@ -212,7 +218,8 @@ impl RowLookup {
     pub(crate) fn lookup_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
         let session = cx.session;
         // Without gap locks, a shard that lacks the row locks nothing.
-        let takes_needless_locks = !session.no_gap_locks && (self.lock.is_none() || session.keeps_locks);
+        let takes_needless_locks =
+            !session.no_gap_locks && (self.lock.is_none() || session.keeps_locks);
         let is_useful = (takes_needless_locks || !self.assigned.is_empty())
             && !session.locked_tables
             && !matches!(otherwise, Operator::One(_));

@@ -1,12 +1,12 @@
 //! Finds the partitions that one execution of a statement uses. This is for statistics only, so partitions
 //! that cannot be determined are omitted.
 
-use crate::plan::query_plan::{Access, QueryPlan, KeyedTable, Target};
-use crate::plan::dml::insert::{InsertPlan, RowId};
-use crate::plan::{Plan, RouteContext};
 use crate::args::Args;
+use crate::plan::dml::insert::{InsertPlan, RowId};
+use crate::plan::query_plan::{Access, KeyedTable, QueryPlan, Target};
+use crate::plan::{Plan, RouteContext};
 use catalog::SameName;
-use catalog::{GroupId, KeyValue, PartitionId, Sharding, KeyUsage};
+use catalog::{GroupId, KeyUsage, KeyValue, PartitionId, Sharding};
 use smallvec::SmallVec;
 
 /// Maximum number of partitions recorded per statement.
@@ -72,8 +72,8 @@ impl KeyedTable {
         };
         for point in points {
             let key = point.iter().zip(&sharding.key);
-            let key =
-                key.map(|(source, column)| args.key_value(*source, &column.kind, KeyUsage::Compare));
+            let key = key
+                .map(|(source, column)| args.key_value(*source, &column.kind, KeyUsage::Compare));
             match key.collect::<Result<SmallVec<[KeyValue; 2]>, _>>() {
                 Ok(key) => note(sharding, Some(&key), out),
                 Err(_) => return note(sharding, None, out),

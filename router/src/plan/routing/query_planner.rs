@@ -6,18 +6,18 @@ use crate::analyze::calls::Call;
 use crate::analyze::information_schema::SchemaLookup;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::{Analysis, dml};
-use crate::table_references::{CommonPlacement, ReferencedTables};
-use crate::plan::query_plan::{ImpossibleConditions, CrossShardPlan};
-use crate::plan::select::merge::Merge;
-use crate::plan::dml::staged_write::writes_reference;
-use crate::plan::{Access, QueryPlan, KeyedTable, Local, Plan, Planner, Target, no_shards};
 use crate::plan::dml::insert;
-use crate::stored_function::StoredCalls;
+use crate::plan::dml::staged_write::writes_reference;
+use crate::plan::query_plan::{CrossShardPlan, ImpossibleConditions};
+use crate::plan::select::merge::Merge;
+use crate::plan::{Access, KeyedTable, Local, Plan, Planner, QueryPlan, Target, no_shards};
 use crate::statement_flags::{StatementFlags, is_word};
+use crate::stored_function::StoredCalls;
+use crate::table_references::{CommonPlacement, ReferencedTables};
 use catalog::{Placement, ShardId, TableName};
 use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
-use sql::parse::{ParseHazard, ParseError};
+use sql::parse::{ParseError, ParseHazard};
 use sql::{LexMode, Statement, TokenRange};
 
 /// The tokens that the parser can read: the statement without a trailing INTO @variables and locking clause.
@@ -72,14 +72,18 @@ impl Planner<'_> {
                 self.forward(statement, Target::Fixed(s))
             }
             // No catalog table: the database's default shard runs it and reports any error.
-            (_, CommonPlacement::NoTables) => self.forward(statement, Target::Fixed(self.shard_without_tables(statement)?)),
+            (_, CommonPlacement::NoTables) => self.forward(
+                statement,
+                Target::Fixed(self.shard_without_tables(statement)?),
+            ),
             (_, CommonPlacement::Reference) if is_read(statement, self.flags) => {
                 self.forward(statement, self.reference_target())
             }
             (Statement::Load(load), _) => self.staged_load(load)?,
-            (Statement::Explain(_) | Statement::Do, common @ CommonPlacement::DifferentShards(..)) => {
-                self.other(statement, &common)?
-            }
+            (
+                Statement::Explain(_) | Statement::Do,
+                common @ CommonPlacement::DifferentShards(..),
+            ) => self.other(statement, &common)?,
             (_, CommonPlacement::DifferentShards(a, b)) if !parseable(statement) => {
                 return Err(different_shards(&a, &b));
             }
@@ -90,7 +94,9 @@ impl Planner<'_> {
                     (None, _) => Err(other_statement(statement, &common)),
                 };
                 let plan = match statement {
-                    Statement::Query => self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?,
+                    Statement::Query => {
+                        self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?
+                    }
                     _ => self.or_staged(analysis.as_ref(), planned)?,
                 };
                 self.with_lookup(plan, analysis.as_ref())
@@ -102,13 +108,24 @@ impl Planner<'_> {
 
     /// Refuses ROWNUM in cross-shard DML. Under sql_mode ORACLE it looks like a column, and each shard would
     /// count its own rows.
-    fn check_bare_rownum(self, statement: &Statement, common: &CommonPlacement) -> Result<(), Refusal> {
+    fn check_bare_rownum(
+        self,
+        statement: &Statement,
+        common: &CommonPlacement,
+    ) -> Result<(), Refusal> {
         let changes = matches!(
             statement,
             Statement::Insert(_) | Statement::Update | Statement::Delete
         );
-        let is_cross_shard_view = !matches!(common, CommonPlacement::NoTables | CommonPlacement::OneShard(_));
-        match self.ctx.mode.oracle_grammar && changes && is_cross_shard_view && self.has_word(b"ROWNUM") {
+        let is_cross_shard_view = !matches!(
+            common,
+            CommonPlacement::NoTables | CommonPlacement::OneShard(_)
+        );
+        match self.ctx.mode.oracle_grammar
+            && changes
+            && is_cross_shard_view
+            && self.has_word(b"ROWNUM")
+        {
             true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a DML statement".into()))),
             false => Ok(()),
         }
@@ -131,9 +148,7 @@ impl Planner<'_> {
             false => plan,
         };
         match &plan {
-            Plan::Query(f) if f.flags.quoted_session_value => {
-                Err(ReadError::QuotedFunction.into())
-            }
+            Plan::Query(f) if f.flags.quoted_session_value => Err(ReadError::QuotedFunction.into()),
             Plan::Query(f) if f.flags.into_file => Err(ReadError::IntoFile.into()),
             _ => Ok(plan),
         }
@@ -142,11 +157,10 @@ impl Planner<'_> {
     /// Plans a cross-shard statement that is neither a query nor DML. Only EXPLAIN and DO are supported.
     fn other(self, statement: &Statement, common: &CommonPlacement) -> Result<Plan, Refusal> {
         match (statement, common) {
-            (Statement::Explain(at), CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..))
-                if !self.flags.analyzes_dml =>
-            {
-                Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at))))
-            }
+            (
+                Statement::Explain(at),
+                CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..),
+            ) if !self.flags.analyzes_dml => Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at)))),
             (Statement::Do, _) => {
                 let plan = self.do_statement();
                 plan.ok_or_else(|| other_statement(statement, common))
@@ -219,11 +233,20 @@ impl Planner<'_> {
                     } => (tables.clone(), Obstacle::UnshardedTable.to_string()),
                     _ => return Ok(Plan::Query(f)),
                 };
-                let is_sharded_only = matches!(&f.target, Target::Keyed { unsharded_on: None, .. });
-                let merge = analysis.filter(|_| is_sharded_only).and_then(|a| self.merge(a));
+                let is_sharded_only = matches!(
+                    &f.target,
+                    Target::Keyed {
+                        unsharded_on: None,
+                        ..
+                    }
+                );
+                let merge = analysis
+                    .filter(|_| is_sharded_only)
+                    .and_then(|a| self.merge(a));
                 let reduced = analysis.filter(|_| merge.as_ref().is_none_or(Merge::has_formats));
                 let gather = self.gather(keyed, analysis, why);
-                let partial = reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
+                let partial =
+                    reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
                 let cross_shard = Some(Box::new(CrossShardPlan {
                     gather,
                     merge,
@@ -239,7 +262,10 @@ impl Planner<'_> {
             Err(refusal) if refusal.class() == ErrorClass::Unsupported => {
                 let gather = self.gather(Vec::new(), analysis, refusal.to_string());
                 // Such a view can only be gathered, so report why the gather is impossible.
-                let of_view = matches!(refusal.cause(), Cause::Read(ReadError::CrossShardView { .. }));
+                let of_view = matches!(
+                    refusal.cause(),
+                    Cause::Read(ReadError::CrossShardView { .. })
+                );
                 let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
                 let Plan::Query(f) = self.forward(statement, Target::Gathered) else {
                     return Err(no_shards());
@@ -252,7 +278,11 @@ impl Planner<'_> {
 
     /// Routes statements with GET_LOCK and related functions. Named locks exclude other sessions only if all
     /// sessions use the same server, regardless of their database.
-    fn with_named_locks(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+    fn with_named_locks(
+        self,
+        plan: Plan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<Plan, Refusal> {
         if crate::is_used_lock::compared_ids(self.text, self.tokens).is_none() {
             return Err(ReadError::IsUsedLock.into());
         }
@@ -285,7 +315,11 @@ impl Planner<'_> {
     }
 
     /// Adjusts the plan of a statement that also reads information_schema.
-    fn with_information_schema(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+    fn with_information_schema(
+        self,
+        plan: Plan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<Plan, Refusal> {
         let Some(need) = SchemaLookup::of(self.ctx.database, analysis) else {
             return Ok(plan);
         };
@@ -338,7 +372,9 @@ fn access_of(statement: &Statement, flags: StatementFlags) -> Access {
 
 fn other_statement(statement: &Statement, common: &CommonPlacement) -> Refusal {
     let table = match common {
-        CommonPlacement::Sharded(t) | CommonPlacement::DifferentShards(t, _) => format!("table {t}"),
+        CommonPlacement::Sharded(t) | CommonPlacement::DifferentShards(t, _) => {
+            format!("table {t}")
+        }
         _ => "a reference table".to_string(),
     };
     let what = match statement {
@@ -423,7 +459,8 @@ impl Planner<'_> {
         };
         let may_gather = self.flags.named_locks && !self.names.tables.is_empty()
             || self.locked_reference(None).is_some();
-        self.reads_information_schema(statement) || parseable(statement) && (!by_names || may_gather)
+        self.reads_information_schema(statement)
+            || parseable(statement) && (!by_names || may_gather)
     }
 
     /// True if the statement may read information_schema. A DO can only do so in a subquery.
@@ -486,7 +523,10 @@ impl Planner<'_> {
                 if self.flags.writes_user_variables || self.counts_on_one_server() {
                     a.record_obstacle(Obstacle::SessionState);
                 }
-                if matches!(a.doubt, Some(ParseHazard::Assignment | ParseHazard::Grammar)) {
+                if matches!(
+                    a.doubt,
+                    Some(ParseHazard::Assignment | ParseHazard::Grammar)
+                ) {
                     a.record_obstacle(Obstacle::AmbiguousSyntax);
                 }
             }

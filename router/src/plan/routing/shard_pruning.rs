@@ -1,11 +1,11 @@
 //! Shard pruning: which shards may hold rows of a table, given the conditions on its sharding key.
 
-use crate::plan::query_plan::{KeyedTable, Shards};
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::{Args, ValueSource};
+use crate::plan::query_plan::{KeyedTable, Shards};
 use catalog::text::Repertoire;
-use catalog::{KeyType, KeyValue, ShardId, KeyUsage};
+use catalog::{KeyType, KeyUsage, KeyValue, ShardId};
 use smallvec::SmallVec;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Plans cross-shard statements that reference a table which is not in the catalog. Sessions share plans, and
 //! only a session's connection knows whether it has a temporary table of that name.
 
-use crate::plan::{Plan, Planner};
 use crate::Refusal;
+use crate::plan::{Plan, Planner};
 use crate::statement_flags::is_word;
 use catalog::TableName;
 use errors::{Cause, NameError};

@@ -1,11 +1,11 @@
 //! A column or alias may have the same name as a cross-shard view. Such a statement does not read the view,
 //! and is planned as if the view did not exist.
 
-use crate::plan::PlanContext;
 use super::query_planner::body;
 use crate::analyze::Analysis;
-use crate::table_references::ReferencedTables;
+use crate::plan::PlanContext;
 use crate::statement_flags::is_word;
+use crate::table_references::ReferencedTables;
 use crate::views;
 use catalog::Table;
 use sql::{Statement, Token};

@@ -1,11 +1,11 @@
 //! Plans DO with subqueries on sharded tables. It runs on one shard if the keys allow, and otherwise as a
 //! gather.
 
-use crate::plan::query_plan::CrossShardPlan;
 use super::gather::{Gather, ResultUse};
-use crate::plan::{Access, QueryPlan, KeyedTable, Plan, Planner, Target};
 use crate::Refusal;
 use crate::analyze::Analysis;
+use crate::plan::query_plan::CrossShardPlan;
+use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
 use crate::statement_flags::StatementFlags;
 use errors::{Obstacle, ReadError};
 use sql::{Lexed, Statement};
@@ -33,7 +33,12 @@ impl Planner<'_> {
         }
         let (target, keyed) = match self.analyzed(&Statement::Do, &mut a) {
             Ok(Plan::Query(QueryPlan {
-                target: Target::Keyed { tables, unsharded_on, .. },
+                target:
+                    Target::Keyed {
+                        tables,
+                        unsharded_on,
+                        ..
+                    },
                 ..
             })) => {
                 let target = Target::Keyed {
@@ -63,7 +68,11 @@ impl Planner<'_> {
 
     /// Builds a gather with shared locks: as in every statement except SELECT, a server reads the latest rows
     /// and locks them.
-    fn gather_with_shared_locks(self, keyed: Vec<KeyedTable>, a: &Analysis<'_>) -> Result<Gather, Refusal> {
+    fn gather_with_shared_locks(
+        self,
+        keyed: Vec<KeyedTable>,
+        a: &Analysis<'_>,
+    ) -> Result<Gather, Refusal> {
         let why = "its subqueries read several shards".to_string();
         if self.flags.locking {
             let block = "it is a DO with a locking clause; use SELECT".to_string();

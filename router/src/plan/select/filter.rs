@@ -2,7 +2,7 @@
 //! gather fetches fewer rows.
 
 use crate::analyze::predicate_pushdown::{ComparedKind, PushdownPredicate};
-use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
+use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
 use catalog::temporal::DateTime;
 use sql::ident::quote_name;
 use sql::splice::excerpt;

@@ -1,25 +1,25 @@
 //! Plans gathers, the general strategy for cross-shard statements: the rows that a statement may need are
 //! fetched into temporary tables on one shard (the gather shard), and the statement runs there.
 
-pub mod transfer_encoding;
+mod ambiguous_timestamp;
+mod column_pruning;
 pub mod estimate;
 pub mod fetch;
-pub mod locking_limit;
-pub mod reference_row_locks;
+pub mod full_text;
 pub mod key_set;
 pub mod leading_table;
-mod view_locks;
 mod locking;
-pub mod reopen;
+pub mod locking_limit;
 mod partition_clause;
-mod ambiguous_timestamp;
+pub mod reference_row_locks;
+pub mod reopen;
 mod route;
 pub mod schedule;
-pub mod full_text;
-mod column_pruning;
+pub mod transfer_encoding;
+mod view_locks;
 mod view_precision;
 
-pub use route::{GatherTableRoute, GatherRoute};
+pub use route::{GatherRoute, GatherTableRoute};
 pub(in crate::plan) use view_precision::ResultUse;
 
 use crate::Refusal;
@@ -28,24 +28,24 @@ use crate::analyze::block::Block;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
-use crate::table_references::referenced_tables;
 use crate::plan::ddl::steps::shards_of;
 use crate::plan::locking::lock_clause::TableLock;
 use crate::plan::{KeyedTable, PlanContext, Planner};
-use crate::stored_function::StoredCalls;
 use crate::statement_flags::{StatementFlags, is_word};
+use crate::stored_function::StoredCalls;
+use crate::table_references::referenced_tables;
 use crate::views::{self, ViewDependency};
-use transfer_encoding::TransferEncoding;
 use catalog::{Placement, ShardId, Sharding, Table, TableName};
+use column_pruning::UsedNames;
 use errors::ReadError;
 use fetch::TableUses;
+use full_text::FullTextPredicates;
 use leading_table::LeadingPlan;
 use reopen::avoid_reopen;
-use full_text::FullTextPredicates;
 use sql::ident::name_of;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 use std::sync::Arc;
-use column_pruning::UsedNames;
+use transfer_encoding::TransferEncoding;
 
 /// A LIMIT clause that overrides `sql_select_limit`.
 pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
@@ -205,7 +205,11 @@ impl Gather {
 }
 
 /// Plans the gather for a query that fills a new table, as in CREATE TABLE ... SELECT.
-pub fn gather_for_new_table(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Result<Gather, Refusal> {
+pub fn gather_for_new_table(
+    ctx: PlanContext<'_>,
+    text: &[u8],
+    lexed: &Lexed,
+) -> Result<Gather, Refusal> {
     let tokens = &lexed.tokens[..];
     let names = referenced_tables(ctx.catalog, ctx.database, text, tokens);
     let planner = Planner {
@@ -295,8 +299,7 @@ impl Planner<'_> {
             let (why, block) = (gather.why, block.to_string());
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        if let Some(a) = analysis.filter(|_| !flags.locking && !self.flags.writes_user_variables)
-        {
+        if let Some(a) = analysis.filter(|_| !flags.locking && !self.flags.writes_user_variables) {
             let is_plain =
                 |t: &&mut GatherTable| !t.has_computed_columns && t.partitions.is_empty();
             for table in gather.tables.iter_mut().filter(is_plain) {
@@ -319,7 +322,9 @@ impl Planner<'_> {
         let names_key = names.any(|name| words.iter().any(|w| name.eq_ignore_ascii_case(w)));
         let has_window = |b: &Block<'_>| {
             let mut expressions = b.expressions().into_iter();
-            b.instances.len() == 1 && b.outer_block.is_none() && expressions.any(|p| a.properties(p).has_window)
+            b.instances.len() == 1
+                && b.outer_block.is_none()
+                && expressions.any(|p| a.properties(p).has_window)
         };
         let tables: Vec<_> = a.instances.iter().filter(|i| i.table().is_some()).collect();
         a.is_exactly_analyzed()
@@ -363,7 +368,10 @@ impl Planner<'_> {
         for t in &names.tables {
             if !self.is_computed(t) {
                 let uses = analysis.and_then(|a| TableUses::of(a, &links, t, beyond_limit));
-                add_table(&mut tables, self.plan_table(t, &keyed, uses, columns.clone()));
+                add_table(
+                    &mut tables,
+                    self.plan_table(t, &keyed, uses, columns.clone()),
+                );
             }
         }
         for t in &names.tables {
@@ -419,11 +427,7 @@ impl Planner<'_> {
 
     /// Refuses a statement that MySQL cannot run because it opens each temporary table only once. `added` is
     /// the target of an INSERT.
-    pub(crate) fn check_reopen(
-        self,
-        added: Option<&TableName>,
-        why: &str,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn check_reopen(self, added: Option<&TableName>, why: &str) -> Result<(), Refusal> {
         if self.ctx.flavor.mariadb {
             return Ok(());
         }

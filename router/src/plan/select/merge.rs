@@ -3,18 +3,18 @@
 
 mod derived_values;
 mod distinct;
-mod sort_expressions;
-mod planner;
-mod lock_probe;
 mod fold;
 mod group;
 mod having;
+mod local_groups;
+mod lock_probe;
 mod locking_read;
 mod partial_aggregation;
-mod scalar_subquery;
+mod planner;
 mod route;
+mod scalar_subquery;
+mod sort_expressions;
 mod union;
-mod local_groups;
 
 use crate::analyze::Analysis;
 use crate::analyze::comparison::Comparison;
@@ -22,13 +22,13 @@ use crate::args::ValueSource;
 use crate::plan::Planner;
 use sql::TokenRange;
 
+pub use fold::{FoldRoute, FoldedConcat, FoldedDouble, Statistic};
 pub use lock_probe::LockProbe;
-pub use fold::{FoldRoute, FoldedDouble, FoldedConcat, Statistic};
 pub use locking_read::{LockingRead, SortedColumn};
 pub use partial_aggregation::partial_select::PartRoute;
 pub use partial_aggregation::{Partial, PartialRoute};
-pub use scalar_subquery::{ResolveRoute, ScalarSubqueries, SubqueryRoute};
 pub use route::{ColumnAt, HavingCondition, MergeRoute, SortKey};
+pub use scalar_subquery::{ResolveRoute, ScalarSubqueries, SubqueryRoute};
 
 /// A merge plan: how to rewrite a query for the shards and combine their results.
 #[derive(Debug, Clone, PartialEq, Eq)]

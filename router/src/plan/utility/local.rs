@@ -147,7 +147,9 @@ impl Local {
             Local::SetStatement(_) => {
                 "set variables for one statement, on the shard that runs it".into()
             }
-            Local::ExplainOnShard(_) => "run EXPLAIN on the shards that the statement is routed to".into(),
+            Local::ExplainOnShard(_) => {
+                "run EXPLAIN on the shards that the statement is routed to".into()
+            }
             Local::Use(database) => format!("change the current database to {database}"),
             Local::Kill { query, target } => match query {
                 true => format!("kill the running statement of session {target}"),
@@ -165,7 +167,9 @@ impl Local {
             }
             Local::Rule(rule) => describe_rule(rule),
             Local::Account(_) => "update the users in the catalog".into(),
-            Local::Prepare(_) => "prepare a statement, on its single shard or in the session".into(),
+            Local::Prepare(_) => {
+                "prepare a statement, on its single shard or in the session".into()
+            }
             Local::ExecutePrepared => "execute or deallocate a prepared statement".into(),
             Local::ExecuteImmediate(_) => "plan and execute a statement given as a string".into(),
             Local::ShowUnsupported => "read from the error catalog".to_string(),
@@ -173,18 +177,27 @@ impl Local {
             | Local::ShowShardedTables
             | Local::ShowDdlJobs
             | Local::ShowReshardJobs => "read from the catalog".into(),
-            Local::AccountTables(_) => "read the users from the catalog; a shard evaluates the query".into(),
-            Local::VirtualListing(_) => "list virtual tables or their columns; a shard evaluates the \
-                query".into(),
+            Local::AccountTables(_) => {
+                "read the users from the catalog; a shard evaluates the query".into()
+            }
+            Local::VirtualListing(_) => {
+                "list virtual tables or their columns; a shard evaluates the \
+                query"
+                    .into()
+            }
             Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
             Local::ShowGrants { .. } => "read the grants from the catalog".into(),
             Local::ShowProxySessions | Local::ShowProcessList { .. } => {
                 "list the sessions of all proxies".into()
             }
-            Local::ShowTransactionStatus(_) => "query the coordinator shard of the transaction".into(),
+            Local::ShowTransactionStatus(_) => {
+                "query the coordinator shard of the transaction".into()
+            }
             Local::ShowGlobalTransactions => "list the prepared branches of every shard".into(),
             Local::ShowOfShard { what, shard } => format!("query {shard} for its {what}"),
-            Local::ShowStatus { global: true, .. } => "sum the status counters of all shards".into(),
+            Local::ShowStatus { global: true, .. } => {
+                "sum the status counters of all shards".into()
+            }
             Local::ShowStatus { .. } => "sum the status counters of the session".into(),
             Local::ShowProxyStatus => "read the counters of the proxy".into(),
             Local::ShowDiagnostics(_) | Local::GetDiagnostics(_) => {
@@ -243,7 +256,9 @@ pub(crate) fn of(statement: &Statement) -> Plan {
     match statement {
         Statement::Empty => plan(Local::Comment),
         Statement::Flush => plan(Local::Flush),
-        Statement::Transaction(t) if *t == Transaction::Xa => Plan::Refuse(super::server_admin::xa()),
+        Statement::Transaction(t) if *t == Transaction::Xa => {
+            Plan::Refuse(super::server_admin::xa())
+        }
         Statement::Transaction(t) => plan(Local::Transaction(t.clone())),
         Statement::Use(database) => plan(Local::Use(database.clone())),
         &Statement::Kill { query, ref target } => match target.clone() {

@@ -1,8 +1,8 @@
 //! Plans SET and SET STATEMENT. Variables are refused by name only; a server validates the values.
 
-use crate::plan::{Local, Plan, Planner};
 use super::server_admin;
 use crate::Refusal;
+use crate::plan::{Local, Plan, Planner};
 use crate::statement_flags::{StatementFlags, is_word};
 use errors::{PrepareError, SettingError};
 use sql::ident::name_of;
@@ -83,7 +83,13 @@ impl Planner<'_> {
             let next = self.tokens.get(i + 1).map(|t| t.kind);
             t.kind == TokenKind::UserVar && next == Some(TokenKind::Op(Op::Assign))
         };
-        match self.tokens.iter().enumerate().filter(assigns).any(is_evaluated_separately) {
+        match self
+            .tokens
+            .iter()
+            .enumerate()
+            .filter(assigns)
+            .any(is_evaluated_separately)
+        {
             true => Err(SettingError::NestedAssignment),
             false => Ok(()),
         }
@@ -102,7 +108,8 @@ impl Planner<'_> {
         refuse_fixed(sets)?;
         // The values are evaluated on a connection other than the session's.
         let head_flags = StatementFlags::of(self.text, head);
-        let has_effects = head_flags.named_locks || head_flags.last_insert_id || head_flags.last_value;
+        let has_effects =
+            head_flags.named_locks || head_flags.last_insert_id || head_flags.last_value;
         let only = if AFFECT_PARSING.into_iter().any(sets) {
             "variables that do not affect how a statement is parsed"
         } else if AFFECT_CONNECTION.into_iter().any(sets) {

@@ -5,8 +5,8 @@ use crate::Refusal;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::unknown_call;
 use crate::plan::ddl::create_select::{is_unfilled, unfilled};
-use crate::plan::{Access, QueryPlan, ListPlan, Plan, Planner, Target, no_shards};
 use crate::plan::utility::{local, server_admin};
+use crate::plan::{Access, ListPlan, Plan, Planner, QueryPlan, Target, no_shards};
 use crate::statement_flags::is_word;
 use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
@@ -235,7 +235,9 @@ fn others(catalog: &Catalog, db: Option<&str>, default_shard: ShardId) -> Vec<Sh
         .tables
         .iter()
         .filter(|(n, _)| Some(&*n.database) == db);
-    for (_, table) in of_database.filter(|(_, t)| catalog.external_server_of(&t.placement).is_none()) {
+    for (_, table) in
+        of_database.filter(|(_, t)| catalog.external_server_of(&t.placement).is_none())
+    {
         let away = match &table.placement {
             Placement::Single(s) | Placement::View(s) => (*s != default_shard).then_some(*s),
             Placement::Sharded(s) => {

@@ -2,9 +2,9 @@
 //! versioned comments are expanded so that the destination rejects the features it does not support.
 
 use super::CollationMap;
+use crate::collation_weights::charset_of;
 use crate::foreign_key::without_foreign_keys;
 use crate::temp_table::Definition;
-use crate::collation_weights::charset_of;
 use catalog::definition::{Column, TableDefinition};
 use sql::lexer::{Op, TokenKind};
 use sql::literal::unescape;

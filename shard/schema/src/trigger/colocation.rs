@@ -1,6 +1,6 @@
 //! Checks that the other rows a trigger uses are on the same shard as its own row.
 
-use catalog::definition::{TriggerStatement, RowAccess, TableDefinition};
+use catalog::definition::{RowAccess, TableDefinition, TriggerStatement};
 use catalog::{Catalog, KeyColumn, Placement, SameName, Sharding};
 
 /// Checks that each statement either reads a reference table, or uses rows with the trigger row's sharding
@@ -34,7 +34,9 @@ fn check(
     }
     let sharding = match &table.placement {
         Placement::Reference if rows.access == RowAccess::Reads => return Ok(()),
-        Placement::Reference => return Err("a reference table, and would change only one of its copies"),
+        Placement::Reference => {
+            return Err("a reference table, and would change only one of its copies");
+        }
         Placement::Sharded(s) if s.group.id == own.group.id => s,
         _ => return Err("which is neither in its table group nor a reference table"),
     };

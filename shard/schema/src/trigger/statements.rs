@@ -6,7 +6,7 @@
 //! - `SELECT .. [INTO variables] FROM t [WHERE ..]`
 
 use super::Body;
-use catalog::definition::{TriggerStatement, RowAccess};
+use catalog::definition::{RowAccess, TriggerStatement};
 use sql::ident::name_of;
 use sql::{Op, TokenKind};
 use std::ops::Range;
@@ -138,8 +138,10 @@ impl<'a> Statements<'a> {
         for (n, (column, value)) in values.iter().enumerate() {
             // Some SQL modes allow a column to be listed twice.
             values[..n].iter().all(|(c, _)| c != column).then_some(())?;
-            rows.equal
-                .extend(self.trigger_row_column(value).map(|own| (column.clone(), own)));
+            rows.equal.extend(
+                self.trigger_row_column(value)
+                    .map(|own| (column.clone(), own)),
+            );
         }
         at = end;
         if at < tokens.end {
@@ -186,7 +188,11 @@ impl<'a> Statements<'a> {
 
     /// Parses an optional WHERE clause and records the columns that it equates with the trigger row's
     /// columns.
-    fn condition(&mut self, tokens: Range<usize>, mut rows: TriggerStatement) -> Option<TriggerStatement> {
+    fn condition(
+        &mut self,
+        tokens: Range<usize>,
+        mut rows: TriggerStatement,
+    ) -> Option<TriggerStatement> {
         let (mut start, body) = (tokens.start, self.body);
         if tokens.is_empty() {
             return Some(rows);

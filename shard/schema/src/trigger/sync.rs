@@ -1,7 +1,7 @@
 //! Re-creates analyzed triggers on another copy of their table.
 
 use catalog::TableName;
-use catalog::definition::{TriggerAnalysis, Trigger};
+use catalog::definition::{Trigger, TriggerAnalysis};
 use shard::account::Definer;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_name, quote_string};
@@ -29,7 +29,9 @@ pub async fn sync_triggers(
         let sql = format!("DROP TRIGGER IF EXISTS /* {note} */ {database}.{name}");
         conn.run(&sql).await?;
     }
-    let with_text = wanted.iter().filter_map(|t| Some((t, t.analysis.as_ref()?)));
+    let with_text = wanted
+        .iter()
+        .filter_map(|t| Some((t, t.analysis.as_ref()?)));
     let mut new: Vec<(&Trigger, &TriggerAnalysis)> = with_text.collect();
     new.sort_by_key(|(_, analysis)| analysis.order);
     if new.is_empty() {

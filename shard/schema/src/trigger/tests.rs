@@ -1,7 +1,7 @@
 //! Tests of the analysis of trigger bodies.
 
 use super::read;
-use catalog::definition::{TriggerAnalysis, Trigger};
+use catalog::definition::{Trigger, TriggerAnalysis};
 use sql::{Flavor, LexMode};
 
 fn trigger(body: &str) -> Trigger {

@@ -1,10 +1,10 @@
 //! Tests of how prefixes are packed into packets, and what happens to the request when one fails.
 
 use super::*;
+use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::ConnClass;
 use crate::login::LoggedIn;
 use crate::net::NetStream;
-use crate::commands::transaction::{Begin, NextTransaction};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -156,7 +156,8 @@ async fn failed_prefix_stops_query() {
             assert!(server.receives_nothing().await, "{sql}");
         };
         let (response, ()) = tokio::join!(conn.read_response(Expect::Result), serve);
-        let failed = matches!(response, Err(ShardError::Server { ref err, .. }) if err.code == 1064);
+        let failed =
+            matches!(response, Err(ShardError::Server { ref err, .. }) if err.code == 1064);
         assert!(failed && conn.dirty, "{sql}: {response:?}");
         assert!(conn.settings.is_empty() && conn.database.is_none());
     }
@@ -229,7 +230,10 @@ async fn setting_with_semicolon_disables_multi_statements() {
     let serve = async {
         assert_eq!(server.command().await, (0x1b, vec![1, 0]));
         assert_eq!(server.query().await, "SET @`x` = '; DROP TABLE t; -- '");
-        assert!(server.receives_nothing().await, "the statement was sent before the prefix was confirmed");
+        assert!(
+            server.receives_nothing().await,
+            "the statement was sent before the prefix was confirmed"
+        );
         server.ok(1, 0).await;
         server.ok(1, 0).await;
         assert_eq!(server.query().await, "SELECT 1");

@@ -1,9 +1,9 @@
 //! Loses or stalls a proxy, a shard or a message at each step of COMMIT. The shards must agree with each
 //! other and with the outcomes reported to clients.
 
-use super::testbed::Testbed;
 use super::fault_injector::{FaultAction, FaultRule};
 use super::rounds;
+use super::testbed::Testbed;
 use crate::harness::cluster::{connect_as, error_of};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -114,7 +114,10 @@ impl Testbed {
         let lost: Vec<_> = outcomes.committed.difference(one).collect();
         assert!(lost.is_empty(), "{what}: acknowledged and lost: {lost:?}");
         let phantom: Vec<_> = outcomes.refused.intersection(one).collect();
-        assert!(phantom.is_empty(), "{what}: refused but applied: {phantom:?}");
+        assert!(
+            phantom.is_empty(),
+            "{what}: refused but applied: {phantom:?}"
+        );
         outcomes.committed.len()
     }
 }
@@ -143,7 +146,16 @@ async fn lose_at_each_step(mut bed: Testbed) {
                     _ => FaultAction::KillAfter(pid),
                 };
                 let after = after(text, round);
-                acknowledged += bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
+                acknowledged += bed
+                    .run_faults(
+                        proxy.port,
+                        [FaultRule {
+                            text,
+                            after,
+                            action,
+                        }],
+                    )
+                    .await;
                 if which >= 2 {
                     proxy = bed.proxy();
                 }
@@ -206,7 +218,15 @@ async fn inject_on_three_shards(mut bed: Testbed) {
             // Two rounds cover every fault at every step.
             for which in (0..6).filter(|which| (which + step + round) % 2 == 0) {
                 let (action, after) = (Testbed::fault(which, &proxy), after(text, round + which));
-                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
+                bed.run_faults(
+                    proxy.port,
+                    [FaultRule {
+                        text,
+                        after,
+                        action,
+                    }],
+                )
+                .await;
                 if which < 2 {
                     proxy = bed.proxy();
                 }
@@ -232,7 +252,15 @@ async fn kill_a_shard_at_each_step(mut bed: Testbed) {
         for text in bed.steps() {
             for action in [FaultAction::KillServerBefore, FaultAction::KillServerAfter] {
                 let after = after(text, round);
-                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
+                bed.run_faults(
+                    proxy.port,
+                    [FaultRule {
+                        text,
+                        after,
+                        action,
+                    }],
+                )
+                .await;
             }
         }
     }
@@ -264,7 +292,15 @@ async fn stall_at_each_step(mut bed: Testbed) {
             ];
             for action in acts {
                 let after = after(text, round);
-                bed.run_faults(proxy.port, [FaultRule { text, after, action }]).await;
+                bed.run_faults(
+                    proxy.port,
+                    [FaultRule {
+                        text,
+                        after,
+                        action,
+                    }],
+                )
+                .await;
             }
         }
     }
@@ -305,8 +341,18 @@ async fn inject_during_recovery(mut bed: Testbed) {
                 _ => FaultAction::Cut(Duration::from_secs(1)),
             };
             let (text, after, action) = ("'aborted'", 0, then);
-            bed.run_faults(victim.port, [first, FaultRule { text, after, action }])
-                .await;
+            bed.run_faults(
+                victim.port,
+                [
+                    first,
+                    FaultRule {
+                        text,
+                        after,
+                        action,
+                    },
+                ],
+            )
+            .await;
         }
     }
     bed.cluster.stop();

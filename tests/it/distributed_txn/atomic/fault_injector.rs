@@ -36,7 +36,10 @@ pub enum FaultAction {
 impl FaultAction {
     /// Whether the server must be restarted afterwards.
     pub fn kills_server(self) -> bool {
-        matches!(self, FaultAction::KillServerBefore | FaultAction::KillServerAfter)
+        matches!(
+            self,
+            FaultAction::KillServerBefore | FaultAction::KillServerAfter
+        )
     }
 }
 
@@ -216,7 +219,12 @@ impl Relay {
                 tokio::time::sleep(time).await;
                 signal("-CONT", pid);
             }
-            Some(FaultAction::LoseResponse | FaultAction::KillAfter(_) | FaultAction::KillServerAfter) | None => {}
+            Some(
+                FaultAction::LoseResponse
+                | FaultAction::KillAfter(_)
+                | FaultAction::KillServerAfter,
+            )
+            | None => {}
         }
         true
     }

@@ -203,8 +203,16 @@ impl History<'_> {
         let kinds: [(&str, &[Dep], &[Dep]); 4] = [
             ("G0", &[Dep::WriteWrite], &[Dep::WriteWrite]),
             ("G1c", &[Dep::WriteRead], &[Dep::WriteWrite, Dep::WriteRead]),
-            ("G-single", &[Dep::ReadWrite], &[Dep::WriteWrite, Dep::WriteRead]),
-            ("G2", &[Dep::ReadWrite], &[Dep::WriteWrite, Dep::WriteRead, Dep::ReadWrite]),
+            (
+                "G-single",
+                &[Dep::ReadWrite],
+                &[Dep::WriteWrite, Dep::WriteRead],
+            ),
+            (
+                "G2",
+                &[Dep::ReadWrite],
+                &[Dep::WriteWrite, Dep::WriteRead, Dep::ReadWrite],
+            ),
         ];
         for (name, closes, others) in kinds {
             let cycle = (0..self.edges.len()).find_map(|a| {

@@ -137,7 +137,10 @@ impl Ledger {
         };
         let done = tokio::time::timeout(TIMEOUT, attempts).await;
         let mode = self.mode;
-        assert!(done.is_ok(), "{mode}: account {n} is still locked: {last:?}");
+        assert!(
+            done.is_ok(),
+            "{mode}: account {n} is still locked: {last:?}"
+        );
     }
 
     /// Returns a shard's transfers once all are resolved. No client may be running.
@@ -186,7 +189,10 @@ impl Ledger {
         let lost = &*self.committed.lock().unwrap() - &applied;
         assert!(lost.is_empty(), "{what}: acknowledged and lost: {lost:?}");
         let phantom = &*self.refused.lock().unwrap() & &applied;
-        assert!(phantom.is_empty(), "{what}: refused but applied: {phantom:?}");
+        assert!(
+            phantom.is_empty(),
+            "{what}: refused but applied: {phantom:?}"
+        );
         applied
     }
 }

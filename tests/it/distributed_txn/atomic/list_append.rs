@@ -2,10 +2,10 @@
 //! history must be serializable. Without XA this holds only after removing values that were never committed,
 //! since other transactions may have read them and appended after them.
 
-use super::testbed::log_in;
-use super::history_checker::{End, Lists, Op, Txn, anomalies};
 use super::commit_faults::after;
-use super::{Testbed, FaultRule, edn, rounds};
+use super::history_checker::{End, Lists, Op, Txn, anomalies};
+use super::testbed::log_in;
+use super::{FaultRule, Testbed, edn, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::collections::BTreeSet;
@@ -127,10 +127,25 @@ async fn append(mut bed: Testbed) {
         let text = bed.steps()[round as usize % 3];
         let after = after(text, round % 2);
         let clients = (0..CLIENTS).map(|n| {
-            let port = if n % 2 == 0 { victim.port } else { survivor.port };
+            let port = if n % 2 == 0 {
+                victim.port
+            } else {
+                survivor.port
+            };
             client(port, u64::from(round) * CLIENTS + n + 1)
         });
-        history.extend(bed.run(FaultRule { text, after, action }, clients).await.concat());
+        history.extend(
+            bed.run(
+                FaultRule {
+                    text,
+                    after,
+                    action,
+                },
+                clients,
+            )
+            .await
+            .concat(),
+        );
     }
     let rows = bed.rows("lists").await;
     let lists: Lists = rows.into_iter().map(|(k, v)| (k, list(&v))).collect();

@@ -5,17 +5,17 @@
 
 mod namespace;
 
+use super::ledger::{Ledger, LoginInfo, TIMEOUT};
 use super::testbed::Testbed;
 use super::wait_for;
-use super::ledger::{LoginInfo, Ledger, TIMEOUT};
 use crate::distributed_txn::coordinator_abort::MODES;
 use crate::harness::cluster::connect;
 use crate::harness::configured::ProxyProcess;
-use crate::schema_change::stored_objects::run;
 use crate::operation::shardctl::ctl_ok;
-use namespace::{REMOTE, Link, Links, Direction};
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use namespace::{Direction, Link, Links, REMOTE};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -106,7 +106,9 @@ impl Scenario {
             let ledger = Ledger::new(&bed, mode).await;
             // Create the triggers on both shards while the tables are not in use.
             for n in BUSY {
-                ledger.retry_transfer(&mut ledger.log_in(local).await, n).await;
+                ledger
+                    .retry_transfer(&mut ledger.log_in(local).await, n)
+                    .await;
             }
             ledgers.push(ledger);
         }
@@ -171,7 +173,8 @@ impl Scenario {
         for direction in [Direction::FromRemote, Direction::ToRemote] {
             match (fault, direction) {
                 (NetworkFault::Slow, _) => self.links.slow_down(Link::Shards, direction),
-                (NetworkFault::RequestsLost, Direction::ToRemote) | (NetworkFault::ResponsesLost, Direction::FromRemote) => {}
+                (NetworkFault::RequestsLost, Direction::ToRemote)
+                | (NetworkFault::ResponsesLost, Direction::FromRemote) => {}
                 _ => self.links.cut(Link::Shards, direction),
             }
         }

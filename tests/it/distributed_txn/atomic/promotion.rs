@@ -3,10 +3,10 @@
 use super::testbed::{Testbed, log_in};
 use super::{FaultAction, FaultRule, wait_for};
 use crate::harness::cluster::{connect, error_of};
-use crate::schema_change::stored_objects::run;
 use crate::harness::replica::{Replica, position};
-use crate::operation::shardctl::ctl_at;
 use crate::harness::wait::eventually;
+use crate::operation::shardctl::ctl_at;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

@@ -1,9 +1,9 @@
 //! An interrupted COMMIT is completed: before the response if its proxy survives, otherwise by another proxy.
 //! The time this takes is printed (`--nocapture`) but not asserted.
 
-use super::testbed::{log_in, in_doubt_branches};
 use super::commit_faults::transaction;
-use super::{FaultAction, Testbed, RECOVERY_TIMEOUT, FaultRule, rounds};
+use super::testbed::{in_doubt_branches, log_in};
+use super::{FaultAction, FaultRule, RECOVERY_TIMEOUT, Testbed, rounds};
 use crate::operation::admin_api::get;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -17,11 +17,21 @@ async fn kill_and_wait(bed: &mut Testbed, text: &'static str) -> Duration {
     bed.tx += 3;
     transaction(&mut c, &bed.keys, bed.tx + 1).await.unwrap();
     let (after, action) = (0, FaultAction::KillAfter(victim.pid()));
-    bed.faults.arm([FaultRule { text, after, action }]);
+    bed.faults.arm([FaultRule {
+        text,
+        after,
+        action,
+    }]);
     assert!(transaction(&mut c, &bed.keys, bed.tx + 2).await.is_err());
     let died = Instant::now();
-    while !in_doubt_branches(&mut bed.direct[1], "TRUE").await.is_empty() {
-        assert!(died.elapsed() < RECOVERY_TIMEOUT, "a branch is still in doubt");
+    while !in_doubt_branches(&mut bed.direct[1], "TRUE")
+        .await
+        .is_empty()
+    {
+        assert!(
+            died.elapsed() < RECOVERY_TIMEOUT,
+            "a branch is still in doubt"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let took = died.elapsed();

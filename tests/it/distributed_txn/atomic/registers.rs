@@ -3,10 +3,10 @@
 //! write records the value that it replaced, so the write order is known, and no operation may see an older
 //! value than one that finished before it started.
 
-use super::testbed::log_in;
-use super::history_checker::End;
 use super::commit_faults::after;
-use super::{Testbed, FaultRule, rounds};
+use super::history_checker::End;
+use super::testbed::log_in;
+use super::{FaultRule, Testbed, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use std::collections::BTreeMap;
@@ -156,7 +156,18 @@ async fn replace_and_read(mut bed: Testbed) {
                 let ports = [victim.port, survivor.port];
                 let clients = (number..number + CLIENTS)
                     .map(|n| client(ports[n as usize % 2], keys.clone(), n));
-                history.extend(bed.run(FaultRule { text, after, action }, clients).await.concat());
+                history.extend(
+                    bed.run(
+                        FaultRule {
+                            text,
+                            after,
+                            action,
+                        },
+                        clients,
+                    )
+                    .await
+                    .concat(),
+                );
                 number += CLIENTS;
                 if which < 2 {
                     victim = bed.proxy();

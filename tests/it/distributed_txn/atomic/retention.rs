@@ -1,13 +1,13 @@
 //! Decision records and undo logs are purged, but never while recovery may still need them. A branch whose
 //! decision is gone would be undone even though its coordinator has committed.
 
-use super::testbed::{FAST_RECOVERY, log_in};
 use super::commit_faults::transaction;
-use super::{FaultAction, Testbed, RECOVERY_TIMEOUT, FaultRule, wait_for};
-use crate::harness::cluster::connect;
-use crate::schema_change::stored_objects::run;
+use super::testbed::{FAST_RECOVERY, log_in};
+use super::{FaultAction, FaultRule, RECOVERY_TIMEOUT, Testbed, wait_for};
 use crate::distributed_txn::undo::fixture::Account;
+use crate::harness::cluster::connect;
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
@@ -16,7 +16,10 @@ use std::time::{Duration, Instant};
 const RETENTION: Duration = Duration::from_secs(2);
 
 fn short_retention() -> String {
-    format!("{FAST_RECOVERY}decision_retention_s = {}\n", RETENTION.as_secs())
+    format!(
+        "{FAST_RECOVERY}decision_retention_s = {}\n",
+        RETENTION.as_secs()
+    )
 }
 
 /// Builds the id of a transaction from 1970 whose coordinator is the first shard. Ids ascend with `n`.
@@ -85,7 +88,10 @@ async fn decisions_are_retained_while_a_shard_may_hide_a_branch() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_purged_when_no_branch_needs_them() {
     let mut bed = Testbed::new("retention", "xa").await;
-    let (proxy, mut coordinator) = (bed.proxy_with(&short_retention()), connect(bed.ports[0]).await);
+    let (proxy, mut coordinator) = (
+        bed.proxy_with(&short_retention()),
+        connect(bed.ports[0]).await,
+    );
     insert_decision(&mut coordinator, 5, "committed", 0).await;
     let branch = prepared(&bed, 5).await;
     // Decisions 1 and 2 are purged, which proves that the purge has run. Abort records are retained for a
@@ -120,13 +126,21 @@ impl Testbed {
 }
 
 /// The branches that a proxy listed before it was frozen say nothing about branches prepared since.
-async fn frozen_proxy_purges_no_new_decision(bed: &mut Testbed, coordinator: &mut Conn, proxy: i32) {
+async fn frozen_proxy_purges_no_new_decision(
+    bed: &mut Testbed,
+    coordinator: &mut Conn,
+    proxy: i32,
+) {
     let (text, after, action) = (
         "DELETE FROM shardwright_sys.branch",
         0,
         FaultAction::Freeze(proxy, 3 * RETENTION),
     );
-    bed.faults.arm([FaultRule { text, after, action }]);
+    bed.faults.arm([FaultRule {
+        text,
+        after,
+        action,
+    }]);
     assert!(bed.faults.fired(RECOVERY_TIMEOUT).await);
     insert_decision(coordinator, 7, "committed", 0).await;
     let branch = prepared(bed, 7).await;
@@ -140,7 +154,10 @@ async fn frozen_proxy_purges_no_new_decision(bed: &mut Testbed, coordinator: &mu
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undo_logs_and_decisions_are_purged_without_xa() {
     let mut bed = Testbed::new("forgetting", "compensating").await;
-    let (other, proxy) = (bed.proxy_with(&short_retention()), bed.proxy_with(&short_retention()));
+    let (other, proxy) = (
+        bed.proxy_with(&short_retention()),
+        bed.proxy_with(&short_retention()),
+    );
     let mut c = log_in(proxy.port).await.unwrap();
     transaction(&mut c, &bed.keys, 1).await.unwrap();
     abandoned_undo_records_are_purged(&mut bed).await;
@@ -156,7 +173,10 @@ async fn undo_logs_and_decisions_are_purged_without_xa() {
     };
     bed.faults.arm([
         rule("'committed', SYSDATE", FaultAction::LoseResponse),
-        rule("'aborted', SYSDATE", FaultAction::Freeze(proxy.pid(), 4 * RETENTION)),
+        rule(
+            "'aborted', SYSDATE",
+            FaultAction::Freeze(proxy.pid(), 4 * RETENTION),
+        ),
     ]);
     match transaction(&mut c, &bed.keys, 2).await {
         Ok(()) => {}

@@ -1,12 +1,12 @@
 //! How MariaDB treats a COMMIT that waits for a semi-synchronous replica. This is why the proxy never takes a
 //! KILL or a crash to mean "rolled back", and queries the coordinator instead.
 
-use super::wait_for;
 use super::server_assumptions::{has, session};
-use crate::harness::cluster::{Cluster, connect, try_connect};
+use super::wait_for;
 use crate::fault::shard_crash::ShardProcess;
-use crate::schema_change::stored_objects::run;
+use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
 pub(super) const WAITING: &str =
@@ -34,7 +34,9 @@ async fn unacknowledged(port: u16, id: u32) -> u32 {
 async fn survives_crash(cluster: &Cluster, id: u32, options: &[&str]) -> bool {
     let port = cluster.shard_port;
     unacknowledged(port, id).await;
-    ShardProcess::of(cluster, "s1").with(options).kill_and_start();
+    ShardProcess::of(cluster, "s1")
+        .with(options)
+        .kill_and_start();
     eventually("the server has restarted", async || {
         try_connect(port, "root", "").await.is_ok()
     })

@@ -3,10 +3,10 @@
 //! broken assumption.
 
 use super::{RECOVERY_TIMEOUT, wait_for};
-use crate::harness::cluster::{Cluster, connect, connect_as, error_of, try_connect};
 use crate::fault::shard_crash::ShardProcess;
-use crate::schema_change::stored_objects::run;
+use crate::harness::cluster::{Cluster, connect, connect_as, error_of, try_connect};
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 use std::time::{Duration, Instant};

@@ -1,20 +1,20 @@
-//! Injects faults at every step listed in `tests/it/distributed_txn/atomic/steps/fault_points.rs`, many per server lifetime: a lost message, a
-//! killed proxy or a killed server. Only one proxy runs at a time, so the proxy that dies is the one that
-//! reached the step, and its successor recovers. `--show-output` prints the outcomes and the time from each
-//! fault until the shards agree, measured with short recovery settings and including the restart of the
-//! killed process.
+//! Injects faults at every step listed in `tests/it/distributed_txn/atomic/steps/fault_points.rs`, many per
+//! server lifetime: a lost message, a killed proxy or a killed server. Only one proxy runs at a time, so the
+//! proxy that dies is the one that reached the step, and its successor recovers. `--show-output` prints the
+//! outcomes and the time from each fault until the shards agree, measured with short recovery settings and
+//! including the restart of the killed process.
 
 mod fault_points;
 
-use super::testbed::{Testbed, in_doubt_branches};
 use super::ledger::{Ledger, TIMEOUT, wait_for_purge};
+use super::testbed::{Testbed, in_doubt_branches};
 use super::{FaultAction, FaultRule, wait_for};
 use crate::harness::configured::ProxyProcess;
 use crate::schema_change::stored_objects::run;
+use fault_points::{Moment, Outcome, Setup, Step};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
-use fault_points::{Setup, Moment, Outcome, Step};
 
 /// Number of injections at a step within which its expected outcome must occur. In some, recovery may act
 /// first.
@@ -162,7 +162,10 @@ impl Rig {
             // Until the proxy has reconnected to a restarted server, it reports that the branch is still in
             // doubt.
             let result = c.query_drop(&undo).await;
-            if in_doubt_branches(&mut self.bed.direct[1], "TRUE").await.is_empty() {
+            if in_doubt_branches(&mut self.bed.direct[1], "TRUE")
+                .await
+                .is_empty()
+            {
                 return;
             }
             assert!(Instant::now() < until, "{result:?}");
@@ -289,7 +292,9 @@ async fn inject_at(name: &str, mode: &'static str, steps: &[Step]) -> Rig {
         let is_expected = done.iter().any(|i| i.outcome == step.outcome);
         assert!(is_expected, "{step:?} never has the expected outcome");
     }
-    println!("No transaction is partial, acknowledged but lost, refused but applied, or applied twice.");
+    println!(
+        "No transaction is partial, acknowledged but lost, refused but applied, or applied twice."
+    );
     rig
 }
 

@@ -1,14 +1,14 @@
 //! Testbed for fault tests: shards behind fault-injecting relays, a metadata service, and proxies that can be
 //! started and killed.
 
-use super::fault_injector::{FaultAction, FaultRule, FaultInjector};
+use super::fault_injector::{FaultAction, FaultInjector, FaultRule};
 use super::{IN_FLIGHT, RECOVERY_TIMEOUT};
-use crate::harness::cluster::{Cluster, connect_as, try_connect};
-use crate::harness::configured::{ProxyProcess, Netns, servers_of, verifiers};
 use crate::fault::shard_crash::ShardProcess;
+use crate::harness::cluster::{Cluster, connect_as, try_connect};
+use crate::harness::configured::{Netns, ProxyProcess, servers_of, verifiers};
 use crate::harness::temp_dir::TestDir;
-use crate::operation::shardctl::json;
 use crate::harness::wait::{DEADLINE, eventually};
+use crate::operation::shardctl::json;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::collections::BTreeSet;
@@ -64,7 +64,12 @@ impl Testbed {
     }
 
     /// Like [`Self::with`], but the proxies connect to the servers directly, so no fault rule ever fires.
-    pub async fn without_relays(name: &str, mode: &'static str, shards: u16, more: &[&str]) -> Testbed {
+    pub async fn without_relays(
+        name: &str,
+        mode: &'static str,
+        shards: u16,
+        more: &[&str],
+    ) -> Testbed {
         let cluster = Cluster::start(name, shards, &[&["--meta", "1"], more].concat());
         let (faults, mut direct) = (FaultInjector::default(), Vec::new());
         let mut c = crate::harness::cluster::connect(cluster.port).await;
@@ -183,7 +188,10 @@ impl Testbed {
         self.faults.arm([rule]);
         let clients: Vec<_> = clients.map(tokio::spawn).collect();
         // A fault that never fires would test nothing.
-        assert!(self.faults.fired(RECOVERY_TIMEOUT).await, "{what} did not fire");
+        assert!(
+            self.faults.fired(RECOVERY_TIMEOUT).await,
+            "{what} did not fire"
+        );
         if action.kills_server() {
             self.start_dead_servers().await;
         }
@@ -221,7 +229,10 @@ impl Testbed {
             for shard in &mut self.direct {
                 let left = in_doubt_branches(shard, provisional).await;
                 if !left.is_empty() {
-                    assert!(Instant::now() < until, "branches are still in doubt: {left:?}");
+                    assert!(
+                        Instant::now() < until,
+                        "branches are still in doubt: {left:?}"
+                    );
                     quiet_since = Instant::now();
                 }
             }

@@ -2,10 +2,10 @@
 //! each round the consistency conditions of the standard (clause 3.3.2) must hold, and so must sums across
 //! the shards.
 
+use super::commit_faults::after;
 use super::list_append::Xorshift;
 use super::testbed::log_in;
-use super::commit_faults::after;
-use super::{FaultAction, Testbed, FaultRule, rounds};
+use super::{FaultAction, FaultRule, Testbed, rounds};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 
@@ -187,12 +187,28 @@ async fn order_and_pay(mut bed: Testbed) {
             2 => FaultAction::KillAfter(victim.pid()),
             _ => FaultAction::KillServerBefore,
         };
-        let (what, after) = (format!("round {round}: {text} {action:?}"), after(text, round));
+        let (what, after) = (
+            format!("round {round}: {text} {action:?}"),
+            after(text, round),
+        );
         let clients = (0..CLIENTS).map(|n| {
-            let port = if n % 2 == 0 { victim.port } else { survivor.port };
+            let port = if n % 2 == 0 {
+                victim.port
+            } else {
+                survivor.port
+            };
             client(port, u64::from(round) * CLIENTS + n)
         });
-        let of_each = bed.run(FaultRule { text, after, action }, clients).await;
+        let of_each = bed
+            .run(
+                FaultRule {
+                    text,
+                    after,
+                    action,
+                },
+                clients,
+            )
+            .await;
         committed += of_each.iter().sum::<u32>();
         assert_consistent(&mut bed, &what).await;
     }

@@ -2,7 +2,7 @@
 //! are killed. The total must stay constant, and no branch may need manual resolution.
 
 use super::testbed::log_in;
-use super::{Testbed, FaultRule, rounds};
+use super::{FaultRule, Testbed, rounds};
 use mysql_async::prelude::Queryable;
 use std::time::Instant;
 
@@ -50,7 +50,9 @@ async fn money(bed: &mut Testbed) -> i64 {
 }
 
 async fn transfer(mut bed: Testbed, rounds: u32) {
-    let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {INITIAL_BALANCE})")).collect();
+    let rows: Vec<String> = (0..ACCOUNTS)
+        .map(|id| format!("({id}, {INITIAL_BALANCE})"))
+        .collect();
     let table = "CREATE TABLE accounts (id INT PRIMARY KEY, money BIGINT) SHARD BY HASH (id)";
     let fill = format!("INSERT INTO accounts VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
@@ -64,7 +66,15 @@ async fn transfer(mut bed: Testbed, rounds: u32) {
                 let after = 3 + (round * 5 + which) % 13;
                 let clients =
                     (0..CLIENTS).map(|n| client([victim.port, survivor.port][n as usize % 2], n));
-                bed.run(FaultRule { text, after, action }, clients).await;
+                bed.run(
+                    FaultRule {
+                        text,
+                        after,
+                        action,
+                    },
+                    clients,
+                )
+                .await;
                 let began = Instant::now();
                 let money = money(&mut bed).await;
                 assert_eq!(money, INITIAL_BALANCE * ACCOUNTS as i64, "{what}");

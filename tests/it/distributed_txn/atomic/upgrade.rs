@@ -37,7 +37,10 @@ async fn tables_of_the_first_version_are_upgraded_with_a_transaction_in_doubt() 
     let current = system_schema(&mut coordinator).await;
     // Simulate an interrupted upgrade on the second shard: it has some of the later tables.
     for (shard, later) in [
-        (&mut coordinator, "reshard, provisional, imaged, owner, place"),
+        (
+            &mut coordinator,
+            "reshard, provisional, imaged, owner, place",
+        ),
         (&mut second, "imaged, owner, place"),
     ] {
         let drop = format!("DROP TABLE {later}");

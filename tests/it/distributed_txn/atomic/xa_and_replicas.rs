@@ -3,13 +3,13 @@
 //! replica holds a statement at exactly that point. If this test fails with a new server version, the refusal
 //! may be lifted.
 
-use super::server_assumptions::{has, session};
 use super::semi_sync::{LOSSLESS, WAITING};
+use super::server_assumptions::{has, session};
 use super::{RECOVERY_TIMEOUT, wait_for};
-use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::fault::shard_crash::ShardProcess;
-use crate::schema_change::stored_objects::run;
+use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use std::time::{Duration, Instant};
@@ -43,7 +43,10 @@ async fn replication_error(replica: &mut Conn) -> u32 {
     loop {
         let status: Option<Row> = replica.query_first("SHOW SLAVE STATUS").await.unwrap();
         match status.as_ref().unwrap().get("Last_SQL_Errno").unwrap() {
-            0 => assert!(Instant::now() < until, "replication has not stopped: {status:?}"),
+            0 => assert!(
+                Instant::now() < until,
+                "replication has not stopped: {status:?}"
+            ),
             code => return code,
         }
         tokio::time::sleep(Duration::from_millis(50)).await;

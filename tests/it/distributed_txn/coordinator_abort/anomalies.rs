@@ -2,11 +2,11 @@
 //! participant's commit and the coordinator's, mode `compensating` blocks writers on the participant, but not
 //! readers.
 
-use super::{MODES, direct, cluster, abort_commit, two_sessions};
-use crate::harness::cluster::error_of;
-use crate::schema_change::stored_objects::run;
+use super::{MODES, abort_commit, cluster, direct, two_sessions};
 use crate::distributed_txn::undo::fixture::delete_lock_records;
+use crate::harness::cluster::error_of;
 use crate::harness::wait::DEADLINE;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};

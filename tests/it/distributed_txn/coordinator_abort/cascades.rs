@@ -1,8 +1,8 @@
 //! Global row locks along multi-level foreign key cascades.
 
-use super::foreign_keys::{BEGIN_S1, FkFixture, fixture_with, assert_blocked_in};
+use super::foreign_keys::{BEGIN_S1, FkFixture, assert_blocked_in, fixture_with};
 use super::global_row_lock::WAITING;
-use super::{direct, abort_commit, block_decision};
+use super::{abort_commit, block_decision, direct};
 use crate::distributed_txn::atomic::wait_for;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;

@@ -1,10 +1,10 @@
 //! Condition handlers in stored programs cannot get a write past a global row lock.
 
-use super::foreign_keys::{BEGIN_S1, fixture_with};
 use super::abort_commit;
+use super::foreign_keys::{BEGIN_S1, fixture_with};
+use crate::distributed_txn::undo::fixture::contents;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::contents;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]

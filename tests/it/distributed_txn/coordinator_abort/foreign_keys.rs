@@ -2,11 +2,11 @@
 //! prevent an undo.
 
 use super::global_row_lock::{WAITING, new_session};
-use super::{direct, abort_commit, two_sessions, block_decision};
+use super::{abort_commit, block_decision, direct, two_sessions};
 use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::sync::{Mutex, MutexGuard};
@@ -59,7 +59,10 @@ async fn assert_blocked(cases: &[(&str, &str)]) {
 
 /// For each `(change, write)`, asserts that `write` is blocked while `change` is in doubt, and that `change`
 /// is then undone completely.
-pub(super) async fn assert_blocked_in(([mut a, mut b, mut second], _alone): FkFixture, cases: &[(&str, &str)]) {
+pub(super) async fn assert_blocked_in(
+    ([mut a, mut b, mut second], _alone): FkFixture,
+    cases: &[(&str, &str)],
+) {
     let before = contents(&mut second).await;
     for (change, write) in cases {
         // Create the lock tables now: an older snapshot could not use them.

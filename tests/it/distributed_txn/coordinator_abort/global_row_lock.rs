@@ -1,11 +1,11 @@
 //! Global row locks in mode `compensating`: no session can change a row whose last change may still be
 //! undone.
 
-use super::{direct, cluster, abort_commit, two_sessions, block_decision};
+use super::{abort_commit, block_decision, cluster, direct, two_sessions};
 use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
 use crate::harness::cluster::{connect, error_of};
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;

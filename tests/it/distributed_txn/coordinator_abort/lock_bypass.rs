@@ -3,10 +3,10 @@
 
 use super::two_sessions_at;
 use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::undo::fixture::lock_table_of;
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::configured::servers_of;
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::lock_table_of;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 

@@ -1,11 +1,11 @@
 //! No session variable lets a write bypass a global row lock or makes the proxy's internal statements fail.
 
+use super::abort_commit;
 use super::cascades::shop;
 use super::foreign_keys::{BEGIN_S1, fixture_with};
-use super::abort_commit;
+use crate::distributed_txn::undo::fixture::contents;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::contents;
 use mysql_async::prelude::Queryable;
 
 const STRICTEST: &str = "SET max_join_size = 1, sql_select_limit = 0, sql_safe_updates = 1, \

@@ -1,10 +1,10 @@
 //! In mode `compensating`, every kind of write is undone if the coordinator aborts and persists if it
 //! commits.
 
-use super::{direct, abort_commit, two_sessions};
+use super::{abort_commit, direct, two_sessions};
+use crate::distributed_txn::undo::fixture::{contents, delete_lock_records};
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
-use crate::distributed_txn::undo::fixture::{contents, delete_lock_records};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -34,7 +34,10 @@ async fn abort_then_commit(c: &mut Conn, sql: &str) {
     crate::distributed_txn::atomic::wait_for(&mut shards[1], &waiting, 0).await;
     assert!(provisional != before[1], "{sql}: there was nothing to undo");
     for (shard, before) in shards.iter_mut().zip(&before) {
-        assert!(contents(shard).await == *before, "{sql}: the undo is incomplete");
+        assert!(
+            contents(shard).await == *before,
+            "{sql}: the undo is incomplete"
+        );
     }
     run(c, &BEGIN).await;
     run(c, &[sql]).await;
@@ -63,7 +66,8 @@ async fn bulk_writes_key_updates_and_reference_writes_are_undone() {
         .await
         .unwrap()
         .unwrap();
-    let mut c = crate::query::staged_writes::connect_with_infile(super::cluster().port, &file).await;
+    let mut c =
+        crate::query::staged_writes::connect_with_infile(super::cluster().port, &file).await;
     let tables = [
         &format!("USE {db}"),
         "SET shardwright_transaction_mode = compensating",

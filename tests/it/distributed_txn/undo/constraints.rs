@@ -26,8 +26,12 @@ const CHECKED: [&str; 4] = [
 ];
 
 async fn force_undo(fixture: &UndoFixture<'_>) -> UndoOutcome {
-    let mut conn = UndoConnection::open(&fixture.account.login()).await.unwrap();
-    conn.undo(fixture.gid, ConflictPolicy::Overwrite).await.unwrap()
+    let mut conn = UndoConnection::open(&fixture.account.login())
+        .await
+        .unwrap();
+    conn.undo(fixture.gid, ConflictPolicy::Overwrite)
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -48,7 +52,10 @@ async fn foreign_keys_are_checked_only_after_the_whole_undo() {
         "UPDATE p SET id = 4 WHERE id = 1",
         "DELETE FROM goes WHERE id = 1",
     ];
-    let all = [(&FK_TABLES[..], &children_first[..]), (&FK_TABLES, parents_first)];
+    let all = [
+        (&FK_TABLES[..], &children_first[..]),
+        (&FK_TABLES, parents_first),
+    ];
     scenarios(mariadb(), &all).await;
 }
 
@@ -64,7 +71,10 @@ async fn forced_undo_restores_orphan_rows() {
         fixture.transaction(&[sql]).await;
         assert_blocked(&mut fixture, "foreign key").await;
         let outcome = force_undo(&fixture).await;
-        assert!(matches!(outcome, UndoOutcome::Complete { .. }), "{outcome:?}");
+        assert!(
+            matches!(outcome, UndoOutcome::Complete { .. }),
+            "{outcome:?}"
+        );
         fixture.assert_matches_baseline().await;
         fixture.end().await;
     }
@@ -126,7 +136,9 @@ async fn check_violation_caused_by_a_later_write_needs_manual_resolution() {
     fixture.logged.query_drop(other).await.unwrap();
     assert_blocked(&mut fixture, "CONSTRAINT").await;
     force_undo(&fixture).await;
-    let row = fixture.logged.query_first("SELECT a, b FROM t WHERE id = 5");
+    let row = fixture
+        .logged
+        .query_first("SELECT a, b FROM t WHERE id = 5");
     assert_eq!(row.await.unwrap(), Some((5, 2)));
     fixture.end().await;
 }
@@ -145,7 +157,11 @@ async fn persistent_error_is_recorded_as_an_obstacle() {
     let outcome = fixture.undo().await;
     assert!(outcome.to_string().contains("error 1339"), "{outcome:?}");
     let recorded = "SELECT obstacle FROM shardwright_sys.provisional WHERE gid = ?";
-    let recorded = fixture.logged.exec_first(recorded, (fixture.gid,)).await.unwrap();
+    let recorded = fixture
+        .logged
+        .exec_first(recorded, (fixture.gid,))
+        .await
+        .unwrap();
     assert_eq!(recorded, Some(Some(outcome.to_string())));
     assert_eq!(contents(&mut fixture.logged).await, before);
     fixture.end().await;

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use txn::undo::driver::{self, UndoConnection};
 use txn::undo::setup::{self, UndoSetup};
-use txn::undo::{LoggedTables, ConflictPolicy, UndoTable, UndoOutcome};
+use txn::undo::{ConflictPolicy, LoggedTables, UndoOutcome, UndoTable};
 
 /// How long undo logging stays enabled for a table.
 pub const RETENTION: Duration = Duration::from_secs(600);
@@ -237,7 +237,10 @@ impl<'a> UndoFixture<'a> {
     /// Undoes the transaction and asserts that no changes, undo rows or lock records remain.
     pub async fn undo_all(&mut self) {
         let outcome = self.undo().await;
-        assert!(matches!(outcome, UndoOutcome::Complete { .. }), "{outcome:?}");
+        assert!(
+            matches!(outcome, UndoOutcome::Complete { .. }),
+            "{outcome:?}"
+        );
         self.assert_matches_baseline().await;
         assert_eq!(self.undo().await, UndoOutcome::NothingToUndo, "once");
         for t in self.tables.iter() {
@@ -266,7 +269,8 @@ impl<'a> UndoFixture<'a> {
             .await
             .unwrap();
         for t in self.tables.iter() {
-            until_ready(async || setup::disable_undo_log(&mut conn, t.table()).await.unwrap()).await;
+            until_ready(async || setup::disable_undo_log(&mut conn, t.table()).await.unwrap())
+                .await;
         }
         for suffix in ["kept", "plain", "never"] {
             let sql = format!("DROP DATABASE {}_{suffix}", self.name);
@@ -275,7 +279,10 @@ impl<'a> UndoFixture<'a> {
         let left = "SELECT COUNT(*) FROM information_schema.TABLES \
                     WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE ?";
         let in_fixture = (format!("% {}\\_%", self.name),);
-        assert_eq!(self.logged.exec_first(left, in_fixture).await.unwrap(), Some(0));
+        assert_eq!(
+            self.logged.exec_first(left, in_fixture).await.unwrap(),
+            Some(0)
+        );
     }
 }
 

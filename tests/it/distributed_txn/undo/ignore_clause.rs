@@ -1,7 +1,7 @@
 //! Rows skipped by a statement with IGNORE are not undone.
 
-use super::scenarios::Scenario;
 use super::fixture::UndoFixture;
+use super::scenarios::Scenario;
 use super::{mariadb, scenarios};
 use mysql_async::prelude::Queryable;
 
@@ -82,7 +82,10 @@ async fn skipped_row_is_detected_despite_a_stale_snapshot() {
     let _ = fixture.logged.query_drop(RELATIVE_UPDATE[1]).await;
     for t in fixture.tables.clone().iter() {
         let undo_rows = format!("SELECT COUNT(*) FROM {}", t.name());
-        assert_eq!(fixture.logged.query_first(undo_rows).await.unwrap(), Some(0));
+        assert_eq!(
+            fixture.logged.query_first(undo_rows).await.unwrap(),
+            Some(0)
+        );
     }
     fixture.logged.query_drop("ROLLBACK").await.unwrap();
     fixture.end().await;
@@ -98,7 +101,9 @@ async fn a_trigger_of_an_earlier_version_is_replaced() {
         format!("CREATE OR REPLACE TRIGGER {name} AFTER UPDATE ON t FOR EACH ROW DO 'KILL QUERY'");
     fixture.logged.query_drop(earlier).await.unwrap();
     fixture.enable_undo_logs().await;
-    fixture.transaction(&["UPDATE IGNORE t SET u = u + 1"]).await;
+    fixture
+        .transaction(&["UPDATE IGNORE t SET u = u + 1"])
+        .await;
     fixture.undo_all().await;
     fixture.end().await;
 }

@@ -1,7 +1,7 @@
 //! Undo that is interrupted, runs twice concurrently, or finds the shard busy.
 
-use super::mariadb;
 use super::fixture::{RETENTION, UndoFixture, contents};
+use super::mariadb;
 use crate::harness::wait::within_deadline;
 use catalog::TableName;
 use mysql_async::prelude::Queryable;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use txn::undo::driver;
 use txn::undo::retention;
 use txn::undo::setup::{self, UndoSetup};
-use txn::undo::{Compensation, LoggedTables, ConflictPolicy, UndoResponse, UndoStep, UndoOutcome};
+use txn::undo::{Compensation, ConflictPolicy, LoggedTables, UndoOutcome, UndoResponse, UndoStep};
 
 const SETUP: [&str; 3] = [
     "CREATE TABLE t (id INT PRIMARY KEY, v INT)",
@@ -77,7 +77,10 @@ async fn undo_interrupted_at_any_statement_changes_nothing() {
 async fn only_one_of_two_concurrent_attempts_undoes() {
     let mut fixture = UndoFixture::new(mariadb(), &SETUP).await;
     fixture.transaction(&WRITES).await;
-    let mut conns = [fixture.account.manager().await, fixture.account.manager().await];
+    let mut conns = [
+        fixture.account.manager().await,
+        fixture.account.manager().await,
+    ];
     let [a, b] = &mut conns;
     let (gid, tables) = (fixture.gid, &fixture.tables);
     let (a, b) = tokio::join!(
@@ -123,9 +126,16 @@ async fn undo_log_of_an_unknown_table_blocks_the_undo() {
     let set_comment = |comment: &str| format!("ALTER TABLE {undo_table} COMMENT '{comment}'");
     fixture.logged.query_drop(set_comment("")).await.unwrap();
     let outcome = fixture.undo().await;
-    assert!(matches!(outcome, UndoOutcome::Blocked { .. }), "{outcome:?}");
+    assert!(
+        matches!(outcome, UndoOutcome::Blocked { .. }),
+        "{outcome:?}"
+    );
     assert_eq!(contents(&mut fixture.logged).await, before);
-    fixture.logged.query_drop(set_comment(&original_comment)).await.unwrap();
+    fixture
+        .logged
+        .query_drop(set_comment(&original_comment))
+        .await
+        .unwrap();
     fixture.undo_all().await;
     fixture.end().await;
 }
@@ -249,7 +259,10 @@ async fn undo_triggers_are_dropped_after_their_retention_expires() {
     for (end, left) in [("SELECT 1", 6), ("COMMIT", 3)] {
         fixture.logged.query_drop(end).await.unwrap();
         retention::remove_unneeded(&mut conn).await.unwrap();
-        assert_eq!(fixture.logged.query_first(&count).await.unwrap(), Some(left));
+        assert_eq!(
+            fixture.logged.query_first(&count).await.unwrap(),
+            Some(left)
+        );
     }
     fixture.end().await;
 }

@@ -2,8 +2,8 @@
 //! results bit for bit.
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, shared};
-use crate::query::compare::{Pair, see};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
+use crate::query::compare::{Pair, see};
 use crate::query::random::Rng;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
@@ -128,10 +128,7 @@ async fn long_results_agree(ours: &mut Conn, theirs: &mut Conn) {
     }
     let sql = "SELECT g, GROUP_CONCAT(tx ORDER BY id) FROM wide GROUP BY g";
     let error = ours.query::<mysql_async::Row, _>(sql).await.unwrap_err();
-    assert!(
-        error.to_string().contains("retry the statement"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("retry the statement"), "{error}");
     assert_eq!(error_of(ours, sql).await.0, 3170, "the retry uses a gather");
     // Each of these strings is short enough for the proxy, but not all of them together.
     let texts = ["GROUP_CONCAT(tx)"; 15].join(", ");

@@ -2,8 +2,8 @@
 //! tables.
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, shared};
-use crate::query::compare::{Pair, see};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
+use crate::query::compare::{Pair, see};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};

@@ -113,7 +113,10 @@ impl ServerPair {
                 let theirs = self.compare_ignoring_ties(sql, tally, &mut counts).await;
                 finds_rows |= has_rows(&theirs);
                 if let Seen::Error(code, ..) = theirs {
-                    println!("query {}: the standalone server returns error {code}", n + 1);
+                    println!(
+                        "query {}: the standalone server returns error {code}",
+                        n + 1
+                    );
                     is_accepted = false;
                 }
             }

@@ -25,11 +25,7 @@ impl Script {
     /// Reads all script files and adapts them to a cluster with `shards` shards.
     pub fn all(shards: usize) -> Vec<Script> {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compare/schemas");
-        let mut files: Vec<_> = dir
-            .read_dir()
-            .unwrap()
-            .map(|f| f.unwrap().path())
-            .collect();
+        let mut files: Vec<_> = dir.read_dir().unwrap().map(|f| f.unwrap().path()).collect();
         files.sort();
         files.iter().map(|f| Script::read(f, shards)).collect()
     }

@@ -100,7 +100,9 @@ async fn candidates(
     let mut found = Vec::new();
     for (log_table, comment) in log_tables.iter().take(TABLES_MAX) {
         let lock_table = lock_table_of(log_table);
-        let bypass = comments.get(&lock_table).and_then(|c| LockBypass::from_comment(c));
+        let bypass = comments
+            .get(&lock_table)
+            .and_then(|c| LockBypass::from_comment(c));
         let (Some(bypass), Some(table)) = (bypass, UndoTable::from_comment(comment)) else {
             continue;
         };
@@ -109,7 +111,8 @@ async fn candidates(
             first_lock_record(&lock_table)
         );
         if number(conn, &search).await? == Ok(None)
-            && number(conn, &count_bypass_triggers(&table, &bypass)).await? == Ok(Some(name::EVENTS.len() as u64))
+            && number(conn, &count_bypass_triggers(&table, &bypass)).await?
+                == Ok(Some(name::EVENTS.len() as u64))
         {
             found.push((lock_table, bypass));
         }

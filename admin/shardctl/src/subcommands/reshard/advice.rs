@@ -34,7 +34,14 @@ pub(super) async fn show(client: &Client) -> CliResult {
         }
     }
     table(
-        &["tables", "shard", "statements", "share", "share after moves", "MiB"],
+        &[
+            "tables",
+            "shard",
+            "statements",
+            "share",
+            "share after moves",
+            "MiB",
+        ],
         rows,
     );
     for advice in &all {
@@ -47,7 +54,9 @@ pub(super) async fn show(client: &Client) -> CliResult {
             println!("  shardctl reshard start --spread {one} --by-load --auto --wait");
         }
         if advice.is_uneven_in_size {
-            println!("  uneven in size; this command reads the sharding keys and plans how to balance it:");
+            println!(
+                "  uneven in size; this command reads the sharding keys and plans how to balance it:"
+            );
             println!("  shardctl reshard plan --spread {one} --by-size");
         }
     }

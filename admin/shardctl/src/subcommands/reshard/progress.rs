@@ -1,6 +1,6 @@
 //! Progress bars for resharding jobs and their tables, shown until every job has reached its goal.
 
-use super::{list, fetch_history};
+use super::{fetch_history, list};
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;

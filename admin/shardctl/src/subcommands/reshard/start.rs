@@ -1,10 +1,10 @@
 //! Starts resharding jobs, first finishing earlier jobs whose rollback window blocks them.
 
-use super::{progress, list, fetch_history};
+use super::{fetch_history, list, progress};
 use crate::cli::ChangeOptions;
 use crate::client::Client;
 use crate::{CliError, CliResult};
-use admin_types::command::{AdminCommand, CommandResponse, CommandRequest};
+use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
 use std::time::{Duration, Instant};
@@ -15,7 +15,11 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(600);
 const STALE_ERROR_TIME: Duration = Duration::from_secs(3);
 
 /// Starts resharding jobs and waits until they have finished.
-pub(crate) async fn start_and_wait(client: &Client, command: AdminCommand, options: &ChangeOptions) -> CliResult {
+pub(crate) async fn start_and_wait(
+    client: &Client,
+    command: AdminCommand,
+    options: &ChangeOptions,
+) -> CliResult {
     if options.dry_run {
         return client.execute(command, options, None).await;
     }
@@ -23,7 +27,12 @@ pub(crate) async fn start_and_wait(client: &Client, command: AdminCommand, optio
     progress::watch(client, &started, progress::Until::Finished).await
 }
 
-pub(super) async fn start(client: &Client, command: AdminCommand, wait: bool, options: &ChangeOptions) -> CliResult {
+pub(super) async fn start(
+    client: &Client,
+    command: AdminCommand,
+    wait: bool,
+    options: &ChangeOptions,
+) -> CliResult {
     if options.dry_run {
         return client.execute(command, options, None).await;
     }
@@ -37,7 +46,11 @@ pub(super) async fn start(client: &Client, command: AdminCommand, wait: bool, op
 
 /// Submits the command and returns the ids of the jobs that it started. The ids come from the history,
 /// because a job may already have finished.
-async fn start_jobs(client: &Client, command: AdminCommand, options: &ChangeOptions) -> Result<Vec<u64>, CliError> {
+async fn start_jobs(
+    client: &Client,
+    command: AdminCommand,
+    options: &ChangeOptions,
+) -> Result<Vec<u64>, CliError> {
     let last = fetch_history(client).await?.iter().map(|r| r.job).max();
     submit(client, command, options).await?;
     let all = fetch_history(client).await?.into_iter().map(|r| r.job);
@@ -45,7 +58,11 @@ async fn start_jobs(client: &Client, command: AdminCommand, options: &ChangeOpti
 }
 
 /// Submits a command whose completion the caller waits for. Prints only the notes, to standard error.
-pub(super) async fn submit(client: &Client, command: AdminCommand, options: &ChangeOptions) -> Result<(), CliError> {
+pub(super) async fn submit(
+    client: &Client,
+    command: AdminCommand,
+    options: &ChangeOptions,
+) -> Result<(), CliError> {
     let request = CommandRequest {
         command,
         dry_run: false,
@@ -84,12 +101,18 @@ async fn retry_after_finishing_blockers<T>(
             }
             Some(_) if options.yes => finish(client, job).await?,
             Some(_) => {
-                let text = format!("{}; or repeat the command with --yes to do that \
-                    automatically", error.text);
+                let text = format!(
+                    "{}; or repeat the command with --yes to do that \
+                    automatically",
+                    error.text
+                );
                 return Err(text.into());
             }
         }
-        if wait_for(client, job, FINISH_TIMEOUT, |_| false).await?.is_some() {
+        if wait_for(client, job, FINISH_TIMEOUT, |_| false)
+            .await?
+            .is_some()
+        {
             let text = format!(
                 "resharding job {job} has not finished yet: see `shardctl reshard status`, then repeat the \
                  command"

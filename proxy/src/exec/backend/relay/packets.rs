@@ -168,7 +168,9 @@ fn pass_control(
 /// Records the final packet of a statement whose result is reported to the client later.
 fn record_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
     match control {
-        Control::Err => global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?)),
+        Control::Err => {
+            global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?))
+        }
         Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
         _ => {}
     }

@@ -18,7 +18,9 @@ pub(super) fn cascaded(
         (CascadeHandling::NotCounted, Some(taken)) => Ok(taken),
         // At least the first row existed, so repeating the statement terminates.
         (CascadeHandling::Replaced, Some(taken)) if deleted > 0 => Ok(taken),
-        (CascadeHandling::Refused, Some(_)) => Err(WriteError::StagedOrder { table: table() }.into()),
+        (CascadeHandling::Refused, Some(_)) => {
+            Err(WriteError::StagedOrder { table: table() }.into())
+        }
         _ => Err(WriteError::StagedRowsMissing { table: table() }.into()),
     }
 }

@@ -6,7 +6,7 @@ use crate::session::diagnostics::Diagnostics;
 use catalog::Table;
 use catalog::definition::Trigger;
 use errors::WriteError;
-use router::plan::dml::staged_write::{StagedWrite, StagedEffect};
+use router::plan::dml::staged_write::{StagedEffect, StagedWrite};
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
@@ -26,7 +26,8 @@ pub(super) fn is_duplicate(error: &ExecError) -> bool {
 pub(super) fn refuse_if_ignored(staged: &StagedWrite, error: ExecError) -> ExecError {
     match error {
         ExecError::Server(err)
-            if staged.ignores && (err.code == DUPLICATE || FOREIGN_KEY_ERRORS.contains(&err.code)) =>
+            if staged.ignores
+                && (err.code == DUPLICATE || FOREIGN_KEY_ERRORS.contains(&err.code)) =>
         {
             let cause = err.message.clone();
             WriteError::StagedIgnore { cause }.into()
@@ -54,7 +55,10 @@ pub(super) fn refuse_if_trigger(
         Err(ExecError::Server(err)) => CHECKED_AFTER_TRIGGERS.contains(&err.code),
         Err(_) => false,
         Ok((ok, diagnostics)) => {
-            let mut codes = diagnostics.conditions.iter().map(|(_, code, _)| code.parse());
+            let mut codes = diagnostics
+                .conditions
+                .iter()
+                .map(|(_, code, _)| code.parse());
             // A server lists at most `max_error_count` warnings.
             usize::from(ok.warnings) > diagnostics.conditions.len()
                 || codes.any(|code| code.is_ok_and(|code| CHECKED_AFTER_TRIGGERS.contains(&code)))

@@ -1,20 +1,20 @@
 //! Applies a staged INSERT or REPLACE: inserts the temporary table's new rows on their shards.
 
-use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::response::WriteResponse;
+use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Totals, Writer, counted};
+use crate::exec::Run;
+use crate::exec::dml::last_insert_id::is_id_known;
+use crate::exec::dml::{auto_increment, last_insert_id};
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{Sources, client_settings};
-use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::transaction::cross_shard_write::{Duplicates, common_time};
-use crate::exec::Run;
-use crate::exec::dml::{auto_increment, last_insert_id};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Placement, SameName};
 use errors::{InsertError, ReadError};
 use router::args::ParamRef;
-use router::plan::dml::staged_write::{Added, StagingTable, ROW_COLUMN, RowStatement};
+use router::plan::dml::staged_write::{Added, ROW_COLUMN, RowStatement, StagingTable};
 use router::statement_flags::StatementFlags;
 use shard::StreamEnd;
 use sql::TokenRange;
@@ -141,7 +141,8 @@ async fn report_id(
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
         let reported = (&mut response.ok, &mut response.diagnostics);
-        response.insert_id = last_insert_id::first_inserted(s, (&staging.table, shards), allocated, reported).await;
+        response.insert_id =
+            last_insert_id::first_inserted(s, (&staging.table, shards), allocated, reported).await;
         response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     let rows_end = added
@@ -156,7 +157,10 @@ async fn report_id(
 }
 
 /// Refuses rows whose TIMESTAMP values are ambiguous when written in the session's time zone.
-async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable) -> Result<(), ExecError> {
+async fn check_timestamps(
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+) -> Result<(), ExecError> {
     let columns = staging.table.definition.columns.iter();
     let timestamps = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
     let timestamps = Vec::from_iter(timestamps.map(|c| &*c.name));
@@ -379,6 +383,9 @@ fn report(
     let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.generated.is_none());
     response.insert_id = ids.first.or(by_server);
     // LOAD DATA reports no insert id.
-    let reported = response.insert_id.or(ids.last_explicit).filter(|_| !is_load);
+    let reported = response
+        .insert_id
+        .or(ids.last_explicit)
+        .filter(|_| !is_load);
     response.ok.last_insert_id = reported.unwrap_or(0);
 }

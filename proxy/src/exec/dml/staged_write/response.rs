@@ -1,7 +1,7 @@
 //! The response to a staged write.
 
-use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::backend::request::Request;
+use crate::exec::read::gather::connection::GatherConn;
 use crate::session::diagnostics::Diagnostics;
 use wire::reply::OkPacket;
 

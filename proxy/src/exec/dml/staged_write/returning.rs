@@ -2,10 +2,10 @@
 //! for their ids. Once those are filled in, a DELETE ... RETURNING on it gives the client's columns in row
 //! order.
 
-use crate::exec::backend::request::Request;
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::session::{Session, ExecError};
+use crate::exec::backend::request::Request;
+use crate::session::{ExecError, Session};
 use router::Refusal;
 use router::plan::dml::insert::Param;
 use router::plan::dml::staged_write::{Added, StagingTable, without_condition};

@@ -1,21 +1,21 @@
 //! Applies a staged UPDATE to the shards row by row, so that triggers fire in the statement's order.
 
 use super::insert::with_warnings;
-use super::row_routing::{cells, put_row, shards_of};
 use super::response::WriteResponse;
+use super::row_routing::{cells, put_row, shards_of};
 use super::writer::{Options, Writer};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::backend::request::Request;
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{Sources, client_settings};
-use crate::exec::backend::request::Request;
 use crate::exec::transaction::cross_shard_write::common_time;
-use crate::exec::Run;
-use crate::exec::backend::leased;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::SameName;
 use errors::WriteError;
 use router::Refusal;
-use router::plan::dml::staged_write::{StagingTable, ROW_COLUMN, RowByRow, UPDATE_ORDER_COLUMN};
+use router::plan::dml::staged_write::{ROW_COLUMN, RowByRow, StagingTable, UPDATE_ORDER_COLUMN};
 use shard::StreamEnd;
 use sql::Lexed;
 
@@ -86,7 +86,11 @@ fn matched(info: &[u8]) -> Option<&[u8]> {
 }
 
 /// Refuses TIMESTAMP values and keys that are ambiguous when written in the session's time zone.
-async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable, rows: &RowByRow) -> Result<(), ExecError> {
+async fn check_timestamps(
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    rows: &RowByRow,
+) -> Result<(), ExecError> {
     let is_datetime = |name: &&String| {
         let column = staging.table.definition.column(name);
         column.is_some_and(|c| c.base_type() == "timestamp")
@@ -97,7 +101,10 @@ async fn check_timestamps(gather: &mut GatherConn, staging: &StagingTable, rows:
     ] {
         let timestamps = Vec::from_iter(columns.iter().filter(is_datetime).map(String::as_str));
         let conn = gather.conn()?;
-        if conn.has_ambiguous_timestamp(table, &timestamps, (number, 0)).await? {
+        if conn
+            .has_ambiguous_timestamp(table, &timestamps, (number, 0))
+            .await?
+        {
             let table = staging.table.name.to_string();
             return Err(WriteError::AmbiguousTimestamp { table }.into());
         }

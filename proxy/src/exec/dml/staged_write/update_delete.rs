@@ -7,11 +7,13 @@ use crate::exec::Run;
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{Sources, client_settings};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
 use errors::WriteError;
 use router::args::ParamRef;
-use router::plan::dml::staged_write::{ChangeOrder, StagingTable, RowStatement, StagedWrite, StagingDefinition};
+use router::plan::dml::staged_write::{
+    ChangeOrder, RowStatement, StagedWrite, StagingDefinition, StagingTable,
+};
 use shard::{Batch, StreamEnd};
 use smallvec::SmallVec;
 use sql::insert::InsertVerb;
@@ -95,7 +97,12 @@ impl<'a> Classifier<'a> {
     }
 
     /// Refuses a row move that would behave differently from an update on a single server.
-    fn check(&self, old: &[Cell<'_>], new: &[Cell<'_>], explicit_ids: bool) -> Result<(), ExecError> {
+    fn check(
+        &self,
+        old: &[Cell<'_>],
+        new: &[Cell<'_>],
+        explicit_ids: bool,
+    ) -> Result<(), ExecError> {
         let table = || self.table.name.to_string();
         if let Some(by) = &self.referred_by {
             let by = by.clone();
@@ -194,7 +201,11 @@ pub(super) async fn write(
         let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
         let expected = applier.expected;
         match found == [expected[REWRITE], expected[INSERT]] {
-            true => cascaded(order, &staging.table, (expected[DELETE], sums[DELETE].affected)),
+            true => cascaded(
+                order,
+                &staging.table,
+                (expected[DELETE], sums[DELETE].affected),
+            ),
             false => {
                 let table = staging.table.name.to_string();
                 Err(WriteError::StagedRowsMissing { table }.into())
@@ -253,7 +264,9 @@ impl Applier<'_, '_> {
             match (self.classifier.classify(old, new, exists), reinsert) {
                 (ChangeKind::Unchanged, _) | (ChangeKind::Deleted | ChangeKind::Updated, true) => {}
                 (ChangeKind::Deleted, false) if self.rows_left == 0 => {}
-                (ChangeKind::Deleted, false) if self.order.is_order_unknown && self.expected[DELETE] > 0 => {
+                (ChangeKind::Deleted, false)
+                    if self.order.is_order_unknown && self.expected[DELETE] > 0 =>
+                {
                     let table = self.classifier.table.name.to_string();
                     return Err(WriteError::StagedOrder { table }.into());
                 }
@@ -305,8 +318,18 @@ impl Applier<'_, '_> {
     }
 
     async fn shards(&self, row: &[Cell<'_>]) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
-        let cell = |name: &str| self.classifier.index_of(name).and_then(|i| row.get(i).copied());
-        shards_of(self.writer.worker(), self.catalog, self.classifier.table, cell).await
+        let cell = |name: &str| {
+            self.classifier
+                .index_of(name)
+                .and_then(|i| row.get(i).copied())
+        };
+        shards_of(
+            self.writer.worker(),
+            self.catalog,
+            self.classifier.table,
+            cell,
+        )
+        .await
     }
 
     async fn put(&mut self, kind: usize, row: &[Cell<'_>]) -> Result<(), ExecError> {

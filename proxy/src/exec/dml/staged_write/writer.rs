@@ -1,10 +1,12 @@
 //! Writes rows to their shards in batches, with one batch in flight per shard.
 
 use crate::exec::backend::bound_statement::BoundStatement;
-use crate::exec::read::gather::source::Sources;
 use crate::exec::backend::row_numbers;
 use crate::exec::backend::row_streams::ServerConns;
-use crate::exec::transaction::cross_shard_write::{INTERRUPTIONS, Duplicates, add_info, single_row_info};
+use crate::exec::read::gather::source::Sources;
+use crate::exec::transaction::cross_shard_write::{
+    Duplicates, INTERRUPTIONS, add_info, single_row_info,
+};
 use crate::session::ExecError;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
@@ -273,7 +275,10 @@ impl<'s> Writer<'s> {
 
     /// Returns the totals of each statement. Even after an error, it leaves no response pending on the
     /// transaction's connections.
-    pub(super) async fn end(mut self, mut done: Result<(), ExecError>) -> Result<Vec<Totals>, ExecError> {
+    pub(super) async fn end(
+        mut self,
+        mut done: Result<(), ExecError>,
+    ) -> Result<Vec<Totals>, ExecError> {
         for at in 0..self.queues.len() {
             let result = self.wait_for(at).await;
             done = done.and(result);

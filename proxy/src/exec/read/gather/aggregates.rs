@@ -1,10 +1,10 @@
 //! Loads partial aggregates from the shards into temporary tables.
 
-use super::fetcher::{Fetcher, Locking, Progress, count_reads};
-use super::temp_tables::{Budget, copy_from_shards};
 use super::connection::GatherConn;
+use super::fetcher::{Fetcher, Locking, Progress, count_reads};
 use super::shard_query::ShardQuery;
 use super::source::Sources;
+use super::temp_tables::{Budget, copy_from_shards};
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use crate::session::branches::Branches;
@@ -43,7 +43,8 @@ pub(in crate::exec) async fn load_aggregates(
                 reads_view: false,
             };
             let batch = Batch::new(&part.table, &part.columns);
-            if copy_from_shards(&mut sources, gather, batch, (query, bound), &mut budget).await? > 0 {
+            if copy_from_shards(&mut sources, gather, batch, (query, bound), &mut budget).await? > 0
+            {
                 return Ok::<_, ExecError>(false);
             }
         }

@@ -1,16 +1,16 @@
 //! The connection to the gather shard, which holds the temporary tables.
 
 use crate::session::branch::Branch;
+use crate::session::cancellation::kill_abandoned;
 use crate::session::client_state::ClientState;
 use crate::session::multi_step::ServerThread;
-use crate::session::cancellation::kill_abandoned;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
-use router::plan::select::gather::reopen::{avoid_reopen, copy_name};
 use router::plan::select::gather::full_text::FullTextPredicates;
+use router::plan::select::gather::reopen::{avoid_reopen, copy_name};
 use router::plan::select::gather::{GatherRoute, GatherTable};
 use router::{Refusal, StatementFlags};
 use schema::temp_table::TempTableDefinition;
@@ -251,7 +251,8 @@ impl GatherConn {
     /// inserted.
     pub(super) fn loaded_columns(&self, name: &TableName) -> (&[String], Vec<usize>) {
         let table = self.tables.iter().find(|t| t.name == *name);
-        table.map(|t| (&t.columns[..], t.order.clone()))
+        table
+            .map(|t| (&t.columns[..], t.order.clone()))
             .unwrap_or_default()
     }
 
@@ -273,7 +274,9 @@ impl GatherConn {
             let (why, block) = ("it runs on temporary tables".to_string(), block.to_string());
             Refusal::from(ReadError::CannotGather { why, block })
         })?;
-        let Some(rewritten) = rewritten else { return Ok(None) };
+        let Some(rewritten) = rewritten else {
+            return Ok(None);
+        };
         self.clone_tables(worker, &rewritten.copies).await?;
         Ok(Some(rewritten.text))
     }

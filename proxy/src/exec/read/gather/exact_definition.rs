@@ -55,7 +55,8 @@ pub(super) async fn exact_ddl(
     let Ok(Ok(_permit)) = tokio::time::timeout(PERMIT_WAIT, permits.acquire()).await else {
         let shard = worker.catalog().shard_name(shard).to_string();
         let why = "too many statements are waiting to read its table definitions; retry the \
-            statement".to_string();
+            statement"
+            .to_string();
         return Err(AvailabilityError::Unreachable { shard, why }.into());
     };
     let epoch = stable_epoch();
@@ -66,7 +67,9 @@ pub(super) async fn exact_ddl(
     let mut conn = connect(worker, shard).await?;
     let exact = match create {
         InexactDdl::Table(_) => exact_definition::definition(&mut conn, name).await?,
-        InexactDdl::View(create) => exact_definition::with_exact_literals(&mut conn, name, create).await?,
+        InexactDdl::View(create) => {
+            exact_definition::with_exact_literals(&mut conn, name, create).await?
+        }
     };
     if let Some(epoch) = epoch {
         cache.insert(shown, epoch, &exact);

@@ -1,22 +1,22 @@
 //! Runs the reads that load the temporary tables, one at a time in schedule order.
 
-use super::temp_tables::{Budget, copy_from_shards, lock_of, create_tables};
-use super::pushdown_error::is_expression_error;
-use super::semi_join;
-use super::reference_locks;
 use super::connection::GatherConn;
+use super::pushdown_error::is_expression_error;
+use super::reference_locks;
+use super::semi_join;
 use super::shard_query::ShardQuery;
 use super::source::Sources;
+use super::temp_tables::{Budget, copy_from_shards, create_tables, lock_of};
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use catalog::{Catalog, ShardId, TableName};
+use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::estimate::LockScope;
 use router::plan::select::gather::locking_limit::FirstRowsRead;
 use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
-use router::plan::select::gather::schedule::{FetchStep, FetchSchedule, TableRead};
-use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
+use router::plan::select::gather::schedule::{FetchSchedule, FetchStep, TableRead};
 use schema::indexes::indexes;
 use shard::Batch;
 
@@ -138,7 +138,8 @@ impl<'r> Fetcher<'r> {
             let pushdown_failed = result
                 .as_ref()
                 .map_or_else(is_expression_error, |warnings| *warnings > 0);
-            let lacks_index = matches!(&result, Err(ExecError::Server(e)) if e.code == NO_SUCH_INDEX);
+            let lacks_index =
+                matches!(&result, Err(ExecError::Server(e)) if e.code == NO_SUCH_INDEX);
             if pushdown_failed && read.copied.needs_session()
                 || lacks_index && read.wants_indexes(self.locking.locks)
             {
@@ -182,7 +183,8 @@ impl<'r> Fetcher<'r> {
         let locks = !is_estimate && !lock.is_empty();
         let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
-                reference_locks::lock_same_rows(sources, (read, free), &known, (time, bound)).await?
+                reference_locks::lock_same_rows(sources, (read, free), &known, (time, bound))
+                    .await?
             }
             None => None,
         };
@@ -215,7 +217,12 @@ impl<'r> Fetcher<'r> {
             let (columns, _) = gather.loaded_columns(&table.name);
             let select = &with_lock(read.without_limit().select(columns, &[], &known));
             let query = ShardQuery { select, ..query };
-            reference_locks::repeat_on_shards(sources, &read.copied.also_locked_on, (&query, bound)).await?;
+            reference_locks::repeat_on_shards(
+                sources,
+                &read.copied.also_locked_on,
+                (&query, bound),
+            )
+            .await?;
         }
         Ok(warnings)
     }

@@ -1,21 +1,25 @@
 //! Runs the client's statement on the temporary tables and updates the session from its response.
 
-use super::request;
 use super::connection::GatherConn;
-use crate::exec::backend::relay::{RelayEnd, RelayError, RelayOptions, relay};
-use crate::exec::backend::request::Request;
+use super::request;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::relay::{RelayEnd, RelayError, RelayOptions, relay};
+use crate::exec::backend::request::Request;
 use crate::exec::session_state::user_variables;
+use crate::session::cancellation::{cancellable, spawn_kill};
 use crate::session::outcome::{Conditions, Path};
-use crate::session::cancellation::{spawn_kill, cancellable};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use router::StatementFlags;
 use shard::ServerConn;
 use sql::Statement;
 
 /// Runs the client's statement on the gather connection and relays its response.
-pub(in crate::exec) async fn run_statement(s: &mut Session, gather: &mut GatherConn, run: Run<'_>) -> ExecResult {
+pub(in crate::exec) async fn run_statement(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    run: Run<'_>,
+) -> ExecResult {
     let request = request::build(s, gather, run).await?;
     run_request(s, gather, (&request, 0), run).await
 }

@@ -6,13 +6,13 @@
 //! a guess; the result comes from the locked rows. SKIP LOCKED has no dry run, because only a lock shows
 //! whether a row is free.
 
+use super::connection::{GatherConn, copy_settings};
 use super::fetcher::Locking;
-use super::temp_tables::Gathered;
 use super::pass::{self, PassOutcome};
 use super::probe;
-use super::connection::{GatherConn, copy_settings};
+use super::temp_tables::Gathered;
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use errors::{Cause, ReadError};
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::estimate::LockScope;
@@ -101,7 +101,9 @@ async fn copy_skip_locked(
             PassResult::Unusable | PassResult::NotTried => break,
         };
         let misses = part.rows.saturating_sub(found);
-        part.rows += wanted.saturating_sub(found).max(misses / MISSES_PER_EXTRA_ROW);
+        part.rows += wanted
+            .saturating_sub(found)
+            .max(misses / MISSES_PER_EXTRA_ROW);
     }
     Ok(None)
 }
@@ -137,13 +139,16 @@ async fn run_pass(
     part: LeadingRows,
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {
-    let gathered = match pass::run(s, gather, (&route.with_leading_rows(part), locking), run).await {
+    let gathered = match pass::run(s, gather, (&route.with_leading_rows(part), locking), run).await
+    {
         Ok(PassOutcome::Gathered(gathered)) => gathered,
         Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
         Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
         // If the statement itself is at fault, the server reports the error again later.
         Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
-        Err(ExecError::Error(e)) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) => {
+        Err(ExecError::Error(e))
+            if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) =>
+        {
             return Ok(PassResult::Unusable);
         }
         Err(error) => return Err(error),
@@ -181,7 +186,10 @@ async fn check(
         return Ok(PassResult::Enough(gathered, rows));
     }
     gather.conn_for(&s.client)?;
-    let result = (&leading.result_keys.text[..], &leading.result_keys.params[..]);
+    let result = (
+        &leading.result_keys.text[..],
+        &leading.result_keys.params[..],
+    );
     let result = probe::query_rows(s, gather, result, run.bound).await?;
     gather.conn()?.plan_session(&settings, None);
     let Some(result) = result else {
@@ -194,6 +202,11 @@ async fn check(
     Ok(match last.and_then(|key| positions.get(key)) {
         Some(position) => PassResult::Enough(gathered, *position),
         None if are_all => PassResult::Enough(gathered, rows),
-        None => PassResult::TooFew(result.iter().filter(|key| positions.contains_key(key)).count() as u64),
+        None => PassResult::TooFew(
+            result
+                .iter()
+                .filter(|key| positions.contains_key(key))
+                .count() as u64,
+        ),
     })
 }

@@ -4,11 +4,11 @@
 use super::pushdown_error::is_expression_error;
 use crate::exec::Run;
 use crate::exec::read::{internal_query, merge};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use router::plan::select::gather::locking_limit::FirstRowsRead;
-use router::{QueryPlan, Operator};
+use router::{Operator, QueryPlan};
 
 /// Locks the rows and returns the shard and key of each, or `None` if every shard must lock its own first
 /// rows.
@@ -28,7 +28,14 @@ pub(super) async fn lock(
         };
         merge::lock_first_rows(s, &route, read.may_tie, run).await
     };
-    match Box::pin(internal_query::run(s, (&read.text, &read.params), run, lock)).await {
+    match Box::pin(internal_query::run(
+        s,
+        (&read.text, &read.params),
+        run,
+        lock,
+    ))
+    .await
+    {
         Some(Err(error)) if is_expression_error(&error) => match s.branches.in_transaction() {
             // The read that copies the rows hits the same error and handles it.
             true => Ok(None),

@@ -1,15 +1,15 @@
 //! A gather pass: recreates and loads all temporary tables of a route.
 
+use super::connection::GatherConn;
 use super::fetcher::{Fetcher, Locking, Progress, count_reads};
-use super::temp_tables::{Budget, Gathered};
 use super::limit_locking;
 use super::probe;
-use super::connection::GatherConn;
 use super::source::Sources;
+use super::temp_tables::{Budget, Gathered};
 use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::plan::select::gather::GatherRoute;
 use std::time::Duration;

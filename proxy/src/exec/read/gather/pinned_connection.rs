@@ -1,11 +1,11 @@
 //! Runs a gather on the session's pinned connection, which holds its temporary tables or named locks.
 
+use super::connection::{GatherConn, check_binlog_format};
 use super::final_query::run_statement;
 use super::row_copy;
-use super::connection::{GatherConn, check_binlog_format};
 use crate::exec::Run;
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecResult, Outcome, Session, ExecError};
+use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::plan::select::gather::GatherRoute;
 use shard::Begin;

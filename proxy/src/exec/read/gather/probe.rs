@@ -4,7 +4,7 @@ use super::connection::{GatherConn, copy_settings};
 use super::shard_query::start;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::cancellation::{StatementCanceller, cancellable};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::plan::select::gather::GatherRoute;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
@@ -23,9 +23,7 @@ pub(in crate::exec) async fn find_repeated_hour(
         let settings = copy_settings(&s.worker);
         let mut in_zone = (*settings).clone();
         in_zone.restore("time_zone", &s.client.settings.all);
-        gather
-            .conn()?
-            .plan_session(&s.worker.intern(in_zone), None);
+        gather.conn()?.plan_session(&s.worker.intern(in_zone), None);
         let found = query_rows(s, gather, (select.as_bytes(), &[]), None).await?;
         gather.conn()?.plan_session(&settings, None);
         if found.is_none_or(|rows| !rows.is_empty()) {

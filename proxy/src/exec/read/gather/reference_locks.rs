@@ -8,9 +8,9 @@ use crate::session::ExecError;
 use catalog::ShardId;
 use errors::ReadError;
 use router::Refusal;
+use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
 use router::plan::select::gather::schedule::TableRead;
-use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use shard::{RowStream, StreamEnd};
 use std::collections::HashSet;
 use wire::cells::RowShape;
@@ -96,7 +96,8 @@ async fn keys(
     let keys = keys.into_iter().collect::<Option<_>>().ok_or_else(|| {
         let table = read.copied.table.name.to_string();
         let block =
-            "SKIP LOCKED cannot identify a row whose primary key contains a date with zero parts".to_string();
+            "SKIP LOCKED cannot identify a row whose primary key contains a date with zero parts"
+                .to_string();
         ReadError::ReferenceLock { table, block }.into()
     });
     Ok((keys, warnings))

@@ -1,12 +1,12 @@
 //! Rewrites the client's statement so that the server can run it on the temporary tables.
 
 use super::connection::GatherConn;
-use crate::exec::backend::request::Request;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::request::Request;
 use crate::exec::session_state::session_functions;
 use crate::session::cancellation::StatementCanceller;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::Refusal;
 use sql::{Lexed, Statement};

@@ -1,17 +1,17 @@
 //! Derives metadata from empty temporary tables: the definition of a table created from a query, and the
 //! parameters and columns of a statement whose tables are not all on one shard.
 
-use super::view_collation;
-use super::temp_tables::{read_table_ddl, create_tables, target_definition};
 use super::connection::GatherConn;
 use super::source::Sources;
+use super::temp_tables::{create_tables, read_table_ddl, target_definition};
+use super::view_collation;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, TableName};
 use router::plan::ddl::steps::shards_of;
+use router::plan::dml::staged_write::{StagedEffect, StagedWrite};
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::gather_for_new_table;
-use router::plan::dml::staged_write::{StagedWrite, StagedEffect};
 use router::{Refusal, RouteContext, SessionFacts, StatementFlags};
 use shard::{ServerConn, ShardError};
 use sql::Lexed;
@@ -56,13 +56,17 @@ pub(crate) async fn table_from_query(
         let head = create.as_bytes().strip_suffix(query);
         let create = match (&rewritten, head) {
             (Some(rewritten), Some(head)) => [head, rewritten].concat(),
-            (Some(_), None) => return Err(Refusal::syntax("unexpected clause after the query").into()),
+            (Some(_), None) => {
+                return Err(Refusal::syntax("unexpected clause after the query").into());
+            }
             (None, _) => create.as_bytes().to_vec(),
         };
         let create = String::from_utf8_lossy(&create);
         let conn = gather.conn()?;
         conn.plan_session(&client.settings.all, database);
-        let columns = describe_columns(conn, read).await?.map_err(ExecError::Server)?;
+        let columns = describe_columns(conn, read)
+            .await?
+            .map_err(ExecError::Server)?;
         gather.create(name, &[], &create).await?;
         let create = schema::exact_definition::definition(gather.conn()?, name).await?;
         let definition = schema::for_mode(schema::show_create::table_body(&create), mode);
@@ -95,9 +99,7 @@ pub(crate) async fn prepare_statement(
             if let Some(shard) = shard.filter(|_| targets.is_empty()) {
                 let create = read_table_ddl(&mut sources, shard, name).await?;
                 let target = target_definition((&create, worker.flavor.get()), name, staged)?;
-                gather
-                    .create(name, &target.columns, &target.create)
-                    .await?;
+                gather.create(name, &target.columns, &target.create).await?;
             }
         }
         sources.close().await?;

@@ -1,18 +1,18 @@
 //! Copies the rows of a statement: as few as possible at first, and more if a pushdown fails.
 
+use super::connection::GatherConn;
 use super::fetcher::Locking;
-use super::temp_tables::{Gathered, with_gather_timeout};
 use super::limit_join;
 use super::pass::{self, PassOutcome};
-use super::connection::GatherConn;
-use crate::exec::session_state::isolation::locks_gaps;
+use super::temp_tables::{Gathered, with_gather_timeout};
 use crate::exec::Run;
-use crate::exec::transaction::{key_moves, cross_shard_write};
-use crate::session::{Session, ExecError};
+use crate::exec::session_state::isolation::locks_gaps;
+use crate::exec::transaction::{cross_shard_write, key_moves};
+use crate::session::{ExecError, Session};
 use errors::AvailabilityError;
+use router::plan::dml::staged_write::StagedWrite;
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::estimate::LockScope;
-use router::plan::dml::staged_write::StagedWrite;
 use std::borrow::Cow;
 
 /// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
@@ -56,7 +56,8 @@ async fn passes(
         route.to_mut().disable_string_limit_pushdown();
     }
     if route.leading.is_some()
-        && let Some(gathered) = Box::pin(limit_join::copy(s, gather, (&route, locking), run)).await?
+        && let Some(gathered) =
+            Box::pin(limit_join::copy(s, gather, (&route, locking), run)).await?
     {
         return Ok(gathered);
     }

@@ -2,8 +2,8 @@
 //! or leased connections with one read view for all tables of a shard.
 
 use super::connection::adjust_for_copy;
-use crate::exec::backend::side_connections::SideLease;
 use crate::exec::backend::row_streams::ServerConns;
+use crate::exec::backend::side_connections::SideLease;
 use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
@@ -97,7 +97,11 @@ impl<'s> Sources<'s> {
     /// Reads on separate connections, so that the session's snapshot is not established, and at READ
     /// UNCOMMITTED, so that its changes are visible. `isolation` names the isolation level variable.
     pub(in crate::exec) fn outside_transaction(mut self, isolation: &'static str) -> Self {
-        (self.in_session, self.needs_snapshot, self.isolation_variable) = (false, false, Some(isolation));
+        (
+            self.in_session,
+            self.needs_snapshot,
+            self.isolation_variable,
+        ) = (false, false, Some(isolation));
         let mut settings = (*self.settings).clone();
         settings.set("autocommit", "DEFAULT");
         self.settings = self.interned(settings);
@@ -180,7 +184,10 @@ impl<'s> Sources<'s> {
         shard: ShardId,
         name: &TableName,
     ) -> Result<String, ExecError> {
-        let (before, defaults) = (self.override_settings.clone(), self.worker.shared.defaults());
+        let (before, defaults) = (
+            self.override_settings.clone(),
+            self.worker.shared.defaults(),
+        );
         let settings = before.as_ref().unwrap_or(&self.settings);
         let mode = settings.get("sql_mode").filter(|mode| *mode != "DEFAULT");
         let mut parts = mode.unwrap_or(defaults.sql_mode()).split([',', '\'']);
@@ -214,7 +221,10 @@ impl<'s> Sources<'s> {
     }
 
     /// Returns the connection to `shard`, acquiring it on first use.
-    pub(in crate::exec) async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
+    pub(in crate::exec) async fn conn(
+        &mut self,
+        shard: ShardId,
+    ) -> Result<&mut ServerConn, ExecError> {
         if self.in_session {
             self.check_interruption()?;
             let branches = &self.branches;
@@ -255,7 +265,11 @@ impl<'s> Sources<'s> {
         if !self.leases.iter().any(|(s, _)| *s == shard) {
             self.lease(shard).await?;
         }
-        let settings = self.override_settings.as_ref().unwrap_or(&self.settings).clone();
+        let settings = self
+            .override_settings
+            .as_ref()
+            .unwrap_or(&self.settings)
+            .clone();
         let conn = self.open(shard)?;
         if !Rc::ptr_eq(&conn.settings, &settings) {
             conn.use_session(&settings, None).await?;

@@ -1,12 +1,12 @@
 //! Creates the temporary tables of a gather and copies rows from the shards into them.
 
-use super::key_order::KeyOrderMerge;
-use super::pushdown_error::is_expression_error;
 use super::connection::GatherConn;
-use super::shard_query::ShardQuery;
-use super::source::Sources;
 use super::exact_definition;
 use super::exact_definition::InexactDdl;
+use super::key_order::KeyOrderMerge;
+use super::pushdown_error::is_expression_error;
+use super::shard_query::ShardQuery;
+use super::source::Sources;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::session::ExecError;
@@ -15,10 +15,12 @@ use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
-use router::plan::select::gather::{GatherTableRoute, GatherRoute, GatherTable};
-use router::plan::dml::staged_write::{StagedWrite, StagedEffect, StagingDefinition};
-use schema::temp_table::{TempTableDefinition, ViewColumns, temp_table_for_table, temp_table_for_view};
+use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition};
+use router::plan::select::gather::{GatherRoute, GatherTable, GatherTableRoute};
 use schema::staging::{StagingMode, staging_table};
+use schema::temp_table::{
+    TempTableDefinition, ViewColumns, temp_table_for_table, temp_table_for_view,
+};
 use shard::{Batch, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
 use std::time::Duration;
@@ -100,9 +102,7 @@ pub(super) async fn create_tables(
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
             let create = read_table_ddl(sources, *first, name).await?;
             let target = target_definition((&create, flavor), name, staged)?;
-            gather
-                .create(name, &target.columns, &target.create)
-                .await?;
+            gather.create(name, &target.columns, &target.create).await?;
             targets.push((name.clone(), target));
         } else {
             let shadow = read_only_definition(sources, *first, table).await?;
@@ -136,7 +136,8 @@ pub(in crate::exec) fn target_definition(
         StagedEffect::Changed => StagingMode::Update,
         StagedEffect::Added(_) => StagingMode::Insert,
     };
-    staging_table(create, &name.database, &name.table, change).map_err(|why| temp_table_error(name, why))
+    staging_table(create, &name.database, &name.table, change)
+        .map_err(|why| temp_table_error(name, why))
 }
 
 /// Returns a table's CREATE TABLE statement, including characters that SHOW CREATE TABLE cannot show.
@@ -161,7 +162,10 @@ async fn exact_ddl(
 ) -> Result<String, ExecError> {
     let read = match schema::show_create::is_temporary_table(shown) {
         true => schema::exact_definition::definition(sources.conn(shard).await?, name).await,
-        false => exact_definition::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown)).await,
+        false => {
+            exact_definition::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown))
+                .await
+        }
     };
     read.map_err(|e| inexact_ddl_error(name, &e))
 }
@@ -181,9 +185,12 @@ async fn read_only_definition(
     let (name, flavor) = (&table.name, sources.worker.flavor.get());
     let keeps = |c: &str| table.needs_column(c);
     if !table.is_view {
-        let (of, shows) = ((&*name.database, &*name.table), |c: &str| table.needs_index_on(c));
+        let (of, shows) = ((&*name.database, &*name.table), |c: &str| {
+            table.needs_index_on(c)
+        });
         let derive = |create: &str| {
-            temp_table_for_table((create, flavor), of, keeps, shows).map_err(|why| temp_table_error(name, why))
+            temp_table_for_table((create, flavor), of, keeps, shows)
+                .map_err(|why| temp_table_error(name, why))
         };
         let shown = sources.definition(shard, name).await?;
         let shadow = derive(&shown)?;
@@ -276,7 +283,9 @@ pub(super) async fn copy_from_shards(
             Some(StreamEnd::Err(err)) => Some(ExecError::Server(err.clone())),
             _ => None,
         });
-        let may_be_replaced = |error: &ExecError| !matches!(error, ExecError::Server(_)) || is_expression_error(error);
+        let may_be_replaced = |error: &ExecError| {
+            !matches!(error, ExecError::Server(_)) || is_expression_error(error)
+        };
         if copied.as_ref().is_err_and(may_be_replaced)
             && let Some(worse) = errors.find(|e| !is_expression_error(e))
         {

@@ -8,7 +8,7 @@ use catalog::Catalog;
 use catalog::definition::Column;
 use errors::ReadError;
 use router::Refusal;
-use router::plan::select::gather::{GatherTableRoute, GatherRoute};
+use router::plan::select::gather::{GatherRoute, GatherTableRoute};
 
 /// Refuses a statement in which a view's materialized constant could determine the collation of a comparison.
 pub(super) async fn check(
@@ -22,12 +22,14 @@ pub(super) async fn check(
         };
         for constant in string_columns(catalog, view) {
             let mut others = route.tables.iter().flat_map(|t| string_columns(catalog, t));
-            let Some(other) = others.find(|c| collation_wins(&constant.collation, &c.collation)) else {
+            let Some(other) = others.find(|c| collation_wins(&constant.collation, &c.collation))
+            else {
                 continue;
             };
             let conn = sources.conn(*shard).await?;
             let view = name.quoted();
-            let asked = conn.ignoring_state_changes(async |c| c.is_constant_text(&view, &constant.name).await);
+            let asked = conn
+                .ignoring_state_changes(async |c| c.is_constant_text(&view, &constant.name).await);
             if asked.await? {
                 let why = format!(
                     "its constant column {} would override the collation of {}; add COLLATE {} to the \
@@ -43,7 +45,10 @@ pub(super) async fn check(
 }
 
 /// Returns the string columns of a table that the statement may use.
-fn string_columns<'c>(catalog: &'c Catalog, of: &'c GatherTableRoute) -> impl Iterator<Item = &'c Column> {
+fn string_columns<'c>(
+    catalog: &'c Catalog,
+    of: &'c GatherTableRoute,
+) -> impl Iterator<Item = &'c Column> {
     let table = catalog.tables.get(&of.table.name).into_iter();
     let columns = table.flat_map(|t| &t.definition.columns);
     columns.filter(|c| !c.collation.is_empty() && of.table.needs_column(&c.name))
@@ -57,5 +62,6 @@ fn collation_wins(constant: &str, other: &str) -> bool {
         _ => 0,
     };
     constant != other
-        && (width(constant) > width(other) || width(constant) == width(other) && constant.contains("_bin"))
+        && (width(constant) > width(other)
+            || width(constant) == width(other) && constant.contains("_bin"))
 }

@@ -1,15 +1,15 @@
 //! Gets the client's column definitions when the shards run a rewritten query with a different execution
 //! plan. Column flags and types reveal whether a column went through an internal temporary table.
 
+use super::drain::drain_all;
 use super::group::put_row;
 use super::request::request_with;
 use super::shard_reads::{client_error, send};
-use super::drain::drain_all;
 use super::value::{UNSIGNED, little_endian};
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::select::merge::MergeRoute;
 use wire::Malformed;
 use wire::cells::{RowShape, is_unprefixed};
@@ -43,9 +43,14 @@ pub(super) async fn columns(
 }
 
 /// True if values of the `sent` columns can be passed to the client as values of the `described` columns.
-pub(super) fn is_compatible(described: &[ResultColumn], sent: &[ResultColumn], format: RowFormat) -> bool {
+pub(super) fn is_compatible(
+    described: &[ResultColumn],
+    sent: &[ResultColumn],
+    format: RowFormat,
+) -> bool {
     let is_alike = |(a, b): (&ResultColumn, &ResultColumn)| {
-        let has_lengths = format == RowFormat::Text || !is_unprefixed(a.kind) && !is_unprefixed(b.kind);
+        let has_lengths =
+            format == RowFormat::Text || !is_unprefixed(a.kind) && !is_unprefixed(b.kind);
         let are_integers = width(a.kind).and(width(b.kind)).is_some();
         a.collation == b.collation && (a.kind == b.kind || has_lengths || are_integers)
     };

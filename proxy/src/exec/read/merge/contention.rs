@@ -5,7 +5,7 @@
 use super::request::request;
 use super::shard_reads::first_cells;
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::select::merge::{LockProbe, MergeRoute};
 use std::time::{Duration, Instant};
 

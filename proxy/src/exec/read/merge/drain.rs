@@ -2,7 +2,7 @@
 
 use crate::exec::backend::row_streams::Streams;
 use crate::session::cancellation::spawn_kill;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use std::time::Duration;
 
 /// How long draining a result may take before its query is killed. This is longer than a reconnect takes.

@@ -37,7 +37,10 @@ impl Truncations {
     pub(super) fn diagnostics(&self) -> Diagnostics {
         let mut out = Diagnostics::default();
         for row in &self.rows {
-            out.warn(TRUNCATION_CODE, format!("Row {row} was cut by GROUP_CONCAT()"));
+            out.warn(
+                TRUNCATION_CODE,
+                format!("Row {row} was cut by GROUP_CONCAT()"),
+            );
         }
         out
     }
@@ -67,10 +70,15 @@ impl Folds {
         for (at, combine) in groups.columns.iter().enumerate().chain(added) {
             let columns = (at, visible);
             let aggregate = match combine {
-                Combine::Double(d) => {
-                    Aggregate::Double(double::DoubleAggregate::new(d, shape, columns, fold.rounds(d))?)
+                Combine::Double(d) => Aggregate::Double(double::DoubleAggregate::new(
+                    d,
+                    shape,
+                    columns,
+                    fold.rounds(d),
+                )?),
+                Combine::Concat(t) => {
+                    Aggregate::Concat(concat::GroupConcat::new(t, shape, columns)?)
                 }
-                Combine::Concat(t) => Aggregate::Concat(concat::GroupConcat::new(t, shape, columns)?),
                 _ => continue,
             };
             all.push((at, aggregate));

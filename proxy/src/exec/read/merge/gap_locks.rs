@@ -5,11 +5,11 @@
 //! no later row. This is a proof whichever index it uses, because what a locking read has found stays true.
 
 use super::request::once;
-use super::stream_merge::MergedRows;
 use super::shard_reads::first_cells;
+use super::stream_merge::MergedRows;
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::select::merge::{LockingRead, MergeRoute};
 
 /// The backward scans that lock the gaps.

@@ -139,7 +139,9 @@ impl Group {
         for ((n, column), state) in columns.iter().zip(&mut states) {
             let n = *n;
             match column {
-                Aggregation::First => is_alike &= shape.cell(&self.row, n)? == shape.cell(row, n)?,
+                Aggregation::First => {
+                    is_alike &= shape.cell(&self.row, n)? == shape.cell(row, n)?
+                }
                 Aggregation::Folded => {}
                 Aggregation::SumDistinct(_)
                 | Aggregation::Average {
@@ -223,12 +225,17 @@ impl Group {
 
 impl State {
     /// Creates the state for a single row.
-    fn of(column: &Aggregation, n: usize, shape: &RowShape<'_>, row: &[u8]) -> Result<Self, Malformed> {
+    fn of(
+        column: &Aggregation,
+        n: usize,
+        shape: &RowShape<'_>,
+        row: &[u8],
+    ) -> Result<Self, Malformed> {
         Ok(match column {
             Aggregation::First | Aggregation::Folded => State::Unchanged,
-            Aggregation::Sum(reader) | Aggregation::SumDistinct(reader) | Aggregation::Bits(reader, _) => {
-                State::Number(reader.value(shape, row)?)
-            }
+            Aggregation::Sum(reader)
+            | Aggregation::SumDistinct(reader)
+            | Aggregation::Bits(reader, _) => State::Number(reader.value(shape, row)?),
             Aggregation::Extreme(reader, _) => {
                 let cell = shape.cell(row, n)?.map(<[u8]>::to_vec);
                 State::Extreme(reader.value(shape, row)?, cell)
@@ -246,9 +253,11 @@ impl State {
     /// Merges `more` into this state. Returns false if a minimum or maximum is equal but has different bytes.
     fn add(&mut self, more: State, column: &Aggregation) -> Result<bool, Malformed> {
         match (self, more, column) {
-            (State::Number(a), State::Number(b), Aggregation::Sum(_) | Aggregation::SumDistinct(_)) => {
-                *a = plus(a, &b)?
-            }
+            (
+                State::Number(a),
+                State::Number(b),
+                Aggregation::Sum(_) | Aggregation::SumDistinct(_),
+            ) => *a = plus(a, &b)?,
             (State::Number(a), State::Number(b), Aggregation::Bits(_, f)) => {
                 let bits = |v: &Value| match v {
                     Value::Int(n) => u64::try_from(*n).map_err(|_| Malformed("bits")),

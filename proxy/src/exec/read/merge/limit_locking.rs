@@ -11,15 +11,15 @@
 
 use super::contention;
 use super::gap_locks::Gaps;
-use super::unlocked_probe;
-use super::unlocked_probe::probe;
 use super::request::request;
 use super::stream_merge::MergedRows;
+use super::unlocked_probe;
+use super::unlocked_probe::probe;
 use crate::exec::Run;
-use crate::exec::session_state::isolation::locks_gaps;
 use crate::exec::backend::request::Request;
 use crate::exec::backend::side_connections::{COMMITTED, UNCOMMITTED};
-use crate::session::{Session, ExecError};
+use crate::exec::session_state::isolation::locks_gaps;
+use crate::session::{ExecError, Session};
 use router::plan::select::merge::{LockProbe, MergeRoute};
 
 /// The locking read for each shard, and how to verify the merged result.
@@ -72,7 +72,9 @@ pub(super) async fn lock_plans(
     let table = first.table.as_deref().filter(|_| keeps_locks(s));
     // The session's own changes count. Without gap locks, it must wait for rows that others are deleting.
     let taken = match (locks_gaps, table) {
-        (true, Some(table)) => unlocked_probe::with_literals(s, (route, table), first.rows, run).await?,
+        (true, Some(table)) => {
+            unlocked_probe::with_literals(s, (route, table), first.rows, run).await?
+        }
         (true, None) => probe(s, (route, &first.probe_sql()), UNCOMMITTED, run).await?,
         (false, _) => probe(s, (route, &first.probe_sql()), COMMITTED, run).await?,
     };

@@ -2,7 +2,7 @@
 
 use super::decimal::Decimal;
 use super::group::Aggregation;
-use super::value::{DECIMALS_FLOATING, ColumnReader, Value};
+use super::value::{ColumnReader, DECIMALS_FLOATING, Value};
 use crate::session::ExecError;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;
@@ -106,7 +106,10 @@ impl RowLayout {
 }
 
 /// Returns the padding of each collation that is compared by weight strings, or `None` if one cannot be.
-async fn pads(worker: &Worker, route: &MergeRoute) -> Result<Option<HashMap<String, Pad>>, ExecError> {
+async fn pads(
+    worker: &Worker,
+    route: &MergeRoute,
+) -> Result<Option<HashMap<String, Pad>>, ExecError> {
     let columns = route.groups.iter().flat_map(|g| &g.columns);
     let of_columns = columns.filter_map(|c| match c {
         Combine::Min(_, by) | Combine::Max(_, by) => Some(by),

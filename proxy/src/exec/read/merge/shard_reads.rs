@@ -1,14 +1,14 @@
 //! Sends a merge's reads on the session's own connections.
 
-use super::request::ROW_BYTES_MAX;
 use super::drain::drain_all;
-use crate::exec::backend::request::Request;
-use crate::exec::backend::row_streams::{ServerConns, Streams};
+use super::request::ROW_BYTES_MAX;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::request::Request;
+use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::exec::transaction::cross_shard_write;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use crate::worker::lock_waits;
 use errors::TransactionError;
 use router::plan::select::merge::MergeRoute;

@@ -5,7 +5,7 @@
 //! used a table there before; otherwise InnoDB keeps them. Without SKIP LOCKED the locks must stay, because
 //! they block new rows that would sort first.
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::StatementFlags;
 use router::plan::select::merge::MergeRoute;
@@ -13,7 +13,11 @@ use router::plan::select::merge::MergeRoute;
 const SAVEPOINT: &str = "__shardwright_skip_locked";
 
 /// Sets the savepoints for a LIMIT with SKIP LOCKED whose locks outlive it. Returns true if it set them.
-pub(super) fn prepare(s: &mut Session, route: &MergeRoute, flags: StatementFlags) -> Result<bool, ExecError> {
+pub(super) fn prepare(
+    s: &mut Session,
+    route: &MergeRoute,
+    flags: StatementFlags,
+) -> Result<bool, ExecError> {
     let takes_some = flags.skips_locked && route.limit.is_some() && route.groups.is_none();
     let is_open = |shard: &ShardId| s.branches.iter().any(|b| b.shard == *shard && b.open);
     if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {

@@ -6,11 +6,11 @@
 //! secondary index: a session that skips a row there keeps the lock on its index entry.
 
 use super::limit_locking::{LockPlan, Proof};
-use super::unlocked_probe;
 use super::request::{once, request};
 use super::shard_reads::first_cells;
+use super::unlocked_probe;
 use crate::exec::Run;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::locking::key_literals::KeyLiterals;
 use router::plan::select::merge::{LockProbe, LockingRead, MergeRoute};
 use std::collections::HashSet;

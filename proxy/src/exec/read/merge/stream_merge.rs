@@ -1,17 +1,17 @@
 //! Merges row streams in sort order, combines groups and sends the result to the client.
 
 use super::column_metadata;
-use super::row_layout::RowLayout;
 use super::fold::Folds;
 use super::fold::row::{FoldError, FoldedRow};
 use super::group::{Aggregation, Group};
+use super::row_layout::RowLayout;
 use super::sort::{SortBuffer, compare};
 use super::value::Value;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::registry::SessionInfo;
 use crate::session::ExecError;
-use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use crate::session::cancellation::cancellable;
+use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
@@ -189,7 +189,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             }
             let conn = self.conns.server_conn(self.streams.get(n).0)?;
             let found = conn.found_rows().await?;
-            self.seen += found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))?;
+            self.seen +=
+                found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))?;
         }
         Ok(())
     }
@@ -255,7 +256,10 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         sorted: &mut Option<SortBuffer>,
     ) -> Result<(), Abort> {
         let width = route.groups.as_ref().map_or(0, |g| g.keys);
-        let (by, rest) = layout.keys.split_at_checked(width).ok_or(Abort::Unsupported)?;
+        let (by, rest) = layout
+            .keys
+            .split_at_checked(width)
+            .ok_or(Abort::Unsupported)?;
         for n in 0..self.streams.len() {
             self.advance(layout, n).await?;
         }
@@ -288,7 +292,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                 _ => {
                     let next = Group::of(row, keys);
                     if let Some(done) = group.replace(next) {
-                        self.end_group((layout, route), columns, done, sorted).await?;
+                        self.end_group((layout, route), columns, done, sorted)
+                            .await?;
                     }
                     if sorted.is_none() && self.at_limit() && !self.counts_all {
                         return Ok(());
@@ -352,7 +357,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         self.checked(0, put)?;
         if let Some(described) = self.described {
             let columns = shape.columns.get(..layout.visible).unwrap_or_default();
-            let reencoded = column_metadata::reencode(&mut row, &RowShape { columns, ..shape }, described);
+            let reencoded =
+                column_metadata::reencode(&mut row, &RowShape { columns, ..shape }, described);
             self.checked(0, reencoded)?;
         }
         let Some(sorted) = sorted else {
@@ -360,7 +366,10 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             self.row = row;
             return Ok(());
         };
-        let keys = layout.output_order.iter().map(|r| group.value(r, columns, &shape));
+        let keys = layout
+            .output_order
+            .iter()
+            .map(|r| group.value(r, columns, &shape));
         let keys = keys.collect::<Result<Vec<_>, _>>();
         let keys = self.checked(0, keys)?;
         match sorted.add(keys, row) {
@@ -455,7 +464,9 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             self.taken.keys.extend(self.heads[n].clone());
             self.taken.streams.push(n);
             if let Some(at) = self.literals {
-                let cell = layout.shape().cell(self.streams.get(n).1.row(), layout.index_of(at));
+                let cell = layout
+                    .shape()
+                    .cell(self.streams.get(n).1.row(), layout.index_of(at));
                 let literals = cell.map(|cell| KeyLiterals::checked(cell?));
                 let literals = self.checked(n, literals)?;
                 self.taken.literals.push(literals);

@@ -3,12 +3,12 @@
 
 use super::request::{ROW_BYTES_MAX, request};
 use super::stream_merge::{Abort, Merge, MergedRows};
-use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
-use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::exec::Run;
+use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
 use crate::exec::transaction::cross_shard_write;
 use crate::session::cancellation::cancellable;
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use router::plan::select::merge::{ColumnAt, LockingRead, MergeRoute};
 use shard::RowStream;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Column definitions of the virtual tables in the `shardwright` database.
 
-use ColumnKind::{Timestamp, Number, Text};
+use ColumnKind::{Number, Text, Timestamp};
 use router::virtual_tables::VirtualTable;
 
 /// The type of a column.

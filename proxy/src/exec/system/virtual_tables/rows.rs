@@ -4,10 +4,12 @@ mod cluster;
 mod statements;
 
 use super::cell::{ROWS_MAX, Rows};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use peers::SessionScope;
-use peers::call::{CountersRequest, DigestsRequest, PartitionsRequest, SessionsRequest, SlowLogRequest};
+use peers::call::{
+    CountersRequest, DigestsRequest, PartitionsRequest, SessionsRequest, SlowLogRequest,
+};
 use router::virtual_tables::VirtualTable;
 use stats::{DigestOrder, merge_partitions};
 use txn::in_doubt;

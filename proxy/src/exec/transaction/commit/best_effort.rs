@@ -4,9 +4,9 @@
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::branch::Branch;
-use crate::session::transaction::Transaction;
 use crate::session::cancellation::{StatementCanceller, cancellable_with_grace};
-use crate::session::{Session, ExecError};
+use crate::session::transaction::Transaction;
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use shard::ShardError;
@@ -37,7 +37,9 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
         // Pin the future once here; passing it by value would copy it through each wrapper.
         let round = pin!(commit_round(branches, &mut results));
         match ending {
-            Some(ending) => cancellable_with_grace(worker, io, info, ending.wait(io, info, round)).await,
+            Some(ending) => {
+                cancellable_with_grace(worker, io, info, ending.wait(io, info, round)).await
+            }
             None => cancellable_with_grace(worker, io, info, round).await,
         }
     };
@@ -168,6 +170,8 @@ async fn poll_commit_result(branch: &mut Branch) -> BranchResult {
             Poll::Pending => None,
         })
     });
-    let late = || BranchResult::Unknown("the session was terminated before the shard responded".to_string());
+    let late = || {
+        BranchResult::Unknown("the session was terminated before the shard responded".to_string())
+    };
     now.await.unwrap_or_else(late)
 }

@@ -1,12 +1,12 @@
 //! Announces a commit that moves rows between shards to every proxy before it starts (decision 51).
 
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
 use peers::call::{KeyMove, KeyMoveEnded, TableBits};
 use shard::ShardError;
-use txn::key_moves::{MARKER_GID, LocalMove};
+use txn::key_moves::{LocalMove, MARKER_GID};
 
 /// An announced commit. If it is dropped without [`Announcement::end`], proxies query the shards for its
 /// outcome.
@@ -40,7 +40,10 @@ async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardE
 
 /// Announces that rows of these tables are moving. Rolls back the transaction if a proxy may have missed the
 /// announcement.
-pub(super) async fn announce(s: &mut Session, tables: TableBits) -> Result<Announcement, ExecError> {
+pub(super) async fn announce(
+    s: &mut Session,
+    tables: TableBits,
+) -> Result<Announcement, ExecError> {
     let open = s.branches.iter().filter(|b| b.open);
     let shards: Vec<_> = open.map(|b| b.shard).collect();
     // In `best_effort` mode the transaction has no global id yet.

@@ -5,7 +5,7 @@ use super::compensation;
 use crate::metrics::count;
 use crate::session::branch::Branch;
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
-use crate::session::{Session, ExecError};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use shard::{CallStep, ServerConn, ShardError};
@@ -40,13 +40,20 @@ impl CommitRequest {
 }
 
 /// Commits the branches atomically. Returns false if some may be left to recovery.
-pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> Result<bool, ExecError> {
+pub(super) async fn run(
+    s: &mut Session,
+    gid: Gid,
+    branches: &mut [Branch],
+) -> Result<bool, ExecError> {
     let coordinator = gid.coordinator();
     let state = |b: &Branch| txn::commit::Branch {
         shard: b.shard,
         wrote: b.wrote,
     };
-    let participants = branches.iter().filter(|b| b.shard != coordinator).map(state);
+    let participants = branches
+        .iter()
+        .filter(|b| b.shard != coordinator)
+        .map(state);
     let coordinator_branch = branches.iter().find(|b| b.shard == coordinator).map(state);
     // The coordinator's branch was lost, and the transaction with it.
     let coordinator_branch = coordinator_branch.ok_or(TransactionError::LostBranch)?;
@@ -72,14 +79,23 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
                 }
                 (vec![coordinator], CommitRequest::Decide(gid))
             }
-            CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => (list, CommitRequest::Commit),
+            CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => {
+                (list, CommitRequest::Commit)
+            }
             CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
             CommitStep::QueryDecision => {
                 if !provisional.is_empty() {
                     // Recovery keeps their rows locked while the coordinator is unreachable.
                     s.worker.shared.recovery.expedite(gid);
                 }
-                step = Box::pin(resolve_lost_commit(s, gid, &mut commit, began, ended.is_some())).await;
+                step = Box::pin(resolve_lost_commit(
+                    s,
+                    gid,
+                    &mut commit,
+                    began,
+                    ended.is_some(),
+                ))
+                .await;
                 continue;
             }
         };
@@ -92,7 +108,9 @@ pub(super) async fn run(s: &mut Session, gid: Gid, branches: &mut [Branch]) -> R
             CommitRequest::Prepare => {
                 provisional = compensation::retain_committed(branches, provisional, &responses);
             }
-            CommitRequest::RollBack => undone = Box::pin(compensation::undo(s, gid, &provisional)).await,
+            CommitRequest::RollBack => {
+                undone = Box::pin(compensation::undo(s, gid, &provisional)).await
+            }
             CommitRequest::Decide(_) | CommitRequest::Commit => {}
         }
         step = commit.next(&responses);
@@ -249,7 +267,8 @@ async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchR
     let done = match request {
         CommitRequest::Prepare => conn.prepared().await,
         CommitRequest::RollBack => conn.rolled_back().await,
-        CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request) {
+        CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request)
+        {
             (Ok(Ok(())), _) => Ok(()),
             // The decision was sent with the COMMIT and may have been recorded.
             (Ok(Err(err)), CommitRequest::Decide(_)) => return BranchResponse::Lost(err.message),
@@ -273,13 +292,17 @@ async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
         loop {
             let coordinator = worker.own_conn(&worker.catalog(), gid.coordinator()).await;
             let decision = match coordinator {
-                Ok(mut coordinator) => txn::recovery_service::force_decision(&mut coordinator, gid).await,
+                Ok(mut coordinator) => {
+                    txn::recovery_service::force_decision(&mut coordinator, gid).await
+                }
                 Err(e) => Err(e),
             };
             match decision {
                 Ok(Decision::Committed) => return BranchResponse::Committed,
                 Ok(Decision::Aborted) => return BranchResponse::Aborted,
-                Err(why) if began.elapsed() >= limit => return BranchResponse::Lost(why.to_string()),
+                Err(why) if began.elapsed() >= limit => {
+                    return BranchResponse::Lost(why.to_string());
+                }
                 Err(_) => tokio::time::sleep(COORDINATOR_RETRY).await,
             }
         }

@@ -6,7 +6,7 @@ use catalog::ShardId;
 use peers::call::{KeyMove, KeyMovesRequest, TableBits};
 use shard::ShardError;
 use std::time::Duration;
-use txn::key_moves::{MARKER_GID, MoveClock, OpenMove, MoveStatus};
+use txn::key_moves::{MARKER_GID, MoveClock, MoveStatus, OpenMove};
 use txn::{Gid, Xid};
 
 /// Maximum time that a statement waits.
@@ -31,7 +31,13 @@ pub(super) async fn read_markers(
         if moves.is_marked(shard) || !moves.unverified_shards(shards).contains(&shard) {
             continue;
         }
-        let read = async { worker.own_conn(&catalog, shard).await?.decision(MARKER_GID).await };
+        let read = async {
+            worker
+                .own_conn(&catalog, shard)
+                .await?
+                .decision(MARKER_GID)
+                .await
+        };
         match read.await {
             Ok(Some(_)) => moves.note_marked(shard),
             Ok(None) => moves.note_unmarked(since, shard),
@@ -92,7 +98,13 @@ pub(super) async fn wait(
 /// Returns the key moves that any proxy is committing.
 async fn committing_moves(worker: &Worker) -> Result<Vec<KeyMove>, String> {
     let mut all = Vec::new();
-    for reply in worker.shared.peers.call_all(KeyMovesRequest {}).await.per_proxy {
+    for reply in worker
+        .shared
+        .peers
+        .call_all(KeyMovesRequest {})
+        .await
+        .per_proxy
+    {
         match reply.result {
             Ok(moves) => all.extend(moves),
             Err(silent) if silent.has_no_key_moves() => {}

@@ -53,7 +53,9 @@ impl InsertPlan {
         for (row, given) in ids.rows.iter().enumerate() {
             let Some(given) = given.given() else { continue };
             let key = self.row_key(row, None, &cx.args)?;
-            let shard = sharding.shard(&key).map_err(|_| explicit_id_refusal(&self.table))?;
+            let shard = sharding
+                .shard(&key)
+                .map_err(|_| explicit_id_refusal(&self.table))?;
             let before = shards
                 .entry(shard)
                 .or_default()

@@ -4,14 +4,15 @@
 
 use super::InsertPlan;
 use crate::args::Args;
-use catalog::{KeyColumn, KeyType, KeyValue, Unroutable, KeyUsage};
+use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, Unroutable};
 
 const NULL_REPLACED: Unroutable = Unroutable(
     "a NOT NULL column would store a different value under IGNORE, or in a multi-row INSERT without \
      STRICT_TRANS_TABLES",
 );
 const NULL_AMONG_ROWS: Unroutable = Unroutable("its column is NOT NULL");
-const NO_UUID: Unroutable = Unroutable("MariaDB does not accept a UUID of this version and variant");
+const NO_UUID: Unroutable =
+    Unroutable("MariaDB does not accept a UUID of this version and variant");
 
 impl InsertPlan {
     /// The key that the server stores for `value`, by which the row is routed.
@@ -21,8 +22,11 @@ impl InsertPlan {
         key: &KeyColumn,
         args: &Args<'_>,
     ) -> Result<KeyValue, Unroutable> {
-        let (ignores, non_strict, is_alone) =
-            (self.insert.ignore, args.mode.non_strict, self.row_count() == 1);
+        let (ignores, non_strict, is_alone) = (
+            self.insert.ignore,
+            args.mode.non_strict,
+            self.row_count() == 1,
+        );
         let refuses_null = || {
             let column = self.table.definition.column(&key.name);
             column.is_some_and(|c| !c.nullable && !c.data_type.is_empty())

@@ -4,7 +4,7 @@
 
 use super::{InsertPlan, RowIds};
 use crate::args::ParamRef;
-use crate::plan::{QueryPlan, Plan, Planner, RouteContext};
+use crate::plan::{Plan, Planner, QueryPlan, RouteContext};
 use crate::statement_flags::is_word;
 use catalog::definition::Column;
 use sql::TokenKind;
@@ -23,7 +23,10 @@ impl InsertPlan {
     pub(super) fn nulls(&self, planner: Planner<'_>) -> Option<Box<NullFallback>> {
         let differs = planner.ctx.mode.non_strict && !self.insert.ignore && self.row_count() > 1;
         // A trigger may replace the NULL.
-        if !differs || self.table.sharding().is_none() || self.table.definition.has_before_insert_trigger() {
+        if !differs
+            || self.table.sharding().is_none()
+            || self.table.definition.has_before_insert_trigger()
+        {
             return None;
         }
         let definition = &self.table.definition;

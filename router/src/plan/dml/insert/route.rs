@@ -1,14 +1,14 @@
 //! Routes one execution of an INSERT: determines the id and the shard of each row.
 
 use super::existing_rows::explicit_id_refusal;
-use super::{ExistingRows, InsertPlan, InsertPart, PartSql};
+use super::{ExistingRows, InsertPart, InsertPlan, PartSql};
 use crate::Refusal;
-use crate::args::{Args, ParamRef, ValueSource, StringEncoding};
+use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
 use crate::plan::RouteContext;
 use crate::plan::query_plan::check_write;
 use catalog::SameName;
 use catalog::text::Repertoire;
-use catalog::{KeyColumn, KeyType, KeyValue, ShardId, KeyUsage};
+use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, ShardId};
 use errors::InsertError;
 use smallvec::SmallVec;
 use sql::insert::ValueKind;

@@ -166,7 +166,8 @@ impl InsertBuilder<'_, '_> {
     fn rows_start(&self) -> u32 {
         let first = self.plan.rows().first().map_or(1, |r| r.tokens.start);
         let before = self.cx.args.tokens.get(first.saturating_sub(1) as usize);
-        let row = before.is_some_and(|t| crate::statement_flags::is_word(self.cx.args.text, *t, b"ROW"));
+        let row =
+            before.is_some_and(|t| crate::statement_flags::is_word(self.cx.args.text, *t, b"ROW"));
         first - u32::from(row)
     }
 

@@ -3,9 +3,9 @@
 
 use super::reads_rows;
 use crate::analyze::Analysis;
-use crate::table_references::enclosing;
 use crate::plan::Planner;
 use crate::statement_flags::is_word;
+use crate::table_references::enclosing;
 use catalog::{Placement, Table};
 use sql::cursor::Cursor;
 use sql::insert::Insert;

@@ -3,7 +3,7 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Binding, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block};
 use crate::plan::Planner;
 use catalog::definition::{Action, ForeignKey};
 use catalog::{SameName, Table};
@@ -45,7 +45,10 @@ impl Planner<'_> {
 }
 
 /// The foreign keys that update or delete rows of `child` when rows of `parent` are deleted.
-fn keys_with_delete_action<'t>(child: &'t Table, parent: &'t Table) -> impl Iterator<Item = &'t ForeignKey> {
+fn keys_with_delete_action<'t>(
+    child: &'t Table,
+    parent: &'t Table,
+) -> impl Iterator<Item = &'t ForeignKey> {
     let keys = child.definition.foreign_keys.iter();
     keys.filter(|k| k.table == parent.name && k.on_delete != Action::Restrict)
 }
@@ -71,7 +74,10 @@ fn reads_others_children(a: &Analysis<'_>, b: &Block<'_>, parent: &Table) -> boo
         && b.instances.iter().any(|i| {
             // If the target table itself is read again, that happens before any row is deleted.
             let child = a.instances[*i].table().filter(|t| t.id != parent.id);
-            let keys: Vec<_> = child.into_iter().flat_map(|t| keys_with_delete_action(t, parent)).collect();
+            let keys: Vec<_> = child
+                .into_iter()
+                .flat_map(|t| keys_with_delete_action(t, parent))
+                .collect();
             !keys.is_empty() && !keys.iter().any(|key| is_bound(*i, key))
         })
 }

@@ -2,8 +2,8 @@
 //! assigned values. Each matched row then gets its own UPDATE on its shard, where the triggers fire, even if
 //! its values do not change, as on a single server.
 
-use super::staging_table::{StagingTable, ROW_COLUMN};
 use super::row_statement::{RowStatement, equals_key};
+use super::staging_table::{ROW_COLUMN, StagingTable};
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockKind;
 use crate::analyze::dml::{changed_columns, changed_instances};
@@ -85,7 +85,11 @@ impl RowByRow {
     /// A query for the matched rows in update order: the assigned values, then the old values of
     /// [`Self::locator_columns`].
     pub fn rows(&self, table: &StagingTable) -> String {
-        let (row, sequence, encoding) = (quote_name(ROW_COLUMN), quote_name(UPDATE_ORDER_COLUMN), TransferEncoding::of(&table.table));
+        let (row, sequence, encoding) = (
+            quote_name(ROW_COLUMN),
+            quote_name(UPDATE_ORDER_COLUMN),
+            TransferEncoding::of(&table.table),
+        );
         format!(
             "SELECT {}, {} FROM {} a JOIN {} b ON b.{row} = a.{row} WHERE a.{sequence} IS NOT NULL \
              ORDER BY a.{sequence} {NO_LIMIT}",

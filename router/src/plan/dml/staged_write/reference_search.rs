@@ -4,14 +4,18 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::plan::query_plan::CrossShardPlan;
-use crate::plan::{QueryPlan, Planner, Target};
+use crate::plan::{Planner, QueryPlan, Target};
 use crate::read_dependencies::changes_one_row;
 use catalog::Table;
 use errors::WriteError;
 
 impl Planner<'_> {
     /// Adds the staged alternative to a write that runs on every shard, unless it selects one row by key.
-    pub(super) fn with_staged_search(self, f: QueryPlan, analysis: Option<&Analysis<'_>>) -> QueryPlan {
+    pub(super) fn with_staged_search(
+        self,
+        f: QueryPlan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> QueryPlan {
         let is_everywhere = matches!(f.target, Target::AllShards);
         match self.names.tables.first() {
             Some(table) if is_everywhere && !changes_one_row(table, self.text, self.tokens) => {
@@ -19,7 +23,8 @@ impl Planner<'_> {
                 let staged = self.check_change(analysis, why);
                 let staged =
                     staged.and_then(|s| self.staged(self, Vec::new(), analysis, why.into(), s));
-                let cross_shard = staged.unwrap_or_else(|_| CrossShardPlan::refused(searched_write_refusal(table)));
+                let cross_shard = staged
+                    .unwrap_or_else(|_| CrossShardPlan::refused(searched_write_refusal(table)));
                 let cross_shard = Some(Box::new(cross_shard));
                 QueryPlan { cross_shard, ..f }
             }

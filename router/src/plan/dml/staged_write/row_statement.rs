@@ -1,7 +1,7 @@
 //! The statements that apply staged changes to the shards, in batches of rows.
 
-use super::staging_table::StagingTable;
 use super::apply_order::ChangeOrder;
+use super::staging_table::StagingTable;
 use catalog::Table;
 use sql::ident::{quote_name, quote_names};
 use sql::insert::InsertVerb;

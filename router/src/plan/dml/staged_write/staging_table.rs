@@ -90,7 +90,10 @@ impl StagingTable {
         if order.columns.is_empty() && order.cascaded != CascadeHandling::Replaced {
             return Vec::new();
         }
-        let given = order.columns.iter().map(|(c, is_descending)| (c, *is_descending));
+        let given = order
+            .columns
+            .iter()
+            .map(|(c, is_descending)| (c, *is_descending));
         let all = given.chain(self.target.primary.iter().map(|c| (c, false)));
         let item = |(column, is_descending): (&String, bool)| {
             let direction = if is_descending { " DESC" } else { "" };
@@ -132,7 +135,11 @@ impl StagingTable {
 
     /// A statement that returns the new rows to the client through its RETURNING `clause`.
     pub fn returning(&self, clause: &[u8]) -> Vec<u8> {
-        let head = format!("DELETE {} ORDER BY {} ", self.new_rows_source(), quote_name(ROW_COLUMN));
+        let head = format!(
+            "DELETE {} ORDER BY {} ",
+            self.new_rows_source(),
+            quote_name(ROW_COLUMN)
+        );
         [head.as_bytes(), clause].concat()
     }
 
@@ -143,15 +150,20 @@ impl StagingTable {
         format!("SELECT COUNT(*), COALESCE(SUM({missing}), 0), COALESCE(MAX({id}), 0) {new}")
     }
 
-    /// An UPDATE that assigns the evenly spaced `generated` ids to the rows without one; `None` if there are no
-    /// ids.
+    /// An UPDATE that assigns the evenly spaced `generated` ids to the rows without one; `None` if there are
+    /// no ids.
     pub fn assign_ids(&self, generated: &[u64], zero_is_value: bool) -> Option<String> {
         let (name, first) = (self.target.auto_increment.as_ref()?, generated.first()?);
         let step = generated.get(1).map_or(1, |second| second - first);
-        let (table, id, row) = (self.table.name.quoted(), quote_name(name), quote_name(ROW_COLUMN));
+        let (table, id, row) = (
+            self.table.name.quoted(),
+            quote_name(name),
+            quote_name(ROW_COLUMN),
+        );
         // Self-assignment suppresses ON UPDATE CURRENT_TIMESTAMP.
         let others = self.target.columns.iter().filter(|c| *c != name);
-        let unchanged = String::from_iter(others.map(|c| format!(", t.{0} = t.{0}", quote_name(c))));
+        let unchanged =
+            String::from_iter(others.map(|c| format!(", t.{0} = t.{0}", quote_name(c))));
         let (new, missing) = (self.new_rows_source(), is_missing(&id, zero_is_value));
         Some(format!(
             "UPDATE {table} t JOIN (SELECT {row} AS r, ROW_NUMBER() OVER (ORDER BY {row}) - 1 AS n {new} \

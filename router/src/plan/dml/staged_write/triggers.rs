@@ -2,7 +2,7 @@
 //! changes are applied. That is correct if each row is applied once, by the same kind of statement as the
 //! client's.
 
-use super::{RowByRow, StagedWrite, StagedEffect};
+use super::{RowByRow, StagedEffect, StagedWrite};
 use crate::plan::Planner;
 use crate::views;
 use catalog::definition::{Action, ForeignKey, RowAccess, Trigger};
@@ -28,7 +28,12 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn fires_identically(self, source: Planner<'_>, staged: &StagedWrite, (table, t): (&Table, &Trigger)) -> bool {
+    fn fires_identically(
+        self,
+        source: Planner<'_>,
+        staged: &StagedWrite,
+        (table, t): (&Table, &Trigger),
+    ) -> bool {
         let is_at = |event| t.event.ends_with(event);
         let (runs, is_plain) = match &staged.effect {
             StagedEffect::Added(added) => (

@@ -5,16 +5,16 @@
 //! ones.
 
 use super::apply_order::refers;
-use super::{ChangeOrder, StagedWrite, StagedEffect, check_generated};
+use super::{ChangeOrder, StagedEffect, StagedWrite, check_generated};
 use crate::Refusal;
 use crate::analyze::predicate_pushdown::ComparedKind;
 use crate::args::{Args, ValueSource};
+use crate::plan::dml::insert::check_on_duplicate;
 use crate::plan::select::filter::FilterText;
 use crate::plan::select::gather::GatherRoute;
 use crate::plan::select::gather::fetch::TableFetch;
-use crate::plan::dml::insert::check_on_duplicate;
 use crate::plan::{Plan, Planner};
-use catalog::{KeyColumn, KeyType, KeyValue, SameName, Table, KeyUsage};
+use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, Table};
 use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::{Op, Token, TokenKind, TokenRange};
@@ -96,7 +96,8 @@ impl Planner<'_> {
         })?;
         // A subquery on the target table may read any row.
         let has_subquery = self.has_word(b"SELECT") || self.has_word(b"TABLE");
-        let keys = keys(insert, table, &columns).filter(|_| !(has_subquery && self.may_read(table)));
+        let keys =
+            keys(insert, table, &columns).filter(|_| !(has_subquery && self.may_read(table)));
         let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Changed,

@@ -135,8 +135,8 @@ impl Planner<'_> {
 mod tests {
     use super::UsedNames;
     use crate::StatementFlags;
-    use crate::table_references::ReferencedTables;
     use crate::plan::{PlanContext, Planner};
+    use crate::table_references::ReferencedTables;
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 

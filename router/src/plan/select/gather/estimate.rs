@@ -43,7 +43,10 @@ impl ReadEstimate {
 }
 
 /// The index of the read to run first. Each estimate is paired with [`super::fetch::TableFetch::yields_to`].
-pub(super) fn first_to_read(all: &[(ReadEstimate, Option<u64>)], locks: LockScope) -> Option<usize> {
+pub(super) fn first_to_read(
+    all: &[(ReadEstimate, Option<u64>)],
+    locks: LockScope,
+) -> Option<usize> {
     let fewest = |fits: &dyn Fn(usize, ReadEstimate) -> bool| {
         let fitting = (0..all.len()).filter(|n| fits(*n, all[*n].0));
         fitting.min_by_key(|n| all[*n].0.rows())

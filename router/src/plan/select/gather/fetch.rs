@@ -3,10 +3,10 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::distinct_pushdown::DistinctPushdown;
-use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::analyze::instance::TableInstanceId;
-use crate::analyze::semi_join::SemiJoin;
+use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
+use crate::analyze::semi_join::SemiJoin;
 use crate::args::Args;
 use crate::plan::select::filter::FilterText;
 use catalog::{SameName, Table, TableName};
@@ -91,7 +91,9 @@ impl TableUses {
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows fetched for another reference could tie with the first rows, and lack their join
                 // matches.
-                first: a.limit_pushdown(instance).filter(|_| is_alone && !beyond_limit),
+                first: a
+                    .limit_pushdown(instance)
+                    .filter(|_| is_alone && !beyond_limit),
                 distinct: None,
             }
         });

@@ -11,8 +11,8 @@ use sql::splice::Splices;
 use sql::{Token, TokenKind, TokenRange};
 
 /// The reason for refusing a full-text search that cannot be pushed down.
-pub(super) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN BOOLEAN \
-    MODE, with a search string, in a condition on one table that the statement references once";
+pub(super) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN \
+    BOOLEAN MODE, with a search string, in a condition on one table that the statement references once";
 
 /// Full-text predicates, each satisfied by all fetched rows of its table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,8 +59,12 @@ impl FullTextPredicates {
 
 impl Planner<'_> {
     /// Finds the statement's full-text predicates. The error says why they prevent a gather.
-    pub(super) fn searches(self, analysis: Option<&Analysis<'_>>) -> Result<FullTextPredicates, String> {
-        let count = |tokens: &[Token]| base_table_keywords(self.text, tokens, self.ctx.flavor).count();
+    pub(super) fn searches(
+        self,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<FullTextPredicates, String> {
+        let count =
+            |tokens: &[Token]| base_table_keywords(self.text, tokens, self.ctx.flavor).count();
         let all = count(self.tokens);
         if all == 0 {
             return Ok(FullTextPredicates::default());

@@ -2,7 +2,7 @@
 
 use crate::analyze::semi_join::JoinKeyType;
 use crate::plan::select::filter::{FilterText, is_datetime};
-use catalog::{KeyType, KeyValue, SameName, ShardId, Sharding, KeyUsage};
+use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, Sharding};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -50,9 +50,15 @@ impl KeySet {
         let nibbles = value.iter().flat_map(|b| [b >> 4, b & 15]);
         let hex = nibbles.filter_map(|n| char::from_digit(n.into(), 16));
         match self.kind {
-            JoinKeyType::Integer | JoinKeyType::Decimal => String::from_utf8_lossy(value).into_owned(),
-            JoinKeyType::DateTime | JoinKeyType::Uuid => format!("'{}'", String::from_utf8_lossy(value)),
-            JoinKeyType::Text | JoinKeyType::Ascii => format!("_utf8mb4 x'{}'", hex.collect::<String>()),
+            JoinKeyType::Integer | JoinKeyType::Decimal => {
+                String::from_utf8_lossy(value).into_owned()
+            }
+            JoinKeyType::DateTime | JoinKeyType::Uuid => {
+                format!("'{}'", String::from_utf8_lossy(value))
+            }
+            JoinKeyType::Text | JoinKeyType::Ascii => {
+                format!("_utf8mb4 x'{}'", hex.collect::<String>())
+            }
             JoinKeyType::Bytes => format!("x'{}'", hex.collect::<String>()),
         }
     }

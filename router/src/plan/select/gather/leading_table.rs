@@ -2,13 +2,13 @@
 //! queries on the temporary tables verify that these were enough: all result rows must come from them.
 
 use super::fetch::{order_and_limit, rows_of};
-use super::{GatherTableRoute, GatherRoute};
+use super::{GatherRoute, GatherTableRoute};
 use crate::analyze::Analysis;
 use crate::analyze::leading_table::LeadingTable;
 use crate::args::Args;
 use crate::plan::Planner;
-use crate::plan::select::filter::FilterText;
 use crate::plan::locking::key_literals::KeyLiterals;
+use crate::plan::select::filter::FilterText;
 use crate::stored_function::StoredCalls;
 use catalog::TableName;
 use sql::ident::{quote_name, quote_qualified};
@@ -91,7 +91,11 @@ impl Planner<'_> {
 
 impl LeadingPlan {
     /// Binds `args`. `None` unless all of the table's predicates can be pushed down with these values.
-    pub(super) fn route(&self, tables: &[GatherTableRoute], args: &Args<'_>) -> Option<LeadingRoute> {
+    pub(super) fn route(
+        &self,
+        tables: &[GatherTableRoute],
+        args: &Args<'_>,
+    ) -> Option<LeadingRoute> {
         let copied = tables.iter().find(|t| t.table.name == self.table)?;
         let is_exact = matches!(&copied.fetches[..], [only] if only.is_exact);
         let wanted = rows_of(&self.of.first, args).filter(|n| is_exact && *n <= WANTED_MAX)?;
@@ -107,7 +111,8 @@ impl LeadingPlan {
         result_keys.text.extend(self.first(wanted).into_bytes());
         Some(LeadingRoute {
             plan: self.clone(),
-            wanted, result_keys,
+            wanted,
+            result_keys,
         })
     }
 

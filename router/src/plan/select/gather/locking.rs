@@ -12,7 +12,8 @@ use catalog::{Placement, Table, TableName};
 const UNCERTAIN: &str = "it locks rows, and the proxy cannot determine in which tables";
 const DOUBTED: &str = "it locks rows, and syntax such as XOR or := prevents determining which ones";
 // A locking read sees the latest rows, whereas a plain read sees the transaction's snapshot.
-const MIXED: &str = "it reads the same table with a lock and also without one or with a different one";
+const MIXED: &str =
+    "it reads the same table with a lock and also without one or with a different one";
 // One temporary table cannot both contain and omit a row that another transaction has locked.
 const SKIPPED_AND_NOT: &str = "it reads the same table with SKIP LOCKED and without; that requires a FOR \
     UPDATE subquery that is joined to the other references on the primary key, and no IGNORE";
@@ -130,7 +131,9 @@ impl Planner<'_> {
             if !lock.is_exclusive || catalog.shards.len() < 2 {
                 continue;
             }
-            if table.placement != Placement::Reference && views::reads_reference_table(catalog, table) {
+            if table.placement != Placement::Reference
+                && views::reads_reference_table(catalog, table)
+            {
                 return Err("a view joins a reference table with other tables");
             }
             if table.placement == Placement::Reference && lock.skips && !has_key(table) {

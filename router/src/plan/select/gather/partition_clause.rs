@@ -23,13 +23,17 @@ impl Planner<'_> {
         }
         let given = gather.tables.iter().map(|t| t.partitions.len());
         if given.sum::<usize>() < self.partition_clauses() {
-            return Err("temporary tables have no partitions, and its PARTITION clause cannot be pushed down");
+            return Err(
+                "temporary tables have no partitions, and its PARTITION clause cannot be pushed down",
+            );
         }
         // Match the format in which servers store view definitions.
         let mut views = gather.tables.iter().filter_map(|t| t.computed());
         match views.any(|query| query.contains("` PARTITION (")) {
-            true => Err("temporary tables have no partitions, and a view that it reads has a PARTITION \
-                clause"),
+            true => Err(
+                "temporary tables have no partitions, and a view that it reads has a PARTITION \
+                clause",
+            ),
             false => Ok(()),
         }
     }
@@ -53,8 +57,10 @@ impl Planner<'_> {
             };
             let mut named = self.names.tables.iter();
             if named.any(|t| self.is_computed(t)) {
-                return Err("it has a PARTITION clause and reads a view that is materialized from temporary \
-                    tables");
+                return Err(
+                    "it has a PARTITION clause and reads a view that is materialized from temporary \
+                    tables",
+                );
             }
             if clauses.len() < uses.len() || clauses.iter().any(|c| words(c) != first) {
                 return Err("it uses one table twice, with different PARTITION clauses");

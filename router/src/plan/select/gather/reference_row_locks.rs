@@ -2,8 +2,8 @@
 //! every shard. Rows are identified by primary key, because each shard would skip or pick different ones.
 
 use super::schedule::TableRead;
-use crate::plan::select::filter::FilterText;
 use crate::plan::locking::key_literals::KeyLiterals;
+use crate::plan::select::filter::FilterText;
 use catalog::Catalog;
 use sql::ident::quote_name;
 

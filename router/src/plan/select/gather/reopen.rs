@@ -4,7 +4,7 @@
 mod cte;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{BlockId, BlockKind, QueryPosition, QueryId};
+use crate::analyze::block::{BlockId, BlockKind, QueryId, QueryPosition};
 use crate::analyze::instance::TableInstance;
 use crate::plan::PlanContext;
 use crate::plan::routing::query_planner;
@@ -59,7 +59,9 @@ pub fn avoid_reopen(
             })))
         }
         None if is_named_once(text, tokens, tables) => Ok(None),
-        None => Err("the proxy cannot analyze its syntax well enough to tell which tables it reads twice"),
+        None => Err(
+            "the proxy cannot analyze its syntax well enough to tell which tables it reads twice",
+        ),
     }
 }
 
@@ -181,8 +183,10 @@ impl ReopenRewriter<'_, '_> {
             let name = std::str::from_utf8(name)
                 .ok()
                 .filter(|n| n.len() <= NAME_BYTES_MAX);
-            let name = name.ok_or("a column without an alias reads a table for the second time; add an \
-                alias")?;
+            let name = name.ok_or(
+                "a column without an alias reads a table for the second time; add an \
+                alias",
+            )?;
             splices.replace(range.end..range.end, format!(" AS {}", quote_name(name)));
         }
         Ok(())

@@ -1,10 +1,10 @@
 //! Routes a gather for one execution: the rows to fetch, the source shards and the gather shard.
 
 use super::fetch::TableFetch;
-use super::leading_table::LeadingRoute;
-use super::schedule::TableRead;
 use super::full_text;
 use super::full_text::FullTextPredicates;
+use super::leading_table::LeadingRoute;
+use super::schedule::TableRead;
 use super::{Gather, GatherTable, RowLocation, locking};
 use crate::Refusal;
 use crate::analyze::semi_join::SemiJoin;

@@ -4,11 +4,11 @@
 use super::estimate::{LockScope, ReadEstimate, first_to_read};
 use super::fetch::TableFetch;
 use super::key_set::KeySet;
-use super::{GatherTableRoute, GatherRoute, NO_LIMIT};
+use super::{GatherRoute, GatherTableRoute, NO_LIMIT};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::semi_join::SemiJoin;
-use crate::plan::select::filter::FilterText;
 use crate::plan::query_plan::Shards;
+use crate::plan::select::filter::FilterText;
 use catalog::ShardId;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
@@ -20,7 +20,8 @@ pub const KEY_SET_BYTES_MAX: usize = 2 << 20;
 /// The next step for the executor.
 #[derive(Debug)]
 pub enum FetchStep<'r> {
-    /// Read the link column's values from this temporary table, and pass them to [`FetchSchedule::record_keys`].
+    /// Read the link column's values from this temporary table, and pass them to
+    /// [`FetchSchedule::record_keys`].
     Keys(&'r GatherTableRoute, &'r SemiJoin),
     /// Estimate the rows of a read, and pass the result to [`FetchSchedule::record_estimate`].
     Estimate(TableRead<'r>),
@@ -228,7 +229,12 @@ impl<'r> FetchSchedule<'r> {
 
     /// Records the result of [`FetchStep::Keys`]; `keys` is `None` if there are too many. Keys never grow a
     /// read beyond half of the servers' `max_allowed_packet`.
-    pub fn record_keys(&mut self, requested: &SemiJoin, keys: Option<&KeySet>, packet_bytes_max: usize) {
+    pub fn record_keys(
+        &mut self,
+        requested: &SemiJoin,
+        keys: Option<&KeySet>,
+        packet_bytes_max: usize,
+    ) {
         for p in &mut self.pending {
             for link in p.open.extract_if(.., |link| {
                 link.from == requested.from && link.is_scalar == requested.is_scalar

@@ -3,10 +3,12 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body, ItemKind, Binding, ColumnRef, AnalyzedExpr, QueryPosition, Query};
-use crate::table_references::referenced_tables;
+use crate::analyze::block::{
+    AnalyzedExpr, Binding, Block, Body, ColumnRef, ItemKind, Query, QueryPosition,
+};
 use crate::plan::{PlanContext, Planner};
 use crate::statement_flags::is_word;
+use crate::table_references::referenced_tables;
 use crate::views::{self, TypeLoss};
 use catalog::{SameName, Table};
 use errors::ReadError;
@@ -47,7 +49,11 @@ impl Planner<'_> {
         }
     }
 
-    fn relevant_loss(self, analysis: Option<&Analysis<'_>>, selected: ResultUse) -> Option<TypeLoss> {
+    fn relevant_loss(
+        self,
+        analysis: Option<&Analysis<'_>>,
+        selected: ResultUse,
+    ) -> Option<TypeLoss> {
         let mut tables = self.names.tables.iter();
         let any = tables.find_map(|t| Some(self.lossy_columns(t).first()?.1))?;
         if let Some(a) = analysis {
@@ -124,7 +130,9 @@ impl LossChecker<'_, '_> {
             return None;
         };
         let name = &c.name.last()?.value;
-        let found = self.lossy_columns[i].iter().find(|(n, _)| n.is_name(name))?;
+        let found = self.lossy_columns[i]
+            .iter()
+            .find(|(n, _)| n.is_name(name))?;
         Some((i, found.1))
     }
 

@@ -2,11 +2,11 @@
 //! functions, shard-local groups, subqueries and derived tables.
 
 use super::planner::MergePlanner;
-use crate::analyze::block::{Body, Binding, ColumnRef, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, Body, ColumnRef};
 use crate::analyze::calls::Call;
+use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::instance::TableInstance;
-use crate::analyze::column_origin::Origin;
 use sql::{Op, TokenKind};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
@@ -74,10 +74,19 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             e = inner;
         }
         match e {
-            Expr::Function(f) if expression.calls.iter().any(|c| self.a.calls[*c].combines_rows()) => {
+            Expr::Function(f)
+                if expression
+                    .calls
+                    .iter()
+                    .any(|c| self.a.calls[*c].combines_rows()) =>
+            {
                 self.of_rows(expression, f)
             }
-            _ if !self.a.properties(expression).is_row_local() || !expression.queries.is_empty() => None,
+            _ if !self.a.properties(expression).is_row_local()
+                || !expression.queries.is_empty() =>
+            {
+                None
+            }
             _ => self.compares(expression, e),
         }
     }
@@ -105,7 +114,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The derived table's expression that `name` in `expression` refers to.
-    pub(super) fn inner(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s AnalyzedExpr<'a>> {
+    pub(super) fn inner(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        name: &Expr,
+    ) -> Option<&'s AnalyzedExpr<'a>> {
         match self.origin(self.named(expression, name)?)? {
             Origin::Value(inner) => Some(inner),
             Origin::Column(_) => None,
@@ -136,6 +149,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         };
         self.a.tokens.iter().any(divides)
             || self.a.calls.iter().any(quotient)
-            || self.a.instances.iter().any(TableInstance::is_view_with_division)
+            || self
+                .a
+                .instances
+                .iter()
+                .any(TableInstance::is_view_with_division)
     }
 }

@@ -3,7 +3,7 @@
 
 use super::planner::MergePlanner;
 use super::{Combine, Hidden, Key};
-use crate::analyze::block::{Binding, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::analyze::calls::Call;
 use sql::TokenRange;
 use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
@@ -28,8 +28,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 continue;
             };
             let by = self.compares(expression, e)?;
-            let certain =
-                expression.queries.is_empty() && !expression.has_unresolved && !expression.reads_variables;
+            let certain = expression.queries.is_empty()
+                && !expression.has_unresolved
+                && !expression.reads_variables;
             // Skip the keyword DISTINCT.
             let arguments = call.arguments?;
             let tokens = TokenRange::new(arguments.start + 1, arguments.end);

@@ -2,17 +2,17 @@
 //! group by the primary key, so that each row is its own group, and the proxy folds the merged rows in the
 //! order in which a single server reads them.
 
-mod group_concat;
 mod floating_point;
+mod group_concat;
 
-use super::planner::{CHARS_MAX, MergePlanner, chars_of};
 use super::group::Group;
+use super::planner::{CHARS_MAX, MergePlanner, chars_of};
 use super::{Combine, Hidden, Key};
-use crate::analyze::block::{FromItem, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, FromItem};
 use crate::analyze::calls::Call;
-use crate::analyze::expr_properties::ExprProperties;
 use crate::analyze::comparison::{Comparison, of_column};
 use crate::analyze::condition::source;
+use crate::analyze::expr_properties::ExprProperties;
 use crate::args::{Args, ValueSource};
 use crate::plan::query_plan::RouteContext;
 use catalog::SameName;
@@ -22,8 +22,8 @@ use sql::splice::Splices;
 use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{Expr, Function};
 
-pub use group_concat::FoldedConcat;
 pub use floating_point::{FoldedDouble, Statistic};
+pub use group_concat::FoldedConcat;
 
 /// The row order that a statement's aggregates require within a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -234,7 +234,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     /// where the shards sort. There, MIN and MAX of ZEROFILL are zero-padded and computed floating-point
     /// values are rounded.
     pub(super) fn depends_on_plan(&self, columns: &[Combine]) -> bool {
-        let is_filled = |p: &AnalyzedExpr<'_>| self.uses_column(p, |c| c.data_type.contains("zerofill"));
+        let is_filled =
+            |p: &AnalyzedExpr<'_>| self.uses_column(p, |c| c.data_type.contains("zerofill"));
         let changes = |(n, combine): (usize, &Combine)| match (self.item(n), combine) {
             (Some(p), Combine::First) => self.computes_floats(p, p.expr),
             (Some(p), Combine::Min(..) | Combine::Max(..)) => {

@@ -3,7 +3,7 @@
 
 use super::planner::{MergePlanner, is_same_column};
 use super::{ColumnAt, Combine, GroupMerge, Hidden, Key, Merge, Tail};
-use crate::analyze::block::{ItemKind, Binding, ColumnRef, OrderItem, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, ItemKind, OrderItem};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use catalog::SameName;
@@ -169,7 +169,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             }
             let tokens = self.copied(expression)?;
             let key = self.key(expression)?;
-            out.push(Group { expression, key, tokens });
+            out.push(Group {
+                expression,
+                key,
+                tokens,
+            });
         }
         Some(out)
     }
@@ -186,7 +190,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         names.any(|name| {
             self.block.items.iter().any(|item| {
                 let called = item.alias.is_some_and(|a| a.value.is_name(name));
-                let is_it = matches!(&item.kind, ItemKind::Value(own) if is_same_column(own, expression));
+                let is_it =
+                    matches!(&item.kind, ItemKind::Value(own) if is_same_column(own, expression));
                 called && !is_it
             })
         })
@@ -323,13 +328,15 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         groups: &[Group<'s, 'a>],
     ) -> Option<Combine> {
         let properties = self.a.properties(expression);
-        if !expression.queries.is_empty() || expression.has_unresolved || properties.reads_variables {
+        if !expression.queries.is_empty() || expression.has_unresolved || properties.reads_variables
+        {
             return None;
         }
         if !properties.has_aggregate {
-            let is_group = groups
-                .iter()
-                .any(|g| std::ptr::eq(g.expression, expression) || self.is_written_alike(g.expression, expression));
+            let is_group = groups.iter().any(|g| {
+                std::ptr::eq(g.expression, expression)
+                    || self.is_written_alike(g.expression, expression)
+            });
             let by_groups = is_by_groups(expression, groups);
             let follows = properties.is_row_local() && !properties.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);
@@ -371,7 +378,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 }
             }
             ("AVG", Some(e)) => {
-                self.copied(expression).filter(|_| self.is_quiet(expression, e))?;
+                self.copied(expression)
+                    .filter(|_| self.is_quiet(expression, e))?;
                 self.average(call)?
             }
             _ => return None,

@@ -2,7 +2,7 @@
 
 use super::planner::MergePlanner;
 use super::{ColumnAt, Combine, Comparator, Having, Hidden, Key};
-use crate::analyze::block::{Binding, AnalyzedExpr};
+use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
 use sqlparser::ast::{BinaryOperator, Expr};
@@ -34,7 +34,12 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The column that holds the numeric aggregate `e` of a merged group.
-    fn number(&mut self, expression: &'s AnalyzedExpr<'a>, e: &Expr, columns: &[Combine]) -> Option<ColumnAt> {
+    fn number(
+        &mut self,
+        expression: &'s AnalyzedExpr<'a>,
+        e: &Expr,
+        columns: &[Combine],
+    ) -> Option<ColumnAt> {
         if let (Expr::Identifier(_), [only]) = (e, expression.columns.as_slice())
             && let Binding::Item(n) = only.binding
         {
@@ -56,11 +61,17 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Adds a hidden column for a count, sum or variance that is not in the select list.
-    pub(super) fn added_number(&mut self, expression: &'s AnalyzedExpr<'a>, e: &Expr) -> Option<Key> {
+    pub(super) fn added_number(
+        &mut self,
+        expression: &'s AnalyzedExpr<'a>,
+        e: &Expr,
+    ) -> Option<Key> {
         let (call, argument) = self.aggregate(expression, e)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
         let quiet = argument.is_none_or(|e| self.is_quiet(expression, e));
-        let certain = expression.queries.is_empty() && !expression.has_unresolved && !expression.reads_variables;
+        let certain = expression.queries.is_empty()
+            && !expression.has_unresolved
+            && !expression.reads_variables;
         let place = call.tokens.filter(|_| quiet && certain)?;
         let sums = matches!(name.as_str(), "COUNT" | "SUM");
         if self.has_params(place) {

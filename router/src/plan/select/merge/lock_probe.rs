@@ -43,7 +43,10 @@ impl Planner<'_> {
         let is_quiet = t.changes_nothing && !t.reads_user_variables && !t.may_block;
         // That connection has a different isolation level and autocommit setting.
         let is_quiet = is_quiet && a.tokens.iter().all(|t| t.kind != TokenKind::SysVar);
-        t.locking && is_quiet && !t.calc_found_rows && !StatementFlags::of(self.text, a.tokens).locking
+        t.locking
+            && is_quiet
+            && !t.calc_found_rows
+            && !StatementFlags::of(self.text, a.tokens).locking
     }
 }
 

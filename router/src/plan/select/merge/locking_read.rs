@@ -3,7 +3,7 @@
 
 use super::Merge;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Binding, ColumnRef};
+use crate::analyze::block::{Binding, Block, ColumnRef};
 use crate::args::Args;
 use crate::plan::Planner;
 use crate::plan::locking::key_literals::KeyLiterals;

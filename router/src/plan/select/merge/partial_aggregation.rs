@@ -3,8 +3,8 @@
 //! its own rows, and the rewritten statement combines the results on one server, where any other tables are
 //! gathered.
 
-mod planner;
 pub(super) mod partial_select;
+mod planner;
 
 use super::planner::MergePlanner;
 use crate::analyze::Analysis;
@@ -13,7 +13,7 @@ use crate::plan::Planner;
 use crate::plan::query_plan::{KeyedTable, RouteContext, Shards};
 use crate::plan::select::gather::{Gather, GatherRoute};
 use catalog::ShardId;
-use partial_select::{PartialSelect, PartRoute, params_where};
+use partial_select::{PartRoute, PartialSelect, params_where};
 use sql::splice::Splices;
 
 /// The maximum number of partially aggregated SELECTs in a statement; further ones read gathered rows.

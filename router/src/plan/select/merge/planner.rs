@@ -4,12 +4,12 @@ use super::fold::RowOrder;
 use super::{Combine, Hidden, Key, Limit, Merge, Tail};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
-    Block, BlockId, BlockKind, Body, ItemKind, Binding, ColumnRef, OrderItem, AnalyzedExpr, Query,
+    AnalyzedExpr, Binding, Block, BlockId, BlockKind, Body, ColumnRef, ItemKind, OrderItem, Query,
 };
 use crate::analyze::calls::Call;
+use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
-use crate::analyze::column_origin::Origin;
 use crate::args::ValueSource;
 use crate::functions::BuiltIn;
 use catalog::definition::{Column, TableDefinition};
@@ -111,7 +111,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The function calls of the query itself, excluding its subqueries.
     pub(super) fn calls(&self) -> impl Iterator<Item = &'s Call> {
-        let expressions = self.block.expressions().into_iter().chain(self.query.expressions());
+        let expressions = self
+            .block
+            .expressions()
+            .into_iter()
+            .chain(self.query.expressions());
         let a = self.a;
         expressions.flat_map(move |p| p.calls.iter().map(move |c| &a.calls[*c]))
     }
@@ -265,7 +269,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Resolves an alias to its select item; any other expression resolves to itself.
-    pub(super) fn resolve_alias(&self, expression: &'s AnalyzedExpr<'a>) -> Option<&'s AnalyzedExpr<'a>> {
+    pub(super) fn resolve_alias(
+        &self,
+        expression: &'s AnalyzedExpr<'a>,
+    ) -> Option<&'s AnalyzedExpr<'a>> {
         if let Some(column) = expression.plain_column()
             && let Binding::Item(n) = column.binding
         {
@@ -332,7 +339,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn item_of(&self, expression: &AnalyzedExpr<'_>) -> Option<usize> {
         let items = self.block.items.iter();
         items.enumerate().find_map(|(n, item)| match &item.kind {
-            ItemKind::Value(own) => (std::ptr::eq(own, expression) || is_same_column(own, expression)).then_some(n),
+            ItemKind::Value(own) => {
+                (std::ptr::eq(own, expression) || is_same_column(own, expression)).then_some(n)
+            }
             _ => None,
         })
     }
@@ -359,8 +368,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         formatted.or_else(|| comparison(e, &|name| self.definition(expression, name)))
     }
 
-    /// True if `expression` uses strings that may exceed `max_sort_length`; equal values may then not be adjacent
-    /// after sorting.
+    /// True if `expression` uses strings that may exceed `max_sort_length`; equal values may then not be
+    /// adjacent after sorting.
     pub(super) fn is_long(&self, expression: &AnalyzedExpr<'_>) -> bool {
         let chars = expression.columns.iter().map(|c| {
             let column = match self.origin(c) {
@@ -376,7 +385,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// True if the summed value has more digits than it displays: a quotient, including one computed by a
     /// view.
-    pub(super) fn hides_digits(&self, expression: &AnalyzedExpr<'_>, arguments: TokenRange) -> bool {
+    pub(super) fn hides_digits(
+        &self,
+        expression: &AnalyzedExpr<'_>,
+        arguments: TokenRange,
+    ) -> bool {
         let divides = (arguments.start..arguments.end).any(|at| {
             let token = self.a.tokens.get(at as usize);
             token.is_some_and(|t| t.kind == TokenKind::Op(Op::Slash))
@@ -394,7 +407,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// True if `expression` uses a table column that satisfies `holds`.
-    pub(super) fn uses_column(&self, expression: &AnalyzedExpr<'_>, holds: impl Fn(&Column) -> bool) -> bool {
+    pub(super) fn uses_column(
+        &self,
+        expression: &AnalyzedExpr<'_>,
+        holds: impl Fn(&Column) -> bool,
+    ) -> bool {
         let column = |c: &ColumnRef<'_>| match self.origin(c)? {
             Origin::Column(i) => {
                 let table = self.a.instances[i].table()?;
@@ -429,7 +446,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The definition of the table that has the column `name` in `expression`.
-    pub(super) fn definition(&self, expression: &AnalyzedExpr<'a>, name: &Expr) -> Option<&'s TableDefinition> {
+    pub(super) fn definition(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        name: &Expr,
+    ) -> Option<&'s TableDefinition> {
         let column = self.named(expression, name)?;
         match self.origin(column)? {
             Origin::Column(i) => Some(&*self.a.instances[i].table()?.definition),

@@ -1,7 +1,7 @@
 //! Binds the values of one execution to a merge plan, and builds the statement for the shards.
 
 use super::sort_expressions::has_fixed_digits;
-use super::{Combine, Comparator, LockProbe, FoldRoute, GroupMerge, Hidden, Key, Merge};
+use super::{Combine, Comparator, FoldRoute, GroupMerge, Hidden, Key, LockProbe, Merge};
 use crate::analyze::comparison::Comparison;
 use crate::args::{Args, ParamRef, ValueSource};
 use crate::plan::query_plan::{RouteContext, Shards};

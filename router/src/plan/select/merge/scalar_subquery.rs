@@ -2,10 +2,10 @@
 //! aggregates, constants of the same types replace the subquery, and the resulting statement is planned
 //! normally.
 
-use super::planner::MergePlanner;
 use super::partial_aggregation::partial_select::{Aggregate, PartialSelect, params_where};
+use super::planner::MergePlanner;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Block, Body, Binding, AnalyzedExpr, QueryId};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, Body, QueryId};
 use crate::args::{Args, ParamRef};
 use crate::plan::Planner;
 use crate::plan::query_plan::{KeyedTable, RouteContext, Shards};
@@ -170,7 +170,11 @@ fn compares_subquery(condition: &AnalyzedExpr<'_>) -> bool {
 
 /// True if a condition compares dates, false if numbers. `None` for other types, which may convert a constant
 /// differently from a subquery.
-fn compares_dates(a: &Analysis<'_>, block: &Block<'_>, condition: &AnalyzedExpr<'_>) -> Option<bool> {
+fn compares_dates(
+    a: &Analysis<'_>,
+    block: &Block<'_>,
+    condition: &AnalyzedExpr<'_>,
+) -> Option<bool> {
     let mut expressions = vec![condition];
     for column in &condition.columns {
         if let Binding::Item(n) = column.binding {
@@ -179,7 +183,8 @@ fn compares_dates(a: &Analysis<'_>, block: &Block<'_>, condition: &AnalyzedExpr<
     }
     let mut found = None;
     for (n, expression) in expressions.into_iter().enumerate() {
-        if expression.has_unresolved || !expression.calls.iter().all(|c| a.calls[*c].is_aggregate()) {
+        if expression.has_unresolved || !expression.calls.iter().all(|c| a.calls[*c].is_aggregate())
+        {
             return None;
         }
         for column in &expression.columns {
@@ -280,7 +285,9 @@ impl Subquery {
             functions,
             is_bare: self.is_bare,
             may_be_negated: self.around.iter().any(|expression| {
-                let tokens = args.tokens.get(expression.start as usize..expression.end as usize);
+                let tokens = args
+                    .tokens
+                    .get(expression.start as usize..expression.end as usize);
                 let mut pairs = tokens.unwrap_or_default().windows(2);
                 pairs.any(|p| p[0].kind == TokenKind::Op(Op::Minus) && !p[1].is_literal())
             }),

@@ -77,7 +77,11 @@ impl<'a> MergePlanner<'_, 'a> {
         let properties = self.a.properties(expression);
         let certain = expression.queries.is_empty() && !expression.has_unresolved;
         let repeats = properties.is_row_local() && !properties.effects.waits;
-        if !certain || !repeats || expression.columns.is_empty() || !self.is_value(expression, expression.expr) {
+        if !certain
+            || !repeats
+            || expression.columns.is_empty()
+            || !self.is_value(expression, expression.expr)
+        {
             return None;
         }
         let tokens = expression.tokens.filter(|t| !t.is_empty())?;

@@ -37,7 +37,10 @@ pub fn enter_namespace(module: &str, test: &str) -> bool {
         .output()
         .unwrap();
     let output = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success() && output.contains(" 1 passed"), "{output}");
+    assert!(
+        out.status.success() && output.contains(" 1 passed"),
+        "{output}"
+    );
     println!("{output}");
     false
 }

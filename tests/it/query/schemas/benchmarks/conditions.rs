@@ -39,7 +39,8 @@ struct Token {
 fn words(sql: &str) -> Vec<String> {
     let (mut out, mut rest) = (Vec::new(), sql.trim_start());
     while let Some(first) = rest.chars().next() {
-        let until = |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
+        let until =
+            |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
         let end = match first {
             '\'' => rest[1..].find('\'').unwrap() + 2,
             '0'..='9' => until(|c| c.is_ascii_digit() || c == '.'),

@@ -5,7 +5,7 @@
 //! values taken from the query's literals. The last samples have flaws: they violate some predicates, which
 //! the query must detect.
 
-use super::conditions::{self, Conditions, ColumnPos};
+use super::conditions::{self, ColumnPos, Conditions};
 use super::tables::{Column, Table};
 use crate::query::random::Rng;
 use std::collections::BTreeMap;
@@ -115,7 +115,12 @@ impl Sample<'_> {
                 .values
                 .get(&column_ref)
                 .is_some_and(|v| !v.is_empty());
-            (is_key, has_predicate, rows[column_ref.0][column_ref.1].is_some(), column_ref)
+            (
+                is_key,
+                has_predicate,
+                rows[column_ref.0][column_ref.1].is_some(),
+                column_ref,
+            )
         };
         let mut source: BTreeMap<ColumnPos, ColumnPos> = BTreeMap::new();
         for _ in 0..joins.len() {

@@ -122,7 +122,8 @@ impl GroupConcat {
 
     /// Reads the integer in helper column `n`; `None` for NULL.
     fn number(&self, shape: &RowShape<'_>, row: &[u8], n: usize) -> Result<Option<u64>, Malformed> {
-        let reader = ColumnReader::of_value(shape, self.visible + n).ok_or(Malformed("string length"))?;
+        let reader =
+            ColumnReader::of_value(shape, self.visible + n).ok_or(Malformed("string length"))?;
         Ok(match reader.value(shape, row)? {
             Value::Int(number) => u64::try_from(number).ok(),
             _ => None,
@@ -166,7 +167,8 @@ impl GroupConcat {
         row: FoldedRow<'_>,
         number: u64,
     ) -> Result<bool, FoldError> {
-        let (Some(text), Some(params)) = (shape.cell(row.bytes, self.text_at)?, &self.params) else {
+        let (Some(text), Some(params)) = (shape.cell(row.bytes, self.text_at)?, &self.params)
+        else {
             return Ok(true);
         };
         if self.plan.is_distinct && !row.is_different {

@@ -3,7 +3,7 @@
 
 use super::row::FoldError;
 use crate::exec::read::merge::double_text;
-use crate::exec::read::merge::value::{DECIMALS_FLOATING, ColumnReader, Value};
+use crate::exec::read::merge::value::{ColumnReader, DECIMALS_FLOATING, Value};
 use errors::ReadError;
 use router::plan::select::merge::{FoldedDouble, Statistic};
 use wire::cells::RowShape;

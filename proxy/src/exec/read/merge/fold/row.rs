@@ -29,7 +29,11 @@ pub(in crate::exec::read::merge) struct FoldedRow<'r> {
 
 impl<'r> FoldedRow<'r> {
     /// Wraps a row. `keys` are its sort keys after the group keys.
-    pub(in crate::exec::read::merge) fn of(bytes: &'r [u8], keys: &[Value], is_different: bool) -> Self {
+    pub(in crate::exec::read::merge) fn of(
+        bytes: &'r [u8],
+        keys: &[Value],
+        is_different: bool,
+    ) -> Self {
         Self {
             bytes,
             is_different,

@@ -5,7 +5,7 @@ use crate::exec::system::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use crate::session::Session;
 use catalog::{Catalog, Placement, Role};
 use peers::call::{Counters, POOL_STATES};
-use peers::{PeerReplies, PeerOutcome};
+use peers::{PeerOutcome, PeerReplies};
 use schema::size::TableSizes;
 use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;

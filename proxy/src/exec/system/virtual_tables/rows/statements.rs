@@ -2,7 +2,7 @@
 
 use crate::exec::system::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use peers::call::SessionView;
-use peers::{PeerReplies, PeerOutcome, SessionScope};
+use peers::{PeerOutcome, PeerReplies, SessionScope};
 use stats::{DigestOrder, DigestReport, DigestView, ShardTime, SlowStatement};
 use std::cmp::Reverse;
 
@@ -53,7 +53,10 @@ fn waits(s: &SlowStatement) -> String {
     s.waits.iter().map(wait).collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn slow_log(replies: PeerReplies<Vec<SlowStatement>>, visibility: &SessionScope) -> Rows {
+pub(super) fn slow_log(
+    replies: PeerReplies<Vec<SlowStatement>>,
+    visibility: &SessionScope,
+) -> Rows {
     let row = |proxy: &str, s: &SlowStatement| {
         vec![
             Cell::Timestamp(s.at_ms),

@@ -50,7 +50,9 @@ fn once(sql: &str, added: Option<&str>) -> Result<Option<ReopenRewrite>, &'stati
 }
 
 fn text(sql: &str, added: Option<&str>) -> String {
-    let once = once(sql, added).unwrap().expect("the statement is rewritten");
+    let once = once(sql, added)
+        .unwrap()
+        .expect("the statement is rewritten");
     String::from_utf8(once.text).unwrap()
 }
 

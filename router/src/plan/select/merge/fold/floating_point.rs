@@ -3,8 +3,8 @@
 use super::{RowOrder, Wrapped};
 use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::calls::Call;
-use crate::plan::select::merge::sort_expressions::{arguments, choices};
 use crate::plan::select::merge::planner::MergePlanner;
+use crate::plan::select::merge::sort_expressions::{arguments, choices};
 use crate::plan::select::merge::{Combine, Hidden};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, UnaryOperator};
 
@@ -72,7 +72,8 @@ impl<'a> MergePlanner<'_, 'a> {
         let [argument] = arguments(wrapped.aggregate, &[&call.name])?[..] else {
             return None;
         };
-        if !matches!(statistic, Statistic::Variance { .. }) && !self.is_double(expression, argument) {
+        if !matches!(statistic, Statistic::Variance { .. }) && !self.is_double(expression, argument)
+        {
             return None;
         }
         let (order, tokens) = (self.order_of_rows(Vec::new())?, call.arguments?);

@@ -1,7 +1,7 @@
 //! Decides whether the aggregates of a SELECT can be computed from per-shard aggregates.
 
 use super::partial_select::{Aggregate, GroupColumn, PartialSelect};
-use crate::analyze::block::{Body, FromItem, Binding, ColumnRef, AnalyzedExpr, QueryPosition};
+use crate::analyze::block::{AnalyzedExpr, Binding, Body, ColumnRef, FromItem, QueryPosition};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
@@ -34,8 +34,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             Binding::Unknown => false,
         };
         let mut all = self.computed_pieces()?.into_iter().chain(&block.conditions);
-        let is_of_row =
-            |p: &AnalyzedExpr<'_>| p.queries.is_empty() && !p.has_unresolved && a.properties(p).is_row_local();
+        let is_of_row = |p: &AnalyzedExpr<'_>| {
+            p.queries.is_empty() && !p.has_unresolved && a.properties(p).is_row_local()
+        };
         if !all.all(|p| p.columns.iter().all(is_own)) || !block.conditions.iter().all(is_of_row) {
             return None;
         }
@@ -213,7 +214,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let is_cast = [" DOUBLE", " FLOAT", " REAL"]
             .iter()
             .any(|t| text.contains(t));
-        others.all(is_decimal) && !tokens.any(may_be_double) && !is_cast && expression.queries.is_empty()
+        others.all(is_decimal)
+            && !tokens.any(may_be_double)
+            && !is_cast
+            && expression.queries.is_empty()
     }
 
     /// The position in `GROUP BY 2`: its source, and its value in this text.
