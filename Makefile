@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
-.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz
+.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
@@ -15,6 +15,7 @@ help:
 	@echo "make fix          format and apply clippy's fixes"
 	@echo "make fuzz         fuzz packets, handshakes and statements; SECONDS_EACH=60 per target"
 	@echo "make bench        compare the proxy with direct connections and haproxy"
+	@echo "make docs         build the manual in target/book (needs mdbook)"
 
 # Installs missing Debian packages, given as program:package pairs; needs root or sudo.
 define install
@@ -81,3 +82,7 @@ bench: install-bench-tools build
 # Coverage-guided fuzzing of all parsers; SECONDS_EACH=60 per target.
 fuzz:
 	tests/fuzz/run.sh
+
+docs:
+	@command -v mdbook >/dev/null || { echo "mdbook is missing; install it with: cargo install mdbook" >&2; exit 1; }
+	mdbook build docs --dest-dir $(abspath $(TARGET))/book

@@ -1,6 +1,7 @@
 //! Command-line arguments.
 
 use crate::log::LogFormat;
+use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand};
 use std::io::{BufRead, IsTerminal, Write};
 use std::net::SocketAddr;
@@ -186,19 +187,19 @@ pub(crate) fn print_line(text: &str) {
 }
 
 /// Reads a password from standard input and prints its verifiers.
-pub(crate) fn hash_password() -> Result<(), String> {
+pub(crate) fn hash_password() -> Result<()> {
     if std::io::stdin().is_terminal() {
         eprintln!("Type the password and press Enter (input is not hidden):");
     }
     let mut line = String::new();
-    std::io::stdin()
-        .lock()
-        .read_line(&mut line)
-        .map_err(|e| e.to_string())?;
+    std::io::stdin().lock().read_line(&mut line)?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        return Err("the password is empty".to_string());
+        bail!("the password is empty");
     }
-    let [native, crypt] = wire::password::verifiers(password).map_err(|e| e.to_string())?;
-    writeln!(std::io::stdout(), "password = [\"{native}\", \"{crypt}\"]").map_err(|e| e.to_string())
+    let [native, crypt] = wire::password::verifiers(password)?;
+    Ok(writeln!(
+        std::io::stdout(),
+        "password = [\"{native}\", \"{crypt}\"]"
+    )?)
 }

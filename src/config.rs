@@ -6,6 +6,7 @@
 
 use crate::log::LogConfig;
 use admin::AccessRole;
+use anyhow::{Result, anyhow, bail};
 use control::ShardConfig;
 use control::alerts::AlertsConfig;
 use meta::MetaConfig;
@@ -139,39 +140,36 @@ impl AdminConfig {
         named.filter_map(|(role, file)| Some((role, file.as_deref()?)))
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<()> {
         if self.tls_cert.is_some() != self.tls_key.is_some() {
-            return Err("admin.tls_cert and admin.tls_key must be set together".to_string());
+            bail!("admin.tls_cert and admin.tls_key must be set together");
         }
         let is_open = self.tls_cert.is_none() && !self.listen.ip().is_loopback();
         if is_open && self.token_files().next().is_some() {
-            return Err(
+            bail!(
                 "admin.token_file requires TLS on a non-loopback address: set admin.tls_cert and \
                  admin.tls_key, or remove the token to serve only health checks and metrics"
-                    .to_string(),
             );
         }
         if self.connections_max == 0 || self.header_timeout_ms == 0 {
-            return Err(
-                "admin.connections_max and admin.header_timeout_ms must be at least 1".to_string(),
-            );
+            bail!("admin.connections_max and admin.header_timeout_ms must be at least 1");
         }
         Ok(())
     }
 }
 
 /// Reads the file, applies environment overrides and validates the result.
-pub(crate) fn load(path: &Path) -> Result<Config, String> {
-    let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
-    let config = parse(&text, std::env::vars()).map_err(|e| format!("{}: {e}", path.display()))?;
-    check(&config).map_err(|e| format!("{}: {e}", path.display()))?;
+pub(crate) fn load(path: &Path) -> Result<Config> {
+    let text = std::fs::read_to_string(path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
+    let config = parse(&text, std::env::vars()).map_err(|e| anyhow!("{}: {e}", path.display()))?;
+    check(&config).map_err(|e| anyhow!("{}: {e}", path.display()))?;
     Ok(config)
 }
 
-fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Config, String> {
+fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Config> {
     // Parse the file by itself first, so that its errors have line numbers.
-    let from_file: Config = toml::from_str(text).map_err(|e| e.to_string())?;
-    let mut table: toml::Table = toml::from_str(text).map_err(|e| e.to_string())?;
+    let from_file: Config = toml::from_str(text)?;
+    let mut table: toml::Table = toml::from_str(text)?;
     let mut changed = false;
     for (name, value) in env {
         let Some(path) = name.strip_prefix(PREFIX) else {
@@ -185,9 +183,7 @@ fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Conf
             .entry(section.clone())
             .or_insert_with(|| toml::Table::new().into());
         let Some(entry) = entry.as_table_mut() else {
-            return Err(format!(
-                "{name}: {section} cannot be set from the environment"
-            ));
+            bail!("{name}: {section} cannot be set from the environment");
         };
         entry.insert(key.to_ascii_lowercase(), scalar(&value));
         changed = true;
@@ -197,7 +193,7 @@ fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Conf
     }
     table
         .try_into()
-        .map_err(|e| format!("after applying the {PREFIX}* environment variables: {e}"))
+        .map_err(|e| anyhow!("after applying the {PREFIX}* environment variables: {e}"))
 }
 
 fn scalar(value: &str) -> toml::Value {
@@ -211,54 +207,51 @@ fn scalar(value: &str) -> toml::Value {
     }
 }
 
-fn check(c: &Config) -> Result<(), String> {
+fn check(c: &Config) -> Result<()> {
     if c.shards.is_empty() {
-        return Err("at least one [[shards]] entry is required".to_string());
+        bail!("at least one [[shards]] entry is required");
     }
     if c.users.is_empty() && c.meta.endpoints.is_empty() && c.admin.token_file.is_none() {
-        return Err(
+        bail!(
             "nobody could log in: add a [[users]] entry, or set admin.token_file so that `shardctl user \
              add` can create users"
-                .to_string(),
         );
     }
     for (i, s) in c.shards.iter().enumerate() {
         if c.shards[..i].iter().any(|o| o.name == s.name) {
-            return Err(format!("two shards are named {}", s.name));
+            bail!("two shards are named {}", s.name);
         }
     }
     for s in c.shards.iter().chain(&c.new_shards) {
         if s.user.is_empty() == s.manager_user.is_empty() {
-            return Err(format!(
+            bail!(
                 "shard {}: set either user (a fixed account) or manager_user (an account that creates one \
                  each time the proxy starts)",
                 s.name
-            ));
+            );
         }
     }
     if c.proxy.tls_cert.is_some() != c.proxy.tls_key.is_some() {
-        return Err("proxy.tls_cert and proxy.tls_key must be set together".to_string());
+        bail!("proxy.tls_cert and proxy.tls_key must be set together");
     }
     if c.proxy.require_tls && c.proxy.tls_cert.is_none() {
-        return Err("proxy.require_tls requires proxy.tls_cert and proxy.tls_key".to_string());
+        bail!("proxy.require_tls requires proxy.tls_cert and proxy.tls_key");
     }
     c.admin.check()?;
     if c.meta.tls_ca.is_none()
         && let Some(e) = c.meta.endpoints.iter().find(|e| !is_loopback(e))
     {
-        return Err(format!(
-            "meta.endpoints: {e} is not a loopback address and requires TLS: set meta.tls_ca"
-        ));
+        bail!("meta.endpoints: {e} is not a loopback address and requires TLS: set meta.tls_ca");
     }
     c.peers.check()?;
     if c.pool.connections_per_shard == Some(0) {
-        return Err("pool.connections_per_shard must be at least 1".to_string());
+        bail!("pool.connections_per_shard must be at least 1");
     }
     if let Some(u) = c.users.iter().find(|u| u.password.is_empty()) {
-        return Err(format!(
+        bail!(
             "user {} has no password; generate the line with `shardwright hash-password`",
             u.name
-        ));
+        );
     }
     Ok(())
 }
@@ -289,7 +282,7 @@ mod tests {
             "[proxy]\nlisten = '127.0.0.1:1'\nlissten = 1\n",
             env(&[]).into_iter(),
         );
-        let e = e.unwrap_err();
+        let e = e.unwrap_err().to_string();
         assert!(e.contains("line 3") && e.contains("lissten"), "{e}");
     }
 
@@ -302,7 +295,12 @@ mod tests {
         let c = parse(FILE, vars.into_iter()).unwrap();
         assert_eq!(c.pool.wait_ms, 77);
         let bad = env(&[("SHARDWRIGHT_POOL__WAITMS", "77")]);
-        assert!(parse(FILE, bad.into_iter()).unwrap_err().contains("waitms"));
+        assert!(
+            parse(FILE, bad.into_iter())
+                .unwrap_err()
+                .to_string()
+                .contains("waitms")
+        );
         let json = env(&[("SHARDWRIGHT_LOG__FORMAT", "json")]);
         let c = parse(FILE, json.into_iter()).unwrap();
         assert_eq!(c.log.format, crate::log::LogFormat::Json);
@@ -323,14 +321,29 @@ mod tests {
         assert!(check(&c).is_ok());
         let mut none = c.clone();
         none.users[0].password.clear();
-        assert!(check(&none).unwrap_err().contains("hash-password"));
+        assert!(
+            check(&none)
+                .unwrap_err()
+                .to_string()
+                .contains("hash-password")
+        );
         let mut remote = c.clone();
         remote.admin.listen = SocketAddr::from(([10, 0, 0, 1], 8080));
         assert!(check(&remote).is_ok(), "only health checks and metrics");
         remote.admin.viewer_token_file = Some(PathBuf::from("t"));
-        assert!(check(&remote).unwrap_err().contains("admin.tls_cert"));
+        assert!(
+            check(&remote)
+                .unwrap_err()
+                .to_string()
+                .contains("admin.tls_cert")
+        );
         remote.admin.tls_cert = Some(PathBuf::from("c"));
-        assert!(check(&remote).unwrap_err().contains("must be set together"));
+        assert!(
+            check(&remote)
+                .unwrap_err()
+                .to_string()
+                .contains("must be set together")
+        );
         remote.admin.tls_key = Some(PathBuf::from("k"));
         assert!(check(&remote).is_ok());
         let mut duplicate = c;
@@ -338,6 +351,7 @@ mod tests {
         assert!(
             check(&duplicate)
                 .unwrap_err()
+                .to_string()
                 .contains("two shards are named s1")
         );
     }

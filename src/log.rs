@@ -1,10 +1,12 @@
 //! Logging to standard error, as text or JSON.
 
+use anyhow::{Result, anyhow};
 use clap::ValueEnum;
+use peers::call::{InvalidLogFilter, LogFilterResult};
 use serde::Deserialize;
 use std::io::IsTerminal;
 use std::sync::{Mutex, OnceLock, PoisonError};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{EnvFilter, reload};
 
 /// The default log filter.
 const FILTER_DEFAULT: &str = "info,openraft=warn";
@@ -33,7 +35,7 @@ pub(crate) struct LogConfig {
 }
 
 /// Replaces the filter of the installed subscriber.
-type Reload = Box<dyn Fn(EnvFilter) -> Result<(), String> + Send + Sync>;
+type Reload = Box<dyn Fn(EnvFilter) -> Result<(), reload::Error> + Send + Sync>;
 
 /// The initial and current log filter, and the function that replaces it.
 struct FilterState {
@@ -46,8 +48,9 @@ static FILTER_STATE: OnceLock<FilterState> = OnceLock::new();
 
 /// Sets the log filter to the given levels by module, or to the initial filter for an empty string. Returns
 /// the filter now in effect; `None` only reads it.
-pub(crate) fn set_filter(filter: Option<String>) -> Result<String, String> {
-    let state = FILTER_STATE.get().ok_or("logging is not initialized")?;
+pub(crate) fn set_filter(filter: Option<String>) -> LogFilterResult {
+    let state = FILTER_STATE.get();
+    let state = state.ok_or_else(|| InvalidLogFilter("logging is not initialized".into()))?;
     let mut current = state.current.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(wanted) = filter {
         let text = match wanted.trim() {
@@ -57,26 +60,30 @@ pub(crate) fn set_filter(filter: Option<String>) -> Result<String, String> {
         let filter = parse_filter(&text)?;
         // Logged under the old filter, because the new one may suppress it.
         tracing::warn!(filter = text, before = *current, "changing the log filter");
-        (state.reload)(filter)?;
+        (state.reload)(filter).map_err(|e| InvalidLogFilter(e.to_string()))?;
         *current = text;
     }
     Ok(current.clone())
 }
 
-fn parse_filter(text: &str) -> Result<EnvFilter, String> {
+fn parse_filter(text: &str) -> Result<EnvFilter, InvalidLogFilter> {
     let filter = EnvFilter::try_new(text);
-    filter.map_err(|e| format!("{text}: {e}; expected levels such as info,shard=debug"))
+    filter.map_err(|e| {
+        InvalidLogFilter(format!(
+            "{text}: {e}; expected levels such as info,shard=debug"
+        ))
+    })
 }
 
 /// Initializes logging. The environment takes precedence over the configuration.
-pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
+pub(crate) fn start(config: &LogConfig) -> Result<()> {
     let from_environment = std::env::var(FILTER_VARIABLE).unwrap_or_default();
     let (at, text) = match (from_environment.as_str(), config.filter.as_str()) {
         ("", "") => ("the default", FILTER_DEFAULT),
         ("", text) => ("log.filter", text),
         (text, _) => (FILTER_VARIABLE, text),
     };
-    let filter = parse_filter(text).map_err(|e| format!("{at} = {e}"))?;
+    let filter = parse_filter(text).map_err(|e| anyhow!("{at} = {e}"))?;
     let log = tracing_subscriber::fmt()
         // Reporting a closed stderr on stderr would panic.
         .log_internal_errors(false)
@@ -86,17 +93,15 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
         LogFormat::Text => {
             let log = log.with_ansi(is_coloured()).with_filter_reloading();
             let handle = log.reload_handle();
-            let reload = move |f| handle.reload(f).map_err(|e| e.to_string());
-            (log.try_init(), Box::new(reload))
+            (log.try_init(), Box::new(move |f| handle.reload(f)))
         }
         LogFormat::Json => {
             let log = log.json().flatten_event(true).with_filter_reloading();
             let handle = log.reload_handle();
-            let reload = move |f| handle.reload(f).map_err(|e| e.to_string());
-            (log.try_init(), Box::new(reload))
+            (log.try_init(), Box::new(move |f| handle.reload(f)))
         }
     };
-    started.map_err(|e| e.to_string())?;
+    started.map_err(|e| anyhow!(e))?;
     let (initial, current) = (text.to_string(), Mutex::new(text.to_string()));
     let state = FilterState {
         initial,
@@ -105,7 +110,7 @@ pub(crate) fn start(config: &LogConfig) -> Result<(), String> {
     };
     FILTER_STATE
         .set(state)
-        .map_err(|_| "logging is already initialized".to_string())
+        .map_err(|_| anyhow!("logging is already initialized"))
 }
 
 /// Colours are used only on a terminal, and not if `NO_COLOR` is set (<https://no-color.org>).

@@ -8,6 +8,7 @@ mod quickstart;
 mod role;
 mod status;
 
+use anyhow::Result;
 use clap::Parser;
 use std::io::Write;
 use std::process::ExitCode;
@@ -26,14 +27,14 @@ fn main() -> ExitCode {
 }
 
 /// Loads a proxy's configuration and initializes logging from it.
-fn load_config(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config, String> {
+fn load_config(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config> {
     let mut config = config::load(&args.config)?;
     config.log.format = cli.log_format.unwrap_or(config.log.format);
     log::start(&config.log)?;
     Ok(config)
 }
 
-fn run(cli: &cli::Cli) -> Result<(), String> {
+fn run(cli: &cli::Cli) -> Result<()> {
     let log_config = log::LogConfig {
         format: cli.log_format.unwrap_or_default(),
         ..Default::default()

@@ -10,6 +10,7 @@ mod time_zones;
 use crate::cli::{QuickstartArgs, print_line};
 use crate::config::{AdminConfig, Config};
 use crate::role;
+use anyhow::{Result, anyhow, bail};
 use control::ShardConfig;
 use meta::MetaConfig;
 use meta_client::token;
@@ -36,29 +37,29 @@ const SLOW_MS: u64 = 100;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs `shardwright quickstart`.
-pub(crate) fn run(args: &QuickstartArgs) -> Result<(), String> {
-    let dir = std::path::absolute(&args.dir).map_err(|e| e.to_string())?;
+pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
+    let dir = std::path::absolute(&args.dir)?;
     if args.stop {
         return stop(&dir);
     }
     if let Some(count) = args.add_shards {
         return match running(&dir) {
             Some(_) => scale_out::add_shards(args, &dir, count, print_line),
-            None => Err(format!("no quickstart is running in {}", dir.display())),
+            None => Err(anyhow!("no quickstart is running in {}", dir.display())),
         };
     }
     if let Some(pid) = still_running(&dir) {
-        return Err(format!(
+        bail!(
             "{} is in use by process {pid}; stop it with: shardwright quickstart --stop --dir {}",
             dir.display(),
             args.dir.display()
-        ));
+        );
     }
     if args.fresh {
         servers::stop_all(&dir)?;
         remove(&dir)?;
     }
-    std::fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+    std::fs::create_dir_all(&dir).map_err(|e| anyhow!("{}: {e}", dir.display()))?;
     if args.detach {
         return detach(args, &dir);
     }
@@ -87,25 +88,25 @@ fn still_running(dir: &Path) -> Option<i32> {
     running(dir)
 }
 
-fn remove(dir: &Path) -> Result<(), String> {
+fn remove(dir: &Path) -> Result<()> {
     // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
     for name in ["shards", "meta"] {
         let path = dir.join(name);
         if path.exists() {
-            std::fs::remove_dir_all(&path).map_err(|e| format!("{}: {e}", path.display()))?;
+            std::fs::remove_dir_all(&path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
         }
     }
     Ok(())
 }
 
-fn stop(dir: &Path) -> Result<(), String> {
+fn stop(dir: &Path) -> Result<()> {
     match running(dir) {
         Some(pid) => {
             servers::terminate(pid);
             let until = Instant::now() + STOP_TIMEOUT;
             while servers::is_alive(pid) {
                 if Instant::now() > until {
-                    return Err(format!("timed out waiting for process {pid} to exit"));
+                    bail!("timed out waiting for process {pid} to exit");
                 }
                 std::thread::sleep(Duration::from_millis(50));
             }
@@ -119,12 +120,12 @@ fn stop(dir: &Path) -> Result<(), String> {
 }
 
 /// Re-executes this program in the background and waits until it prints `ready`.
-fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
+fn detach(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     use std::os::unix::process::CommandExt;
     let log_path = dir.join("quickstart.log");
     let log =
-        std::fs::File::create(&log_path).map_err(|e| format!("{}: {e}", log_path.display()))?;
-    let exe = std::env::current_exe().map_err(|e| e.to_string())?;
+        std::fs::File::create(&log_path).map_err(|e| anyhow!("{}: {e}", log_path.display()))?;
+    let exe = std::env::current_exe()?;
     let child_args: Vec<_> = std::env::args_os()
         .skip(1)
         .filter(|a| a != "--detach" && a != "--fresh")
@@ -135,10 +136,9 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
         .stdout(Stdio::piped())
         .stderr(log)
         .process_group(0)
-        .spawn()
-        .map_err(|e| e.to_string())?;
+        .spawn()?;
     let Some(out) = child.stdout.take() else {
-        return Err("cannot read the output of the background process".to_string());
+        bail!("cannot read the output of the background process");
     };
     let (sender, lines) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
@@ -165,32 +165,32 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
             Err(_) => {
                 let log = std::fs::read_to_string(&log_path).unwrap_or_default();
                 servers::terminate(child.id() as i32);
-                return Err(format!("the quickstart did not become ready\n{log}"));
+                bail!("the quickstart did not become ready\n{log}");
             }
         }
     }
 }
 
-fn foreground(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
+fn foreground(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     let pid = pid_file(dir);
     std::fs::write(&pid, std::process::id().to_string())
-        .map_err(|e| format!("{}: {e}", pid.display()))?;
+        .map_err(|e| anyhow!("{}: {e}", pid.display()))?;
     let result = serve(args, dir);
     let stopped = servers::stop_all(dir);
     let _ = std::fs::remove_file(&pid);
     result.and(stopped)
 }
 
-fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
+fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     let runtime = role::proxy::runtime()?;
     let token_file = dir.join("token");
     token::read_or_create(&token_file)?;
     let first = args.server_ports_from.to_string();
-    std::fs::write(dir.join(servers::PORTS_FROM_FILE), first).map_err(|e| e.to_string())?;
+    std::fs::write(dir.join(servers::PORTS_FROM_FILE), first)?;
     let nodes = start_nodes(args, dir, &token_file)?;
     let servers = servers::start(dir, args.shards, &args.shard_option, print_line)?;
     let port = args.admin_port.to_string();
-    std::fs::write(dir.join(ADMIN_PORT_FILE), port).map_err(|e| e.to_string())?;
+    std::fs::write(dir.join(ADMIN_PORT_FILE), port)?;
     runtime.block_on(async {
         print_line("starting the proxy");
         let tls = if args.tls_self_signed {
@@ -217,13 +217,13 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<(), String> {
 }
 
 /// Starts the standalone metadata nodes, if there are any.
-fn start_nodes(args: &QuickstartArgs, dir: &Path, token: &Path) -> Result<Nodes, String> {
+fn start_nodes(args: &QuickstartArgs, dir: &Path, token: &Path) -> Result<Nodes> {
     let count = args.meta.max(meta_nodes::known(dir));
     if count > 0 && dir.join("meta/meta.redb").exists() {
-        return Err(format!(
+        bail!(
             "the quickstart in {} uses an embedded metadata node; --meta requires a new cluster (--fresh)",
             dir.display()
-        ));
+        );
     }
     meta_nodes::start(dir, count, token, print_line)
 }

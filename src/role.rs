@@ -15,8 +15,10 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Replaces the default actions, which kill the process. Needs a runtime.
-    pub(crate) fn install() -> Result<Self, String> {
-        let handle = |kind| signal(kind).map_err(|e| format!("cannot handle signals: {e}"));
+    pub(crate) fn install() -> std::io::Result<Self> {
+        let handle = |kind| {
+            signal(kind).map_err(|e| std::io::Error::other(format!("cannot handle signals: {e}")))
+        };
         Ok(Self {
             terminate: handle(SignalKind::terminate())?,
             interrupt: handle(SignalKind::interrupt())?,

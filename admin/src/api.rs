@@ -1,5 +1,5 @@
-//! The admin HTTP API, which `shardctl` and other programs use. Each module holds one resource: its handlers
-//! and its part of the OpenAPI description ([`crate::openapi`]).
+//! The admin HTTP API, which `shardctl` and other programs use. Each module holds one resource: its handlers,
+//! whose doc comments and `#[utoipa::path]` attributes become the OpenAPI document ([`crate::openapi`]).
 
 mod access;
 mod alerts;
@@ -9,6 +9,7 @@ mod commands;
 mod counters;
 mod databases;
 mod inspection;
+mod jobs;
 mod log;
 mod proxies;
 mod reshards;
@@ -25,42 +26,15 @@ mod users;
 mod version;
 
 pub use access::ApiAccess;
-pub(crate) use cluster::MEMBER_CHANGES;
-pub(crate) use log::LOG_CHANGE;
 pub(crate) use reshards::reshards;
 
-use crate::openapi::Resource;
 use axum::http::StatusCode;
 use axum::{Json, Router};
 use catalog::{Catalog, Rejected};
 use control::Controller;
 use meta_client::MetaError;
 use std::sync::Arc;
-
-/// The OpenAPI descriptions of all resources.
-pub(crate) const RESOURCES: [&Resource; 21] = [
-    &version::RESOURCE,
-    &cluster::RESOURCE,
-    &shards::RESOURCE,
-    &databases::RESOURCE,
-    &tables::RESOURCE,
-    &rules::RESOURCE,
-    &reshards::RESOURCE,
-    &proxies::RESOURCE,
-    &sessions::RESOURCE,
-    &counters::RESOURCE,
-    &transactions::RESOURCE,
-    &statistics::RESOURCE,
-    &alerts::RESOURCE,
-    &traffic::RESOURCE,
-    &users::RESOURCE,
-    &sequences::RESOURCE,
-    &settings::RESOURCE,
-    &audit::RESOURCE,
-    &inspection::RESOURCE,
-    &log::RESOURCE,
-    &commands::RESOURCE,
-];
+use utoipa_axum::router::OpenApiRouter;
 
 /// State shared by the API handlers.
 #[derive(Clone)]
@@ -78,10 +52,8 @@ impl App {
 type ApiError = (StatusCode, Json<MetaError>);
 type ApiResult<T> = Result<Json<T>, ApiError>;
 
-/// Builds the API routes, all of which require authorization.
-pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
-    let app = App { controller, access };
-    Router::new()
+fn resources() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
         .merge(version::routes())
         .merge(cluster::routes())
         .merge(shards::routes())
@@ -89,6 +61,7 @@ pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
         .merge(tables::routes())
         .merge(rules::routes())
         .merge(reshards::routes())
+        .merge(jobs::routes())
         .merge(proxies::routes())
         .merge(sessions::routes())
         .merge(counters::routes())
@@ -103,6 +76,17 @@ pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
         .merge(inspection::routes())
         .merge(log::routes())
         .merge(commands::routes())
+}
+
+/// Returns the paths and schemas of all resources.
+pub(crate) fn description() -> utoipa::openapi::OpenApi {
+    resources().into_openapi()
+}
+
+/// Builds the API routes, all of which require authorization.
+pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
+    let app = App { controller, access };
+    Router::from(resources())
         .layer(axum::middleware::from_fn_with_state(
             app.clone(),
             access::authorize,

@@ -9,7 +9,7 @@ mod openapi;
 mod role;
 
 pub use api::ApiAccess;
-pub use role::{AccessRole, Tokens};
+pub use role::{AccessRole, SharedToken, Tokens};
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -79,7 +79,7 @@ fn routes(
     hosts: Hosts,
     pages: Router,
 ) -> Router {
-    let described = get(|| async { Json(openapi::document()) });
+    let described = get(|| async { Json(&*openapi::DOCUMENT) });
     let checked = axum::middleware::from_fn_with_state(hosts, host_check::check);
     Router::new()
         .route("/metrics", get(metrics))

@@ -1,203 +1,143 @@
-//! Builds the OpenAPI document from the descriptions of the individual resources.
+//! The OpenAPI document: what utoipa derives from the handlers, plus the responses that they all share.
 
-use crate::api::{LOG_CHANGE, MEMBER_CHANGES, RESOURCES};
-use serde_json::{Map, Value, json};
+use meta_client::MetaError;
+use serde_json::{Value, json};
+use std::sync::LazyLock;
+use utoipa::OpenApi;
 
-/// Names and types of an object's fields. A type is `string`, `integer`, `boolean`, `any` or a schema name,
-/// followed by `?` if it is nullable or `[]` for an array.
-pub(crate) type Fields = &'static [(&'static str, &'static str)];
+/// The OpenAPI 3.1 document.
+pub(crate) static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
 
-/// A GET endpoint.
-pub(crate) struct GetEndpoint {
-    pub(crate) path: &'static str,
-    /// The response type, in the notation of [`Fields`].
-    pub(crate) response: &'static str,
-    pub(crate) summary: &'static str,
-}
+/// The statuses whose body is a [`MetaError`].
+const ERRORS: [(&str, &str); 6] = [
+    ("401", "The token is missing or invalid"),
+    ("403", "The role of the token does not allow the request"),
+    ("404", "The object does not exist"),
+    ("409", "The request was refused; the body gives the reason"),
+    (
+        "503",
+        "The metadata service is unreachable; nothing was changed",
+    ),
+    (
+        "504",
+        "The outcome is unknown; check whether the change was applied before retrying",
+    ),
+];
 
-/// A named object schema.
-pub(crate) struct Schema {
-    pub(crate) name: &'static str,
-    pub(crate) fields: Fields,
-}
+#[derive(OpenApi)]
+#[openapi(
+    info(title = "Shardwright admin API"),
+    components(schemas(MetaError)),
+    security(("token" = []))
+)]
+struct Root;
 
-/// One alternative of a request body: an object whose only field is named after the variant.
-pub(crate) struct Variant {
-    pub(crate) name: &'static str,
-    pub(crate) fields: Fields,
-}
-
-/// The endpoints, schemas and commands of one API resource.
-pub(crate) struct Resource {
-    pub(crate) endpoints: &'static [GetEndpoint],
-    pub(crate) schemas: &'static [Schema],
-    /// The resource's commands for `POST /v1/commands`.
-    pub(crate) commands: &'static [Variant],
-}
-
-fn schema_of(kind: &str) -> Value {
-    if let Some(inner) = kind.strip_suffix("[]") {
-        return json!({ "type": "array", "items": schema_of(inner) });
+fn document() -> Value {
+    let mut document = json!(Root::openapi().merge_from(crate::api::description()));
+    let paths = document["paths"].as_object_mut().into_iter().flatten();
+    for (method, operation) in paths.filter_map(|(_, p)| p.as_object_mut()).flatten() {
+        add_shared_responses(method, &mut operation["responses"]);
     }
-    if let Some(inner) = kind.strip_suffix('?') {
-        return json!({ "anyOf": [schema_of(inner), { "type": "null" }] });
+    let components = &mut document["components"];
+    components["securitySchemes"] = json!({ "token": { "type": "http", "scheme": "bearer" } });
+    untag_newtype_variants(&mut components["schemas"]["AdminCommand"]);
+    document
+}
+
+fn add_shared_responses(method: &str, responses: &mut Value) {
+    responses["200"]["description"] = json!("Success");
+    let error =
+        json!({ "application/json": { "schema": { "$ref": "#/components/schemas/MetaError" } } });
+    for (status, description) in ERRORS {
+        // Every role may read.
+        if status != "403" || method != "get" {
+            responses[status] = json!({ "description": description, "content": error });
+        }
     }
-    match kind {
-        "any" => json!({}),
-        "string" | "integer" | "boolean" => json!({ "type": kind }),
-        name => json!({ "$ref": format!("#/components/schemas/{name}") }),
+    responses["4XX"] =
+        json!({ "description": "The request is malformed", "content": { "text/plain": {} } });
+}
+
+/// Replaces each variant that only wraps another schema by that schema, because utoipa ignores
+/// `#[serde(untagged)]` on a variant.
+fn untag_newtype_variants(schema: &mut Value) {
+    for variant in schema["oneOf"].as_array_mut().into_iter().flatten() {
+        let content = variant["properties"]
+            .as_object()
+            .and_then(|p| p.values().next());
+        if let Some(wrapped) = content.filter(|c| c["$ref"].is_string()) {
+            *variant = wrapped.clone();
+        }
     }
-}
-
-fn object(fields: Fields) -> Value {
-    let properties: Map<String, Value> = fields
-        .iter()
-        .map(|(n, k)| ((*n).to_string(), schema_of(k)))
-        .collect();
-    let required: Vec<_> = fields
-        .iter()
-        .filter(|(_, k)| !k.ends_with('?'))
-        .map(|(n, _)| n)
-        .collect();
-    json!({ "type": "object", "properties": properties, "required": required })
-}
-
-fn variant(v: &Variant) -> Value {
-    json!({ "type": "object", "properties": { (v.name): object(v.fields) }, "required": [v.name] })
-}
-
-fn standard_responses(kind: &str) -> Value {
-    let ok = json!({ "application/json": { "schema": schema_of(kind) } });
-    json!({
-        "200": { "description": "Success", "content": ok },
-        "401": { "description": "The token is missing or invalid" },
-        "404": { "description": "The object does not exist" },
-        "409": { "description": "The request was refused; the body gives the reason" },
-        "503": { "description": "The metadata service is unreachable; nothing was changed" },
-        "504": { "description": "The outcome is unknown; check whether the change was applied before \
-            retrying" },
-    })
-}
-
-fn get_operation(r: &GetEndpoint) -> Value {
-    let in_path = r.path.split('/').filter_map(|part| {
-        let name = part.strip_prefix('{')?.strip_suffix('}')?;
-        let schema = schema_of("string");
-        Some(json!({ "name": name, "in": "path", "required": true, "schema": schema }))
-    });
-    let parameters: Vec<_> = in_path.collect();
-    let responses = standard_responses(r.response);
-    json!({ "get": { "summary": r.summary, "parameters": parameters, "responses": responses } })
-}
-
-fn post_operation(summary: &str, body: Value, kind: &str) -> Value {
-    let content = json!({ "application/json": { "schema": body } });
-    let body = json!({ "required": true, "content": content });
-    json!({ "post": { "summary": summary, "requestBody": body, "responses": standard_responses(kind) } })
-}
-
-fn paths() -> Map<String, Value> {
-    let endpoints = RESOURCES.iter().flat_map(|r| r.endpoints);
-    let mut paths: Map<String, Value> = endpoints
-        .map(|r| (r.path.to_string(), get_operation(r)))
-        .collect();
-    let commands = RESOURCES.iter().flat_map(|r| r.commands);
-    let commands: Vec<_> = commands.map(variant).collect();
-    let request = json!({
-        "type": "object",
-        "required": ["command"],
-        "properties": {
-            "command": { "oneOf": commands },
-            "dry_run": { "type": "boolean", "default": false },
-            "expected_epoch": schema_of("integer?"),
-        },
-    });
-    let command = post_operation("Execute an admin command", request, "CommandResponse");
-    paths.insert("/v1/commands".to_string(), command);
-    let members: Vec<_> = MEMBER_CHANGES.iter().map(variant).collect();
-    let summary = "Add, promote or remove a metadata node";
-    let change = post_operation(summary, json!({ "oneOf": members }), "Cluster");
-    paths.insert("/v1/members".to_string(), change);
-    let change = post_operation(
-        "Set the log filter of every proxy",
-        object(LOG_CHANGE),
-        "LogList",
-    );
-    if let (Some(log), Some(post)) = (paths.get_mut("/v1/log"), change.get("post")) {
-        log["post"] = post.clone();
-    }
-    paths
-}
-
-/// Returns the OpenAPI 3.1 document.
-pub(crate) fn document() -> Value {
-    let schemas = RESOURCES.iter().flat_map(|r| r.schemas);
-    let schemas: Map<String, Value> = schemas
-        .map(|s| (s.name.to_string(), object(s.fields)))
-        .collect();
-    json!({
-        "openapi": "3.1.0",
-        "info": { "title": "Shardwright admin API", "version": env!("CARGO_PKG_VERSION") },
-        "security": [{ "token": [] }],
-        "paths": paths(),
-        "components": {
-            "schemas": schemas,
-            "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
-        },
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use admin_types::command::CommandRequest;
+    use std::collections::BTreeSet;
 
-    /// Returns a sample value of a field type.
-    fn example(kind: &str) -> Value {
-        match kind {
-            "string[]" => json!(["x"]),
-            "integer" | "integer?" => json!(1),
-            "boolean" | "boolean?" => json!(true),
-            "ReshardOperation" => json!({ "drain": { "shards": ["s1"] } }),
-            "ReshardLimits" => json!({ "paused": true }),
-            "ExternalServerOptions?" => {
-                json!({ "collations": { "a_ci": "a_bin" }, "to_external": true })
-            }
-            // Privileges are parsed from their names, so the sample must be one.
-            "string" | "string?" => json!("read"),
-            other => panic!("no command has a field of type {other}"),
+    /// Returns a value with only the required fields for each alternative of a schema.
+    fn examples(schema: &Value) -> Vec<Value> {
+        if let Some(target) = schema["$ref"].as_str() {
+            return examples(DOCUMENT.pointer(&target[1..]).unwrap());
         }
+        if let Some(alternatives) = schema["oneOf"].as_array() {
+            return alternatives.iter().flat_map(examples).collect();
+        }
+        if let Some(values) = schema["enum"].as_array() {
+            return values.clone();
+        }
+        let field = |name: &Value| {
+            let name = name.as_str().unwrap();
+            (
+                name.to_string(),
+                examples(&schema["properties"][name]).remove(0),
+            )
+        };
+        let required = schema["required"].as_array().into_iter().flatten();
+        vec![match schema["type"].as_str() {
+            Some("object") => Value::Object(required.map(field).collect()),
+            Some("array") => Value::Array(examples(&schema["items"])),
+            Some("integer") => json!(1),
+            Some("boolean") => json!(true),
+            // Privileges are parsed from their names, so the sample must be one.
+            Some("string") => json!("read"),
+            _ => panic!("no example for {schema}"),
+        }]
     }
 
     #[test]
     fn every_command_deserializes_as_described() {
-        let commands: Vec<&Variant> = RESOURCES.iter().flat_map(|r| r.commands).collect();
-        assert!(commands.len() > 10);
-        for o in commands {
-            let fields = o.fields.iter().map(|(n, k)| (n.to_string(), example(k)));
-            let mut fields: Map<String, Value> = fields.collect();
-            // `goal` is an enum.
-            if let Some(goal) = fields.get_mut("goal") {
-                *goal = json!("ready");
-            }
-            let request = json!({ "command": { (o.name): fields } });
-            let read = serde_json::from_value::<CommandRequest>(request.clone());
-            assert!(read.is_ok(), "{request}: {read:?}");
-            let mut more = request;
-            more["command"][o.name]["surplus"] = json!(1);
-            let read = serde_json::from_value::<CommandRequest>(more.clone());
-            assert!(read.is_err(), "{more}");
+        let commands = examples(&DOCUMENT["components"]["schemas"]["AdminCommand"]);
+        assert!(commands.len() > 20);
+        let read = |c: &Value| serde_json::from_value::<CommandRequest>(json!({ "command": c }));
+        for mut command in commands {
+            assert!(read(&command).is_ok(), "{command}: {:?}", read(&command));
+            let fields = command.as_object_mut().unwrap().values_mut().next();
+            fields.unwrap()["surplus"] = json!(1);
+            assert!(read(&command).is_err(), "{command}");
         }
     }
 
     #[test]
     fn every_referenced_schema_is_defined() {
-        let document = document();
-        let text = document.to_string();
+        let text = DOCUMENT.to_string();
         let named = text.split("#/components/schemas/").skip(1);
         for name in named.filter_map(|rest| rest.split('"').next()) {
-            let schema = &document["components"]["schemas"][name];
+            let schema = &DOCUMENT["components"]["schemas"][name];
             assert!(schema.is_object(), "{name}");
+        }
+    }
+
+    /// An operation id is the name of its handler, which Rust only keeps unique within a module.
+    #[test]
+    fn operation_ids_are_unique() {
+        let mut ids = BTreeSet::new();
+        let paths = DOCUMENT["paths"].as_object().unwrap().values();
+        for operation in paths.flat_map(|p| p.as_object().unwrap().values()) {
+            let id = operation["operationId"].as_str().unwrap();
+            assert!(ids.insert(id), "{id}");
         }
     }
 }

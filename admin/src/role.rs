@@ -29,7 +29,12 @@ impl AccessRole {
     /// Returns the role required to execute an admin command.
     pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
         match command {
-            AdminCommand::Traffic(_)
+            AdminCommand::ControlJob {
+                request: admin_types::job::JobRequest::ForceCancel,
+                ..
+            } => AccessRole::Admin,
+            AdminCommand::ControlJob { .. }
+            | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)
             | AdminCommand::Drain { .. }
             | AdminCommand::SetReshardGoal { .. }
@@ -58,13 +63,17 @@ impl AccessRole {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Tokens(Vec<(AccessRole, String)>);
 
+/// The names of two roles that were given the same token.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the roles {0} and {1} have the same token")]
+pub struct SharedToken(&'static str, &'static str);
+
 impl Tokens {
     /// Creates the token list. Fails if two roles share a token, because its role would be ambiguous.
-    pub fn new(list: Vec<(AccessRole, String)>) -> Result<Self, String> {
+    pub fn new(list: Vec<(AccessRole, String)>) -> Result<Self, SharedToken> {
         for (i, (role, token)) in list.iter().enumerate() {
             if let Some((other, _)) = list[..i].iter().find(|(_, t)| t == token) {
-                let (one, two) = (other.name(), role.name());
-                return Err(format!("the roles {one} and {two} have the same token"));
+                return Err(SharedToken(other.name(), role.name()));
             }
         }
         Ok(Self(list))

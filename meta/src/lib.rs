@@ -14,4 +14,4 @@ pub mod serve;
 mod service;
 
 pub use node::{MetaNode, NodeStartError};
-pub use service::{MetaConfig, Service};
+pub use service::{MetaConfig, Service, ServiceOpenError};

@@ -1,9 +1,10 @@
 //! Runs a metadata node as a separate process: startup, bootstrapping or joining a service, and shutdown.
 
-use crate::MetaNode;
 use crate::serve::{Port, serve};
-use meta_client::http::Http;
+use crate::{MetaNode, NodeStartError};
+use meta_client::http::{Http, HttpSetupError};
 use meta_client::{MemberChange, MetaError};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,49 +39,74 @@ pub struct NodeConfig {
     pub client_tls: Option<Arc<rustls::ClientConfig>>,
 }
 
+/// Why a standalone node did not start, or stopped.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeRunError {
+    /// The listen address is reachable from other hosts, and TLS is not configured.
+    #[error(
+        "--listen {0} is not a loopback address, so TLS is required: add --tls-cert, --tls-key and \
+         --tls-ca"
+    )]
+    TlsRequired(SocketAddr),
+    /// The listen address cannot be bound.
+    #[error("cannot listen on {0}: {1}")]
+    Listen(SocketAddr, io::Error),
+    /// The runtime cannot be built, or waiting for shutdown failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The client for other nodes cannot be built.
+    #[error(transparent)]
+    Http(#[from] HttpSetupError),
+    /// The node cannot be started or bootstrapped.
+    #[error(transparent)]
+    Start(#[from] NodeStartError),
+    /// The service at this address refused the node or did not respond in time.
+    #[error("cannot join the service at {0}: {1}")]
+    Join(String, MetaError),
+    /// Raft failed while the node was running.
+    #[error("raft has stopped: {0}")]
+    RaftStopped(String),
+    /// The listener task ended.
+    #[error("the listener has stopped: {0}")]
+    ListenerStopped(String),
+}
+
 /// Runs a node on its own runtime until `ended` completes or the node fails.
 pub fn run(
     config: NodeConfig,
-    ended: impl Future<Output = Result<(), String>>,
-) -> Result<(), String> {
+    ended: impl Future<Output = io::Result<()>>,
+) -> Result<(), NodeRunError> {
     if config.server_tls.is_none() && !config.listen.ip().is_loopback() {
-        return Err(format!(
-            "--listen {} is not a loopback address, so TLS is required: add --tls-cert, --tls-key and \
-             --tls-ca",
-            config.listen
-        ));
+        return Err(NodeRunError::TlsRequired(config.listen));
     }
     // Use two threads, so that Raft heartbeats do not wait while a snapshot is encoded.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
-        .build()
-        .map_err(|e| e.to_string())?;
+        .build()?;
     runtime.block_on(run_node(config, ended))
 }
 
 async fn run_node(
     config: NodeConfig,
-    ended: impl Future<Output = Result<(), String>>,
-) -> Result<(), String> {
+    ended: impl Future<Output = io::Result<()>>,
+) -> Result<(), NodeRunError> {
     let http = Http::new(&config.token, config.client_tls)?;
     let listener = tokio::net::TcpListener::bind(config.listen).await;
-    let listener = listener.map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
+    let listener = listener.map_err(|e| NodeRunError::Listen(config.listen, e))?;
     let address = config
         .advertise
         .unwrap_or_else(|| config.listen.to_string());
-    let node = MetaNode::start(config.id, &config.dir, Some(http.clone()))
-        .await
-        .map_err(|e| e.to_string())?;
+    let node = MetaNode::start(config.id, &config.dir, Some(http.clone())).await?;
     let port = Port {
         token: config.token,
         address: address.clone(),
         tls: config.server_tls,
     };
     let server = tokio::spawn(serve(node.clone(), listener, port));
-    let member = node.is_member().await.map_err(|e| e.to_string())?;
+    let member = node.is_member().await?;
     if config.init {
-        node.bootstrap(&address).await.map_err(|e| e.to_string())?;
+        node.bootstrap(&address).await?;
     } else if !member && let Some(at) = &config.join {
         join(&http, at, config.id, &address).await?;
     } else if !member {
@@ -93,16 +119,16 @@ async fn run_node(
     }
     tracing::info!(id = config.id, %address, "metadata node is running");
     let outcome = tokio::select! {
-        done = ended => done,
-        why = node.failed() => Err(format!("raft has stopped: {why}")),
-        ended = server => Err(format!("the listener has stopped: {ended:?}")),
+        done = ended => done.map_err(NodeRunError::Io),
+        why = node.failed() => Err(NodeRunError::RaftStopped(why.to_string())),
+        ended = server => Err(NodeRunError::ListenerStopped(format!("{ended:?}"))),
     };
     node.stop().await;
     outcome
 }
 
 /// Joins the service of the node at `at`, first as a learner and then as a voter.
-async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), String> {
+async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), NodeRunError> {
     let until = Instant::now() + JOIN_TIMEOUT;
     let address = address.to_string();
     for step in [
@@ -117,7 +143,7 @@ async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), Strin
             if matches!(e, MetaError::Rejected(_) | MetaError::Unauthorized)
                 || Instant::now() > until
             {
-                return Err(format!("cannot join the service at {at}: {e}"));
+                return Err(NodeRunError::Join(at.to_string(), e));
             }
             tracing::debug!(error = %e, "cannot join yet");
             tokio::time::sleep(JOIN_RETRY_DELAY).await;

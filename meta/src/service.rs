@@ -1,14 +1,14 @@
 //! A proxy's connection to the metadata service, which is either an embedded node or remote nodes.
 
-use crate::MetaNode;
+use crate::{MetaNode, NodeStartError};
 use catalog::{Change, ChangeResult, Fence, PeerPort, Registration};
 use meta_client::protocol::{Renew, RenewReply};
-use meta_client::{MetaService, Registered, RemoteConfig, RemoteMeta, token};
+use meta_client::{MetaError, MetaService, Registered, RemoteConfig, RemoteMeta, token};
 use serde::Deserialize;
-use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long a starting proxy waits for its registration.
@@ -45,9 +45,32 @@ impl Default for MetaConfig {
     }
 }
 
+/// Why a proxy cannot use the configured metadata service.
+#[derive(Debug, thiserror::Error)]
+pub enum ServiceOpenError {
+    /// Remote nodes are configured without a token.
+    #[error("meta.endpoints needs meta.token_file, the file with the cluster token")]
+    NoTokenFile,
+    /// The token file is unusable.
+    #[error(transparent)]
+    Token(#[from] token::TokenError),
+    /// The CA file is unusable.
+    #[error(transparent)]
+    Tls(#[from] tls::TlsError),
+    /// The directory for the catalog cache cannot be created.
+    #[error("{0}: {1}")]
+    Directory(PathBuf, std::io::Error),
+    /// The embedded node cannot be started.
+    #[error(transparent)]
+    Embedded(#[from] NodeStartError),
+    /// The client of the remote nodes cannot be started.
+    #[error(transparent)]
+    Remote(#[from] MetaError),
+}
+
 impl MetaConfig {
     /// Fails if the token or the certificate authority for `endpoints` cannot be read.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), ServiceOpenError> {
         if !self.endpoints.is_empty() {
             self.token()?;
             self.tls_ca.as_deref().map(tls::client_config).transpose()?;
@@ -55,18 +78,16 @@ impl MetaConfig {
         Ok(())
     }
 
-    fn token(&self) -> Result<String, String> {
+    fn token(&self) -> Result<String, ServiceOpenError> {
         let file = self.token_file.as_ref();
-        token::read(
-            file.ok_or("meta.endpoints needs meta.token_file, the file with the cluster token")?,
-        )
+        Ok(token::read(file.ok_or(ServiceOpenError::NoTokenFile)?)?)
     }
 }
 
 /// The metadata service that a proxy uses.
 pub enum Service {
     /// A single node in this process, and this proxy's incarnation.
-    Embedded(MetaNode, Cell<u64>),
+    Embedded(MetaNode, Arc<AtomicU64>),
     /// A client of remote nodes.
     Remote(RemoteMeta),
 }
@@ -79,11 +100,10 @@ impl Service {
         clients: SocketAddr,
         peer: Option<PeerPort>,
         resharding_worker: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ServiceOpenError> {
         if config.endpoints.is_empty() {
-            let node = MetaNode::embedded(&config.dir).await;
-            let node = node.map_err(|e| e.to_string())?;
-            return Ok(Service::Embedded(node, Cell::new(0)));
+            let node = MetaNode::embedded(&config.dir).await?;
+            return Ok(Service::Embedded(node, Arc::default()));
         }
         let tls = config
             .tls_ca
@@ -91,7 +111,7 @@ impl Service {
             .map(tls::client_config)
             .transpose()?;
         let dir = &config.dir;
-        std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+        std::fs::create_dir_all(dir).map_err(|e| ServiceOpenError::Directory(dir.clone(), e))?;
         let remote = RemoteMeta::start(RemoteConfig {
             endpoints: config.endpoints.clone(),
             token: config.token()?,
@@ -103,7 +123,7 @@ impl Service {
             peer,
             resharding_worker,
         });
-        Ok(Service::Remote(remote.await.map_err(|e| e.to_string())?))
+        Ok(Service::Remote(remote.await?))
     }
 
     /// Returns the result of this proxy's registration.
@@ -111,9 +131,23 @@ impl Service {
         match self {
             Service::Remote(remote) => remote.registered(),
             Service::Embedded(_, incarnation) => Registered {
-                incarnation: incarnation.get(),
+                incarnation: incarnation.load(Ordering::Relaxed),
                 ..Default::default()
             },
+        }
+    }
+
+    /// Returns a function that reads this proxy's current incarnation from any thread.
+    pub fn incarnation_source(&self) -> Arc<dyn Fn() -> u64 + Send + Sync> {
+        match self {
+            Service::Remote(remote) => {
+                let remote = remote.clone();
+                Arc::new(move || remote.registered().incarnation)
+            }
+            Service::Embedded(_, incarnation) => {
+                let incarnation = incarnation.clone();
+                Arc::new(move || incarnation.load(Ordering::Relaxed))
+            }
         }
     }
 
@@ -159,16 +193,16 @@ impl Service {
             }
             Service::Embedded(node, incarnation) => (node, incarnation),
         };
-        if incarnation.get() == 0 {
+        if incarnation.load(Ordering::Relaxed) == 0 {
             register_embedded(node, incarnation, clients).await;
         }
         let renew = Renew {
-            incarnation: incarnation.get(),
+            incarnation: incarnation.load(Ordering::Relaxed),
             epoch,
         };
         match node.renew(renew, false).await {
             Ok(RenewReply::Leased { draining, .. }) => return draining,
-            Ok(RenewReply::Fenced) => incarnation.set(0),
+            Ok(RenewReply::Fenced) => incarnation.store(0, Ordering::Relaxed),
             Err(error) => tracing::debug!(%error, "cannot renew the lease"),
         }
         false
@@ -188,7 +222,7 @@ impl Service {
     }
 }
 
-async fn register_embedded(node: &MetaNode, incarnation: &Cell<u64>, clients: SocketAddr) {
+async fn register_embedded(node: &MetaNode, incarnation: &AtomicU64, clients: SocketAddr) {
     // The service is embedded in this process, so any other registered incarnation has exited.
     let known = MetaService::state(node).await;
     for old in known.iter().flat_map(|s| s.incarnations.keys()) {
@@ -211,7 +245,7 @@ async fn register_embedded(node: &MetaNode, incarnation: &Cell<u64>, clients: So
         resharding_worker: false,
     });
     match node.submit("proxy", register, None).await {
-        Ok(ChangeResult::Incarnation(n)) => incarnation.set(n),
+        Ok(ChangeResult::Incarnation(n)) => incarnation.store(n, Ordering::Relaxed),
         Ok(_) => {}
         Err(error) => tracing::warn!(%error, "cannot register this proxy yet"),
     }

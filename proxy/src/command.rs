@@ -7,6 +7,7 @@ mod execute;
 mod fetch;
 mod field_list;
 mod init_db;
+pub(crate) mod job_session;
 mod kill;
 mod malformed;
 mod prepare;

@@ -2,6 +2,7 @@
 
 pub(crate) mod admin;
 mod alter;
+mod database;
 pub(crate) mod dispatch;
 pub(crate) mod job;
 pub(crate) mod lock;

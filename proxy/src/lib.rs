@@ -12,6 +12,7 @@ mod cached_plan;
 mod command;
 pub mod config;
 mod ddl;
+mod ddl_job_handler;
 mod deadlocks;
 mod exec;
 mod gauges;
@@ -35,6 +36,7 @@ pub mod users;
 mod worker;
 mod worker_request;
 
+pub use ddl_job_handler::DdlJobHandler;
 pub use gauges::ProxyGauges;
 pub use listener::check_free;
 pub use metrics::Metrics;

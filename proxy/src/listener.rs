@@ -6,6 +6,7 @@ pub(crate) use balancer::ClientBalancer;
 
 use crate::auth::handshake;
 use crate::buffers::BufferShare;
+use crate::command::job_session;
 use crate::deadlocks;
 use crate::process_state::Shared;
 use crate::session::client_io::ClientIo;
@@ -89,7 +90,7 @@ async fn serve(
     };
     let worker = Worker::new(shared.clone(), index);
     worker.clone().start_tasks(HOUSEKEEPING);
-    worker.clone().serve_requests(requests);
+    worker.clone().serve_requests(requests, job_session::spawn);
     if index == 0 {
         let worker = worker.clone();
         supervisor::spawn_local("deadlock_detection", move || {

@@ -107,7 +107,7 @@ impl Builder {
                 ("local", "Statements executed by the proxy without a shard"),
                 ("pipelined", "Statements executed on a pipelined connection"),
                 ("exclusive", "Statements executed on a leased connection"),
-                ("several_shards", "Statements executed on multiple shards"),
+                ("cross_shard", "Statements executed on multiple shards"),
             ],
         )
     }

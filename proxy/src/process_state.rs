@@ -13,6 +13,7 @@ use crate::worker_request::WorkerRequest;
 use catalog::TableName;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use peers::Peers;
+use peers::call::LogFilterResult;
 use schema::size::SizeCache;
 use shard::health::ServerInfo;
 use shard::{ShardDirectory, ShardMap};
@@ -41,6 +42,8 @@ pub struct Shared {
     pub(crate) proxies: AtomicUsize,
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
+    /// The identity under which this proxy owns jobs.
+    pub incarnation: jobs::IncarnationSource,
     /// The shard directory, updated when a shard is added or changes its address.
     pub directory: Arc<ShardDirectory>,
     /// The users who may log in.
@@ -84,14 +87,14 @@ pub struct Shared {
 }
 
 /// Sets the log filter, if one is given, and returns the current filter.
-type ChangeLog = fn(Option<String>) -> Result<String, String>;
+type ChangeLog = fn(Option<String>) -> LogFilterResult;
 
 /// Access to the log filter, which the binary owns.
 #[derive(Debug, Clone, Copy)]
 pub struct LogLevels(pub ChangeLog);
 
 impl LogLevels {
-    pub(crate) fn change(self, filter: Option<String>) -> Result<String, String> {
+    pub(crate) fn change(self, filter: Option<String>) -> LogFilterResult {
         (self.0)(filter)
     }
 }

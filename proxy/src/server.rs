@@ -39,6 +39,8 @@ pub struct ProxyParts {
     pub transactions: TransactionConfig,
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
+    /// The identity under which this proxy owns jobs.
+    pub incarnation: jobs::IncarnationSource,
     /// The shard directory.
     pub directory: Arc<ShardDirectory>,
     /// The users who may log in.
@@ -97,22 +99,11 @@ fn sockets(listen: SocketAddr, workers: usize) -> std::io::Result<(SocketAddr, V
 impl Proxy {
     /// Starts the workers; clients can connect when this returns.
     pub fn start(parts: ProxyParts) -> Result<Proxy, StartError> {
-        let ProxyParts {
-            config,
-            pool,
-            transactions,
-            meta,
-            directory,
-            users,
-            tls,
-            peers,
-            observing,
-            log,
-        } = parts;
+        let (config, peers, users) = (parts.config, parts.peers, parts.users);
         let listen = config.listen;
-        check_exposure(listen, tls.is_some(), &users)?;
+        check_exposure(listen, parts.tls.is_some(), &users)?;
         let workers = workers(&config);
-        let statistics = Statistics::new(observing, workers)?;
+        let statistics = Statistics::new(parts.observing, workers)?;
         let registry = Registry::new(config.max_connections);
         registry.set_number(peers.me().registered().number);
         let (worker_queues, receivers): (Vec<_>, Vec<_>) =
@@ -120,23 +111,24 @@ impl Proxy {
         let shared = Arc::new(Shared {
             buffers: BufferBudget::new(config.client_buffers_bytes),
             config,
-            pool,
+            pool: parts.pool,
             workers,
             proxies: 1.into(),
-            transactions,
+            transactions: parts.transactions,
             recovery: Arc::default(),
             commits: Arc::default(),
             key_moves: Arc::default(),
-            ids: IdBlocks::new(meta.clone()),
-            meta,
-            directory,
+            ids: IdBlocks::new(parts.meta.clone()),
+            meta: parts.meta,
+            incarnation: parts.incarnation,
+            directory: parts.directory,
             users,
-            tls,
+            tls: parts.tls,
             peers,
             registry,
             metrics: Metrics::default(),
             statistics: Arc::new(statistics),
-            log,
+            log: parts.log,
             traffic: TrafficStates::default(),
             pools: PublishedPools::new(workers),
             sizes: Arc::default(),

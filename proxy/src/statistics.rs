@@ -13,6 +13,7 @@ use self::audit_log::AuditLog;
 use self::slow_log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
 use crate::start_error::StartError;
+use meta_client::clock;
 use stats::audit::{AuditEntry, AuditEvent};
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
 use stats::{
@@ -22,7 +23,7 @@ use stats::{
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Sampling interval of the load history.
 const SECOND: Duration = Duration::from_secs(1);
@@ -48,11 +49,6 @@ pub struct Statistics {
 
 fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn unix_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |t| t.as_millis() as u64)
 }
 
 /// The text and error code of an audit event.
@@ -108,7 +104,7 @@ impl Statistics {
             traces,
             audit,
             dropped,
-            start_ms: AtomicU64::new(unix_ms()),
+            start_ms: AtomicU64::new(clock::now_ms()),
             config,
             slow,
         })
@@ -156,7 +152,7 @@ impl Statistics {
         let (text, error) = what();
         log.put(AuditEntry {
             number: 0,
-            at: UtcTimestamp(unix_ms()).to_string(),
+            at: UtcTimestamp(clock::now_ms()).to_string(),
             event,
             user: who.0.to_string(),
             host: who.1.host.clone(),
@@ -197,12 +193,12 @@ impl Statistics {
     pub async fn sample_load(self: Arc<Self>, registry: Arc<Registry>) {
         loop {
             // Sample on second boundaries, so that the samples of several proxies line up.
-            let now_ms = unix_ms();
+            let now_ms = clock::now_ms();
             let rest = SECOND - Duration::from_millis(now_ms % 1_000);
             tokio::time::sleep(rest).await;
             let at_s = now_ms / 1_000;
             self.start_ms.store(
-                unix_ms().saturating_sub(registry.now_ms()),
+                clock::now_ms().saturating_sub(registry.now_ms()),
                 Ordering::Relaxed,
             );
             let (totals, sessions) = (self.totals(), registry.count() as u64);

@@ -1,6 +1,7 @@
 //! Requests to a worker from other threads, which cannot access its state directly.
 
-use catalog::TableName;
+use catalog::{Job, JobLease, TableName};
+use jobs::JobError;
 use peers::call::epochs::{LaggingWorker, StaleStatement};
 use peers::call::{Contender, DigestsRequest};
 use stats::{DigestReport, PartitionKey, PartitionLoad};
@@ -22,6 +23,15 @@ pub(crate) enum WorkerRequest {
     Partitions(oneshot::Sender<Vec<(PartitionKey, PartitionLoad)>>),
     /// Kills the statement with this number as a deadlock victim. Replies false if it has already finished.
     KillVictim(u64, oneshot::Sender<bool>),
+    /// Resumes or cancels a DDL job in a session of its own.
+    RunJob(Box<JobAttempt>),
+}
+
+/// One attempt of the job runner to resume or cancel a DDL job.
+pub(crate) struct JobAttempt {
+    pub lease: JobLease,
+    pub job: Job,
+    pub reply: oneshot::Sender<Result<(), JobError>>,
 }
 
 /// The parameters of an epoch check.

@@ -12,7 +12,6 @@
 
 pub(crate) mod backfill;
 pub(crate) mod catch_up;
-mod clock;
 mod context;
 pub(crate) mod cutover;
 pub mod ddl;

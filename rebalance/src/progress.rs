@@ -4,11 +4,11 @@
 use crate::ReshardError;
 use crate::backfill::copy_stream::{SharedState, StreamStates};
 use crate::catch_up::binlog_reader::ChangeQueue;
-use crate::clock::now_ms;
 use crate::model::table_names::Layout;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
 use meta_client::MetaService;
+use meta_client::clock::now_ms;
 use schema::size::table_size;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

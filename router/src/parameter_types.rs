@@ -1,13 +1,14 @@
 //! Converts parameter values to literals for MySQL servers. MySQL gives a parameter the type of the
 //! expression it is compared with and converts the value to that type, but compares literals by other rules.
-//! A value is therefore inlined only where both have the same meaning (decision 54).
+//! A value is therefore inlined only where both have the same meaning
+//! (docs/decisions/protocol-and-parsing.md).
 
 use crate::statement_flags::is_word;
 use crate::{Local, Plan};
 use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;
 use sql::splice::without_version_delimiters;
-use sql::{Token, TokenKind};
+use sql::{Op, Token, TokenKind};
 use std::ops::{Range, RangeInclusive};
 use wire::column::column_type as t;
 
@@ -87,8 +88,30 @@ pub fn fit(
     if types.contains(&t::JSON) && tokens.iter().any(|t| is_word(text, *t, b"BETWEEN")) {
         return Err("of type JSON in a statement with BETWEEN, on MySQL servers");
     }
+    // MySQL compares the items of such a list as strings, with six decimals for a parameter but only the
+    // written ones for a literal.
+    let markers = (0..tokens.len()).filter(|at| tokens[*at].kind == TokenKind::Param);
+    let mut markers = markers.zip(types);
+    if markers.any(|(at, kind)| *kind == t::TIME && is_in_list((text, tokens), at)) {
+        return Err("of type TIME in an IN list, on MySQL servers");
+    }
     let mut all = values.iter_mut().zip(types);
     all.try_for_each(|(value, kind)| fit_one(value, *kind))
+}
+
+/// True if the token at index `at` starts an item of an IN list that has several items.
+fn is_in_list((text, tokens): (&[u8], &[Token]), at: usize) -> bool {
+    let is = |n: usize, op| tokens.get(n).is_some_and(|t| t.kind == TokenKind::Op(op));
+    let before = at.saturating_sub(1);
+    if !(is(before, Op::Comma) || is(before, Op::LParen) && is(at + 1, Op::Comma)) {
+        return false;
+    }
+    let mut depth = 0;
+    let open = (1..at).rev().find(|n| {
+        depth += i32::from(is(*n, Op::RParen)) - i32::from(is(*n, Op::LParen));
+        depth < 0
+    });
+    open.is_some_and(|n| is_word(text, tokens[n - 1], b"IN"))
 }
 
 /// A DATE, TIME or TIMESTAMP sent by a driver is already typed.

@@ -22,6 +22,8 @@ pub enum NetStream {
     Tls(Box<TlsStream<TcpStream>>),
     /// Closed, or being upgraded to TLS.
     Closed,
+    /// The stream of a session without a client: it stays silent and discards what is written.
+    Detached,
 }
 
 impl NetStream {
@@ -32,6 +34,7 @@ impl NetStream {
             NetStream::Tcp(s) => Pin::new(s).poll_read(cx, &mut rb),
             NetStream::Tls(s) => Pin::new(s).poll_read(cx, &mut rb),
             NetStream::Closed => return Poll::Ready(Ok(0)),
+            NetStream::Detached => return Poll::Pending,
         };
         done.map_ok(|()| rb.filled().len())
     }
@@ -42,6 +45,7 @@ impl NetStream {
             NetStream::Tcp(s) => Pin::new(s).poll_write(cx, buf),
             NetStream::Tls(s) => Pin::new(s).poll_write(cx, buf),
             NetStream::Closed => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+            NetStream::Detached => Poll::Ready(Ok(buf.len())),
         }
     }
 
@@ -53,12 +57,12 @@ impl NetStream {
         }
     }
 
-    /// Returns the underlying socket, or `None` if the stream is closed.
+    /// Returns the underlying socket, or `None` if there is none.
     pub fn socket(&self) -> Option<&TcpStream> {
         match self {
             NetStream::Tcp(s) => Some(s),
             NetStream::Tls(s) => Some(s.get_ref().0),
-            NetStream::Closed => None,
+            NetStream::Closed | NetStream::Detached => None,
         }
     }
 
@@ -67,6 +71,7 @@ impl NetStream {
     pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<()> {
         match self.socket() {
             Some(s) => s.poll_read_ready(cx).map(|_| ()),
+            None if matches!(self, NetStream::Detached) => Poll::Pending,
             None => Poll::Ready(()),
         }
     }
@@ -74,7 +79,7 @@ impl NetStream {
     /// Inspects the receive buffer without consuming it. Returns `None` if nothing has arrived.
     pub fn peek(&self) -> Option<Peek> {
         let Some(s) = self.socket() else {
-            return Some(Peek::Closed);
+            return matches!(self, NetStream::Closed).then_some(Peek::Closed);
         };
         let mut byte = [0u8; 1];
         let mut rb = ReadBuf::new(&mut byte);

@@ -3,8 +3,8 @@
 //! The caches of all connections and proxies count against the server's `max_prepared_stmt_count`. When that
 //! is nearly reached, an eviction empties them; statements in use are prepared again on their next execution.
 
-use hashbrown::HashMap;
-use std::collections::VecDeque;
+use lru::LruCache;
+use std::num::NonZeroUsize;
 
 /// A worker's id for a (text, database, settings) triple, shared by all its sessions.
 pub type StatementKey = u64;
@@ -14,10 +14,7 @@ pub const ONCE: StatementKey = 0;
 /// Bounded map from the worker's statement keys to the server's statement ids.
 #[derive(Debug)]
 pub struct PreparedStatements {
-    ids: HashMap<StatementKey, (u32, u64)>,
-    uses: VecDeque<(StatementKey, u64)>,
-    clock: u64,
-    max: usize,
+    ids: LruCache<StatementKey, u32>,
     /// The last eviction applied to this cache.
     eviction: u64,
 }
@@ -26,47 +23,25 @@ impl PreparedStatements {
     /// Creates a cache for at most `max` statements.
     pub fn new(max: usize) -> Self {
         Self {
-            ids: HashMap::new(),
-            uses: VecDeque::new(),
-            clock: 0,
+            // Most connections never prepare a statement, so no table is allocated in advance.
+            ids: LruCache::sparse(NonZeroUsize::new(max).unwrap_or(NonZeroUsize::MIN)),
             eviction: 0,
-            max: max.max(1),
         }
     }
 
     /// Returns the server's id of a cached statement.
     pub fn get(&mut self, key: StatementKey) -> Option<u32> {
-        let (id, used) = self.ids.get_mut(&key)?;
-        // Record only some uses, or the list would grow with every execution.
-        self.clock += 1;
-        if self.clock - *used > self.max as u64 {
-            *used = self.clock;
-            self.uses.push_back((key, self.clock));
-        }
-        Some(*id)
+        self.ids.get(&key).copied()
     }
 
     /// Caches a statement. Returns the id of an evicted or replaced statement, which the caller must close.
     pub fn put(&mut self, key: StatementKey, id: u32) -> Option<u32> {
-        self.clock += 1;
-        let old = self.ids.insert(key, (id, self.clock));
-        self.uses.push_back((key, self.clock));
-        if let Some((old, _)) = old {
-            return Some(old);
-        }
-        while self.ids.len() > self.max {
-            let (key, at) = self.uses.pop_front()?;
-            if self.ids.get(&key).is_some_and(|(_, used)| *used == at) {
-                return self.ids.remove(&key).map(|(id, _)| id);
-            }
-        }
-        None
+        self.ids.push(key, id).map(|(_, old)| old)
     }
 
     /// Empties the cache and returns all ids, which the caller must close.
     pub(crate) fn take_all(&mut self) -> Vec<u32> {
-        self.uses.clear();
-        self.ids.drain().map(|(_, (id, _))| id).collect()
+        std::iter::from_fn(|| self.ids.pop_lru().map(|(_, id)| id)).collect()
     }
 
     /// Records the instance's eviction counter; returns true if it has changed.
@@ -76,8 +51,7 @@ impl PreparedStatements {
 
     /// Takes a statement out of the cache; the caller closes it.
     pub fn take(&mut self, key: StatementKey) -> Option<u32> {
-        self.uses.retain(|(used, _)| *used != key);
-        self.ids.remove(&key).map(|(id, _)| id)
+        self.ids.pop(&key)
     }
 
     /// Returns the number of cached statements.
@@ -101,13 +75,13 @@ mod tests {
         for k in 1..=3 {
             assert_eq!(p.put(k, k as u32 * 10), None);
         }
-        for _ in 0..10 {
-            assert_eq!(p.get(1), Some(10));
-        }
+        assert_eq!(p.get(1), Some(10));
         assert_eq!(p.put(4, 40), Some(20));
         assert_eq!(p.get(2), None);
         assert_eq!(p.get(1), Some(10));
         assert_eq!(p.put(1, 11), Some(10));
-        assert!(p.uses.len() < 20);
+        assert_eq!(p.take(3), Some(30));
+        assert_eq!(p.take_all(), [40, 11]);
+        assert!(p.is_empty());
     }
 }

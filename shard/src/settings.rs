@@ -79,6 +79,19 @@ impl Settings {
         self.values.is_empty()
     }
 
+    /// Returns all values by name, in the form that [`Settings::from_values`] restores.
+    pub fn values(&self) -> &BTreeMap<String, String> {
+        &self.values
+    }
+
+    /// Restores the settings whose [`Settings::values`] were recorded.
+    pub fn from_values(values: BTreeMap<String, String>) -> Self {
+        Self {
+            values,
+            plain_reads: OnceCell::new(),
+        }
+    }
+
     /// Applies SET NAMES, which overwrites the individual character set variables.
     pub fn set_names(&mut self, charset: &str, collation: Option<&str>) {
         CHARACTER_SETS

@@ -1,5 +1,6 @@
 //! The demo database, created through the proxy like any client would.
 
+use anyhow::{Result, anyhow};
 use shard::{ConnClass, Login, ServerConn, Timeouts};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -37,7 +38,7 @@ const ROWS: [&str; 6] = [
 ];
 
 /// Creates the demo database unless it already exists.
-pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<(), String> {
+pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()> {
     let login = Login {
         shard: "proxy".into(),
         host: "127.0.0.1".into(),
@@ -51,16 +52,15 @@ pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()
         timeouts: Timeouts::connecting_within(Duration::from_secs(10)),
     };
     let class = ConnClass::default();
-    let conn = ServerConn::connect(&login, class, Rc::default(), 1).await;
-    let mut conn = conn.map_err(|e| e.to_string())?;
-    let text = |e: shard::ShardError| format!("cannot create the demo database: {e}");
+    let mut conn = ServerConn::connect(&login, class, Rc::default(), 1).await?;
+    let text = |e: shard::ShardError| anyhow!("cannot create the demo database: {e}");
     let found = conn.run("SHOW DATABASES LIKE 'shop'").await.map_err(text)?;
-    if !found.text_rows().map_err(|e| e.to_string())?.is_empty() {
+    if !found.text_rows()?.is_empty() {
         return Ok(());
     }
     print_line("creating the demo database");
     let shards = conn.run("SHOW SHARDS").await.map_err(text)?;
-    let shards = shards.text_rows().map_err(|e| e.to_string())?;
+    let shards = shards.text_rows()?;
     let name = |r: Option<&Vec<String>>| r.and_then(|r| r.first().cloned()).unwrap_or_default();
     let (first, last) = (name(shards.first()), name(shards.last()));
     conn.run("CREATE DATABASE shop").await.map_err(text)?;

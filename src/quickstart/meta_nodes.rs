@@ -1,6 +1,7 @@
 //! Runs metadata nodes as separate processes and restarts them when they exit.
 
 use super::servers;
+use anyhow::{Result, anyhow};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -35,7 +36,7 @@ pub(crate) fn start(
     count: u16,
     token_file: &Path,
     print_line: fn(&str),
-) -> Result<Nodes, String> {
+) -> Result<Nodes> {
     let stopping = Arc::new(AtomicBool::new(false));
     let mut nodes = Nodes {
         endpoints: Vec::new(),
@@ -44,7 +45,7 @@ pub(crate) fn start(
     };
     for n in 1..=count {
         let node_dir = node_dir(dir, n);
-        std::fs::create_dir_all(&node_dir).map_err(|e| format!("{}: {e}", node_dir.display()))?;
+        std::fs::create_dir_all(&node_dir).map_err(|e| anyhow!("{}: {e}", node_dir.display()))?;
         let port_file = node_dir.join("port");
         let saved = std::fs::read_to_string(&port_file).ok();
         // Other nodes identify this one by its address, so its port must not change.
@@ -52,10 +53,10 @@ pub(crate) fn start(
             Some(port) => port,
             None => servers::free_port(dir)?,
         };
-        std::fs::write(&port_file, port.to_string()).map_err(|e| e.to_string())?;
+        std::fs::write(&port_file, port.to_string())?;
         let address = format!("127.0.0.1:{port}");
         print_line(&format!("starting metadata node {n} on port {port}"));
-        let exe = std::env::current_exe().map_err(|e| e.to_string())?;
+        let exe = std::env::current_exe()?;
         let mut args: Vec<String> = ["meta", "--until-stdin-closes", "--id"]
             .map(String::from)
             .into();
@@ -80,29 +81,28 @@ pub(crate) fn start(
     Ok(nodes)
 }
 
-fn spawn(exe: &Path, args: &[String], node_dir: &Path) -> Result<Child, String> {
+fn spawn(exe: &Path, args: &[String], node_dir: &Path) -> Result<Child> {
     use std::os::unix::process::CommandExt;
     let mut options = std::fs::OpenOptions::new();
     let log = options.create(true).append(true).open(node_dir.join("log"));
-    let log = log.map_err(|e| format!("{}: {e}", node_dir.display()))?;
+    let log = log.map_err(|e| anyhow!("{}: {e}", node_dir.display()))?;
     let child = Command::new(exe)
         .args(args)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(log)
         .process_group(0)
-        .spawn()
-        .map_err(|e| e.to_string())?;
+        .spawn()?;
     // Write and rename, so that readers never see a partial PID.
     let (pid, new) = (node_dir.join("pid"), node_dir.join("pid.new"));
     std::fs::write(&new, child.id().to_string())
         .and_then(|()| std::fs::rename(&new, &pid))
-        .map_err(|e| format!("{}: {e}", pid.display()))?;
+        .map_err(|e| anyhow!("{}: {e}", pid.display()))?;
     Ok(child)
 }
 
 /// Restarts a node whenever it exits, until the quickstart stops.
-fn supervise(mut child: Child, start: impl Fn() -> Result<Child, String>, stopping: &AtomicBool) {
+fn supervise(mut child: Child, start: impl Fn() -> Result<Child>, stopping: &AtomicBool) {
     loop {
         while let Ok(None) = child.try_wait() {
             if stopping.load(Ordering::Acquire) {

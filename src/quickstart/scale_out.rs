@@ -6,6 +6,7 @@ use crate::role;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::reshard::ReshardView;
 use admin_types::shard::ShardView;
+use anyhow::{Result, anyhow, bail};
 use meta_client::http::Http;
 use meta_client::token;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ pub(super) fn add_shards(
     dir: &Path,
     count: u16,
     print_line: fn(&str),
-) -> Result<(), String> {
+) -> Result<()> {
     let runtime = role::proxy::runtime()?;
     let admin = admin_address(args, dir);
     let token = token::read(&dir.join("token"))?;
@@ -62,7 +63,7 @@ pub(super) fn add_shards(
                 if !may_be_added(&http, &admin, &server.name).await {
                     servers::discard(dir, &server.name)?;
                 }
-                return Err(format!("cannot add shard {}: {e}", server.name));
+                bail!("cannot add shard {}: {e}", server.name);
             }
             wait_for(&http, &admin, &server.name).await?;
         }
@@ -81,7 +82,7 @@ pub(super) fn add_shards(
 }
 
 /// Rebalances by running `shardctl reshard start`, which shows progress bars.
-fn spread(dir: &Path, admin: &str) -> Result<(), String> {
+fn spread(dir: &Path, admin: &str) -> Result<()> {
     let exe = std::env::current_exe().map(|exe| exe.with_file_name("shardctl"));
     let shardctl = exe.ok().filter(|sibling| sibling.exists());
     let done = Command::new(shardctl.unwrap_or_else(|| "shardctl".into()))
@@ -95,7 +96,7 @@ fn spread(dir: &Path, admin: &str) -> Result<(), String> {
         Ok(_) => "shardctl failed".to_string(),
         Err(e) => format!("cannot run shardctl: {e}"),
     };
-    Err(format!(
+    Err(anyhow!(
         "the shards were added, but the rows were not rebalanced ({why}); continue with: shardctl reshard \
          start --spread --auto --wait --endpoint {admin}"
     ))
@@ -141,11 +142,10 @@ async fn may_be_added(http: &Http, admin: &str, name: &str) -> bool {
 }
 
 /// Waits until no new shard is receiving the reference tables; only one can be added at a time.
-async fn wait_for_pending_shards(http: &Http, admin: &str) -> Result<(), String> {
+async fn wait_for_pending_shards(http: &Http, admin: &str) -> Result<()> {
     let until = Instant::now() + JOIN_TIMEOUT;
     loop {
-        let jobs = http.get(admin, "/v1/reshards", REQUEST_TIMEOUT).await;
-        let jobs: Vec<ReshardView> = jobs.map_err(|e| e.to_string())?;
+        let jobs: Vec<ReshardView> = http.get(admin, "/v1/reshards", REQUEST_TIMEOUT).await?;
         let joins = |r: &ReshardView| r.adds_shard && !r.is_cut_over();
         if !jobs.iter().any(joins) || Instant::now() > until {
             return Ok(());
@@ -155,18 +155,17 @@ async fn wait_for_pending_shards(http: &Http, admin: &str) -> Result<(), String>
 }
 
 /// Waits until the shard serves statements.
-async fn wait_for(http: &Http, admin: &str, name: &str) -> Result<(), String> {
+async fn wait_for(http: &Http, admin: &str, name: &str) -> Result<()> {
     let until = Instant::now() + JOIN_TIMEOUT;
     loop {
-        let shards = http.get(admin, "/v1/shards", REQUEST_TIMEOUT).await;
-        let shards: Vec<ShardView> = shards.map_err(|e| e.to_string())?;
+        let shards: Vec<ShardView> = http.get(admin, "/v1/shards", REQUEST_TIMEOUT).await?;
         if shards.iter().any(|s| s.name == name) {
             return wait_for_pending_shards(http, admin).await;
         }
         if Instant::now() > until {
-            return Err(format!(
+            bail!(
                 "shard {name} is still waiting for the reference tables; see: shardctl reshard status"
-            ));
+            );
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -3,6 +3,7 @@
 
 use super::time_zones;
 use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
+use anyhow::{Result, anyhow, bail};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -67,20 +68,18 @@ fn pid_of(shard: &Path) -> Option<i32> {
 }
 
 /// Stops all servers under a directory and waits for them to exit.
-pub(crate) fn stop_all(dir: &Path) -> Result<(), String> {
+pub(crate) fn stop_all(dir: &Path) -> Result<()> {
     stop(&shard_dirs(dir))
 }
 
-fn stop(shards: &[PathBuf]) -> Result<(), String> {
+fn stop(shards: &[PathBuf]) -> Result<()> {
     let pids: Vec<_> = shards.iter().filter_map(|d| pid_of(d)).collect();
     pids.iter().for_each(|p| terminate(*p));
     let until = Instant::now() + STOP_TIMEOUT;
     for pid in pids {
         while is_running(pid) {
             if Instant::now() > until {
-                return Err(format!(
-                    "timed out waiting for the shard server with PID {pid} to exit"
-                ));
+                bail!("timed out waiting for the shard server with PID {pid} to exit");
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -89,10 +88,10 @@ fn stop(shards: &[PathBuf]) -> Result<(), String> {
 }
 
 /// Stops a server that was not added as a shard, and removes its directory.
-pub(crate) fn discard(dir: &Path, name: &str) -> Result<(), String> {
+pub(crate) fn discard(dir: &Path, name: &str) -> Result<()> {
     let shard_dir = dir.join("shards").join(name);
     stop(std::slice::from_ref(&shard_dir))?;
-    std::fs::remove_dir_all(&shard_dir).map_err(|e| format!("{}: {e}", shard_dir.display()))
+    std::fs::remove_dir_all(&shard_dir).map_err(|e| anyhow!("{}: {e}", shard_dir.display()))
 }
 
 /// Returns true if the process exists and is not just a zombie.
@@ -121,19 +120,15 @@ const RESERVED_OPTIONS: [&str; 8] = [
 ];
 
 /// Validates a server option (`name=value` or a bare name).
-pub(crate) fn option(text: &str) -> Result<String, String> {
+pub(crate) fn option(text: &str) -> Result<String> {
     let name = text.split('=').next().unwrap_or_default();
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     let starts = name.starts_with(|c: char| c.is_ascii_alphabetic());
     if !starts || !name.chars().all(fits) {
-        return Err(format!(
-            "{text:?} is not NAME=VALUE, such as innodb-buffer-pool-size=4G"
-        ));
+        bail!("{text:?} is not NAME=VALUE, such as innodb-buffer-pool-size=4G");
     }
     if RESERVED_OPTIONS.contains(&&*name.replace('_', "-").to_ascii_lowercase()) {
-        return Err(format!(
-            "{name} is set by the quickstart and cannot be overridden"
-        ));
+        bail!("{name} is set by the quickstart and cannot be overridden");
     }
     Ok(text.to_string())
 }
@@ -149,13 +144,13 @@ pub(crate) fn start(
     count: u16,
     options: &[String],
     print_line: fn(&str),
-) -> Result<Vec<Server>, String> {
+) -> Result<Vec<Server>> {
     for program in ["mariadbd", "mariadb-install-db"] {
         if !in_path(program) {
-            return Err(format!(
+            bail!(
                 "{program} is not installed; `make quickstart` installs it, or: \
                  apt-get install mariadb-server"
-            ));
+            );
         }
     }
     let known = shard_dirs(dir).len();
@@ -171,7 +166,7 @@ pub(crate) fn start(
             // Another process took the port in the meantime.
             tries += 1;
             if tries == PORT_TRIES {
-                return Err(failed_to_start(&server.name, dir));
+                bail!(failed_to_start(&server.name, dir));
             }
             (server, child) = start_one(dir, i + 1, options, print_line)?;
         }
@@ -200,7 +195,7 @@ fn start_one(
     number: usize,
     options: &[String],
     print_line: fn(&str),
-) -> Result<(Server, Option<Child>), String> {
+) -> Result<(Server, Option<Child>)> {
     let name = format!("s{number}");
     let shard_dir = dir.join("shards").join(&name);
     let data = shard_dir.join("data");
@@ -217,10 +212,10 @@ fn start_one(
     let port = saved
         .filter(|p| is_free(*p))
         .map_or_else(|| free_port(dir), Ok)?;
-    std::fs::write(&port_file, port.to_string()).map_err(|e| e.to_string())?;
+    std::fs::write(&port_file, port.to_string())?;
     print_line(&format!("starting shard {name} on port {port}"));
-    let log = std::fs::File::create(shard_dir.join("log")).map_err(|e| e.to_string())?;
-    let err = log.try_clone().map_err(|e| e.to_string())?;
+    let log = std::fs::File::create(shard_dir.join("log"))?;
+    let err = log.try_clone()?;
     let child = command("mariadbd")
         .arg("--no-defaults")
         .arg(format!("--datadir={}", data.display()))
@@ -251,7 +246,7 @@ fn start_one(
         .stderr(err)
         .process_group(0)
         .spawn()
-        .map_err(|e| format!("mariadbd: {e}"))?;
+        .map_err(|e| anyhow!("mariadbd: {e}"))?;
     Ok((Server { name, port }, Some(child)))
 }
 
@@ -263,9 +258,9 @@ fn user_option() -> Option<String> {
 }
 
 /// Creates a private tmpdir. In a shared one, a starting server deletes the temporary tables of others.
-fn tmpdir_option(shard_dir: &Path) -> Result<String, String> {
+fn tmpdir_option(shard_dir: &Path) -> Result<String> {
     let tmp = shard_dir.join("tmp");
-    std::fs::create_dir_all(&tmp).map_err(|e| format!("{}: {e}", tmp.display()))?;
+    std::fs::create_dir_all(&tmp).map_err(|e| anyhow!("{}: {e}", tmp.display()))?;
     Ok(format!("--tmpdir={}", tmp.display()))
 }
 
@@ -278,8 +273,8 @@ fn install(
     data: &Path,
     options: &[String],
     time_zones: Option<PathBuf>,
-) -> Result<(), String> {
-    std::fs::create_dir_all(shard_dir).map_err(|e| format!("{}: {e}", shard_dir.display()))?;
+) -> Result<()> {
+    std::fs::create_dir_all(shard_dir).map_err(|e| anyhow!("{}: {e}", shard_dir.display()))?;
     let tmp = tmpdir_option(shard_dir)?;
     let out = command("mariadb-install-db")
         .args([
@@ -294,12 +289,12 @@ fn install(
         .args(time_zones.map(|f| format!("--extra-file={}", f.display())))
         .args(flags(options).filter(|o| o.starts_with("--innodb")))
         .output()
-        .map_err(|e| format!("mariadb-install-db: {e}"))?;
+        .map_err(|e| anyhow!("mariadb-install-db: {e}"))?;
     if out.status.success() {
         return Ok(());
     }
     let text = String::from_utf8_lossy(&out.stderr).into_owned();
-    Err(format!(
+    Err(anyhow!(
         "mariadb-install-db failed: {text}{}",
         String::from_utf8_lossy(&out.stdout)
     ))
@@ -310,7 +305,7 @@ fn is_free(port: u16) -> bool {
 }
 
 /// Returns a port that is neither in use nor assigned to a shard or node under this directory.
-pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
+pub(crate) fn free_port(dir: &Path) -> Result<u16> {
     let nodes = (1..=super::meta_nodes::known(dir)).map(|n| super::meta_nodes::node_dir(dir, n));
     let taken: Vec<u16> = shard_dirs(dir)
         .into_iter()
@@ -321,7 +316,7 @@ pub(crate) fn free_port(dir: &Path) -> Result<u16, String> {
     let mut ports = (first..=u16::MAX).take(PORTS);
     ports
         .find(|p| !taken.contains(p) && is_free(*p))
-        .ok_or_else(|| format!("no free port at or above {first}: try another --server-ports-from"))
+        .ok_or_else(|| anyhow!("no free port at or above {first}: try another --server-ports-from"))
 }
 
 fn port_in(file: &Path) -> Option<u16> {
@@ -329,7 +324,7 @@ fn port_in(file: &Path) -> Option<u16> {
 }
 
 /// Waits until the server accepts connections. Returns false if it exited because its port was taken.
-fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Result<bool, String> {
+fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Result<bool> {
     let until = Instant::now() + START_TIMEOUT;
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], server.port));
     let shard_dir = dir.join("shards").join(&server.name);
@@ -346,7 +341,7 @@ fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Resul
             return Ok(false);
         }
         if ended || Instant::now() > until {
-            return Err(failed_to_start(&server.name, dir));
+            bail!(failed_to_start(&server.name, dir));
         }
         std::thread::sleep(Duration::from_millis(30));
     }
@@ -368,7 +363,7 @@ mod tests {
     #[test]
     fn reserved_and_malformed_options_are_rejected() {
         for good in ["innodb-buffer-pool-size=4G", "skip_log_bin", "sql-mode="] {
-            assert_eq!(option(good).as_deref(), Ok(good));
+            assert_eq!(option(good).unwrap(), good);
         }
         for bad in [
             "port=3306",

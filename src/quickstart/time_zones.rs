@@ -4,6 +4,7 @@
 //! into a few multi-row INSERTs that a new server runs during installation.
 
 use super::servers::command;
+use anyhow::{Result, anyhow};
 use std::path::{Path, PathBuf};
 
 /// The system's time zone directory.
@@ -17,8 +18,8 @@ const ZONE_ID_VARIABLE: &str = "@time_zone_id";
 
 /// Returns the SQL file, generating it if necessary; `None` if the system has no zoneinfo or no conversion
 /// tool.
-pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>, String> {
-    std::fs::create_dir_all(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>> {
+    std::fs::create_dir_all(dir).map_err(|e| anyhow!("{}: {e}", dir.display()))?;
     let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_path_buf());
     let file = dir.join("time_zones.sql");
     if file.is_file() {
@@ -31,7 +32,7 @@ pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>, String> {
     };
     let sql = merge_inserts(&sql);
     let written = std::fs::write(&file, sql);
-    written.map_err(|e| format!("{}: {e}", file.display()))?;
+    written.map_err(|e| anyhow!("{}: {e}", file.display()))?;
     Ok(Some(file))
 }
 

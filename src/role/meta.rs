@@ -1,11 +1,12 @@
 //! The metadata node role: builds the node configuration from the arguments and runs the node.
 
 use crate::cli::MetaArgs;
+use anyhow::Result;
 use meta::run::NodeConfig;
 use meta_client::token;
 
 /// Runs a node until it receives a termination signal.
-pub(crate) fn run(args: &MetaArgs) -> Result<(), String> {
+pub(crate) fn run(args: &MetaArgs) -> Result<()> {
     let server_tls = match (&args.tls_cert, &args.tls_key) {
         (Some(cert), Some(key)) => Some(tls::from_files(cert, key)?),
         _ => None,
@@ -22,11 +23,12 @@ pub(crate) fn run(args: &MetaArgs) -> Result<(), String> {
         client_tls: args.tls_ca.as_deref().map(tls::client_config).transpose()?,
     };
     let until_stdin_closes = args.until_stdin_closes;
-    meta::run::run(config, async move {
+    let ended = async move {
         let mut signals = super::Signals::install()?;
         tokio::select! {
             () = signals.termination() => Ok(()),
             () = super::stdin_closed(), if until_stdin_closes => Ok(()),
         }
-    })
+    };
+    Ok(meta::run::run(config, ended)?)
 }

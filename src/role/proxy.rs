@@ -5,21 +5,29 @@ use crate::config::{AdminConfig, Config};
 use crate::role::{Signals, reshard_worker};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
-use ::proxy::{LogLevels, ObservabilityOptions, Proxy, ProxyParts, ReshardStarter, Shared, Traces};
+use ::proxy::{
+    DdlJobHandler, LogLevels, ObservabilityOptions, Proxy, ProxyParts, ReshardStarter, Shared,
+    Traces,
+};
 use admin::{AdminPort, ApiAccess, Tokens};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
-use catalog::TableName;
+use anyhow::{Result, anyhow, bail};
+use catalog::{JobType, TableName};
 use control::proxies::Proxies;
 use control::shards::{CatalogWatcher, ShardTiming};
-use control::{Cluster, Controller, LocalProxy, OwnAccounts, accounts, alerts, shards, traces};
+use control::{
+    Cluster, Controller, ImportHandler, LocalProxy, OwnAccounts, accounts, alerts, shards, traces,
+};
+use jobs::{JobHandler, JobRunner};
 use meta::Service;
 use meta_client::{BoxFuture, MetaError, MetaService, Registered, token};
 use peers::port::reachable;
 use peers::{LocalPeer, OwnPort, Peers};
-use rebalance::job::handler::ReshardScheduler;
+use rebalance::job::handler::ReshardHandler;
 use shard::ShardDirectory;
 use stats::config::TracingConfig;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -33,7 +41,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 const ADDRESS_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the proxy until it receives a termination signal.
-pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<(), String> {
+pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<()> {
     preflight(&config)?;
     if args.check {
         // A running proxy only logs this error: misconfigured alerts are no reason to refuse clients.
@@ -59,24 +67,21 @@ pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<(), String> {
 }
 
 /// Reads every file named in the configuration and runs the startup checks that need no network.
-fn preflight(config: &Config) -> Result<(), String> {
+fn preflight(config: &Config) -> Result<()> {
     let tls = client_tls(config, None)?;
-    let users = Users::new(&config.users).map_err(|e| e.to_string())?;
-    proxy::check_exposure(config.proxy.listen, tls.is_some(), &users).map_err(|e| e.to_string())?;
+    let users = Users::new(&config.users)?;
+    proxy::check_exposure(config.proxy.listen, tls.is_some(), &users)?;
     admin_port(&config.admin)?;
     for shard in config.shards.iter().chain(&config.new_shards) {
         shard.privileged_login(config.pool.timeouts())?;
     }
-    config.meta.check()
+    Ok(config.meta.check()?)
 }
 
 /// Builds the runtime for everything except client statements.
-pub(crate) fn runtime() -> Result<tokio::runtime::LocalRuntime, String> {
+pub(crate) fn runtime() -> Result<tokio::runtime::LocalRuntime> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder
-        .enable_all()
-        .build_local(Default::default())
-        .map_err(|e| e.to_string())
+    Ok(builder.enable_all().build_local(Default::default())?)
 }
 
 /// The running proxy, as seen by admin commands.
@@ -113,11 +118,11 @@ pub(crate) struct RunningProxy {
 impl RunningProxy {
     /// Serves until SIGTERM or Ctrl-C, then drains; a second signal cuts that short. Fails if a listener has
     /// died, so that the service manager restarts the process.
-    pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<(), String> {
+    pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<()> {
         tokio::select! {
             () = signals.termination() => {}
-            () = self.proxy.worker_died() => return Err("a worker thread has died; see the log".into()),
-            _ = &mut self.admin => return Err("the admin listener has died; see the log".into()),
+            () = self.proxy.worker_died() => bail!("a worker thread has died; see the log"),
+            _ = &mut self.admin => bail!("the admin listener has died; see the log"),
         }
         tracing::info!(
             "shutting down when open transactions have finished; signal again to roll them back"
@@ -138,10 +143,7 @@ impl RunningProxy {
 
 /// Registers with the metadata service and opens the channel to the other proxies. `clients` is this proxy's
 /// client address.
-async fn join(
-    config: &Config,
-    clients: SocketAddr,
-) -> Result<(Rc<Service>, OwnAccounts, Peers), String> {
+async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnAccounts, Peers)> {
     let first = config.meta.endpoints.first();
     let clients = first.map_or(clients, |node| reachable(clients, node));
     let (own, port) = match first {
@@ -174,7 +176,7 @@ async fn join(
 
 /// Returns the address to register with, once it is free. A registration replaces any other with the same
 /// address, so that process must have exited; a killed one may take a moment.
-async fn free_address(config: &Config) -> Result<SocketAddr, String> {
+async fn free_address(config: &Config) -> Result<SocketAddr> {
     let (address, setting) = match config.is_reshard_worker {
         true => (reshard_worker::address(config.admin.listen), "admin.listen"),
         false => (config.proxy.listen, "proxy.listen"),
@@ -186,7 +188,7 @@ async fn free_address(config: &Config) -> Result<SocketAddr, String> {
             Err(e) if e.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < until => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            Err(e) => return Err(format!("cannot listen on {address} ({setting}): {e}")),
+            Err(e) => bail!("cannot listen on {address} ({setting}): {e}"),
         }
     }
 }
@@ -195,7 +197,7 @@ async fn free_address(config: &Config) -> Result<SocketAddr, String> {
 pub(crate) async fn start(
     config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
-) -> Result<RunningProxy, String> {
+) -> Result<RunningProxy> {
     let clients = free_address(&config).await?;
     let joined = join(&config, clients).await?;
     let service = joined.0.clone();
@@ -213,7 +215,7 @@ async fn serve(
     tls: Option<Arc<rustls::ServerConfig>>,
     clients: SocketAddr,
     (service, own, peers): (Rc<Service>, OwnAccounts, Peers),
-) -> Result<RunningProxy, String> {
+) -> Result<RunningProxy> {
     let (meta, own) = (service.handle(), Rc::new(own));
     let timing = ShardTiming {
         timeouts: config.pool.timeouts(),
@@ -232,14 +234,14 @@ async fn serve(
         pool: config.pool,
         transactions: config.transactions,
         meta: meta.clone(),
+        incarnation: service.incarnation_source(),
         directory: directory.clone(),
-        users: Users::new(&config.users).map_err(|e| e.to_string())?,
+        users: Users::new(&config.users)?,
         tls,
         peers,
         observing,
         log: LogLevels(crate::log::set_filter),
-    });
-    let proxy = proxy.map_err(|e| e.to_string())?;
+    })?;
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
     let cluster = Arc::new(cluster(meta, directory, &proxy.shared, is_worker));
@@ -258,7 +260,7 @@ async fn serve(
         accounts: config.shards,
         new_shards: config.new_shards,
     };
-    start_tasks(&proxy.shared, service.clone(), is_worker);
+    start_tasks(&proxy.shared, &cluster, is_worker);
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
@@ -326,6 +328,7 @@ fn cluster(
         }),
         alerts: Default::default(),
         schema_drift: Default::default(),
+        incarnation: proxy.incarnation.clone(),
         sizes: proxy.sizes.clone(),
         decision_retention: proxy.transactions.decision_retention(),
     }
@@ -335,21 +338,22 @@ fn cluster(
 fn client_tls(
     config: &Config,
     given: Option<Arc<rustls::ServerConfig>>,
-) -> Result<Option<Arc<rustls::ServerConfig>>, String> {
+) -> Result<Option<Arc<rustls::ServerConfig>>> {
     match (&config.proxy.tls_cert, &config.proxy.tls_key) {
-        (Some(cert), Some(key)) => tls::from_files(cert, key).map(Some),
+        (Some(cert), Some(key)) => Ok(Some(tls::from_files(cert, key)?)),
         _ => Ok(given),
     }
 }
 
 /// Starts the proxy's background tasks.
-fn start_tasks(proxy: &Arc<Shared>, service: Rc<Service>, is_reshard_worker: bool) {
+fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
-    start_recovery_and_resharding(proxy, service, is_reshard_worker);
+    start_recovery(proxy);
+    start_job_runner(proxy, cluster, is_reshard_worker);
 }
 
 /// Builds the settings for statistics, the slow log, tracing and the audit log.
@@ -372,8 +376,8 @@ fn traces(config: &TracingConfig, clients: SocketAddr) -> Option<Traces> {
     Some(Traces::new(sender, config.sample_one_in))
 }
 
-/// Starts transaction recovery and the resharding scheduler.
-fn start_recovery_and_resharding(proxy: &Shared, service: Rc<Service>, is_reshard_worker: bool) {
+/// Starts the recovery of in-doubt transactions.
+fn start_recovery(proxy: &Shared) {
     let recovery = RecoveryService {
         shards: proxy.directory.clone(),
         meta: proxy.meta.clone(),
@@ -381,23 +385,34 @@ fn start_recovery_and_resharding(proxy: &Shared, service: Rc<Service>, is_reshar
         state: proxy.recovery.clone(),
         peers: proxy.peers.clone(),
     };
-    let rebalancer = ReshardScheduler {
-        meta: proxy.meta.clone(),
-        shards: proxy.directory.clone(),
-        peers: proxy.peers.clone(),
-        incarnation: Box::new(move || service.registered().incarnation),
+    recovery.start();
+}
+
+/// Starts the job runner. A resharding worker runs no other jobs.
+fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) {
+    let (meta, shards) = (proxy.meta.clone(), proxy.directory.clone());
+    let reshard = ReshardHandler::new(meta.clone(), shards, proxy.peers.clone());
+    let mut handlers = BTreeMap::<_, Rc<dyn JobHandler>>::new();
+    handlers.insert(JobType::Reshard, Rc::new(reshard));
+    if !is_reshard_worker {
+        handlers.insert(JobType::Ddl, Rc::new(DdlJobHandler(proxy.clone())));
+        handlers.insert(JobType::Import, Rc::new(ImportHandler(cluster.clone())));
+    }
+    let runner = JobRunner {
+        meta,
+        incarnation: proxy.incarnation.clone(),
+        handlers,
         is_reshard_worker,
     };
-    recovery.start();
-    rebalancer.start();
+    runner.start();
 }
 
-async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener, String> {
+async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener> {
     let listener = tokio::net::TcpListener::bind(address).await;
-    listener.map_err(|e| format!("cannot listen on {address} (admin.listen): {e}"))
+    listener.map_err(|e| anyhow!("cannot listen on {address} (admin.listen): {e}"))
 }
 
-fn admin_port(config: &AdminConfig) -> Result<AdminPort, String> {
+fn admin_port(config: &AdminConfig) -> Result<AdminPort> {
     let mut tokens = Vec::new();
     for (role, file) in config.token_files() {
         tokens.push((role, token::read(file)?));

@@ -2,14 +2,14 @@
 
 use crate::cli::ProxyArgs;
 use crate::config::Config;
+use anyhow::{Result, bail};
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Runs the worker until it receives a termination signal.
-pub(crate) fn run(mut config: Config, args: &ProxyArgs) -> Result<(), String> {
+pub(crate) fn run(mut config: Config, args: &ProxyArgs) -> Result<()> {
     if config.meta.endpoints.is_empty() {
-        return Err(
+        bail!(
             "a resharding worker requires meta.endpoints: an embedded metadata node serves only its own proxy"
-                .to_string(),
         );
     }
     config.is_reshard_worker = true;

@@ -83,6 +83,17 @@ impl fmt::Display for BrokenChain {
     }
 }
 
+/// Why a line of the audit log is not trusted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AuditLineError {
+    /// The line cannot be parsed.
+    #[error("not an audit log line, or corrupt")]
+    Corrupt,
+    /// The line does not match its hash.
+    #[error("the line was modified: hash mismatch")]
+    Modified,
+}
+
 impl AuditChain {
     /// Fills in the entry's sequence number and previous hash, and returns its line including the newline.
     pub fn add(&mut self, mut entry: AuditEntry) -> String {
@@ -96,14 +107,13 @@ impl AuditChain {
     }
 
     /// Parses and verifies one line, and returns its entry and the chain that continues after it.
-    pub fn resume_after(line: &str) -> Result<(AuditEntry, AuditChain), String> {
-        let damaged = || "not an audit log line, or corrupt".to_string();
-        let (open, rest) = line.rsplit_once(HASH).ok_or_else(damaged)?;
+    pub fn resume_after(line: &str) -> Result<(AuditEntry, AuditChain), AuditLineError> {
+        let (open, rest) = line.rsplit_once(HASH).ok_or(AuditLineError::Corrupt)?;
         let own = rest.strip_suffix("\"}").filter(|h| h.len() == DIGITS);
         let text = format!("{open}}}");
-        let entry: AuditEntry = serde_json::from_str(&text).map_err(|_| damaged())?;
+        let entry: AuditEntry = serde_json::from_str(&text).map_err(|_| AuditLineError::Corrupt)?;
         if own != Some(&*hash(&text)) {
-            return Err("the line was modified: hash mismatch".to_string());
+            return Err(AuditLineError::Modified);
         }
         let chain = AuditChain {
             last: entry.number,
@@ -120,7 +130,8 @@ impl AuditChain {
         for (n, line) in lines.enumerate() {
             let broken = |why: String| BrokenChain { line: n + 1, why };
             let line = line.map_err(|e| broken(e.to_string()))?;
-            let (entry, next) = AuditChain::resume_after(&line).map_err(broken)?;
+            let (entry, next) =
+                AuditChain::resume_after(&line).map_err(|e| broken(e.to_string()))?;
             // The first line may have any number: after rotation, a new file continues the previous file's
             // chain.
             if let Some(before) = &chain

@@ -43,23 +43,27 @@ impl From<DigestId> for String {
     }
 }
 
-impl FromStr for DigestId {
-    type Err = String;
+/// A string that is not a [`DigestId`]; holds its first characters.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid digest {0}: expected 16 hexadecimal digits")]
+pub struct ParseDigestError(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for DigestId {
+    type Err = ParseDigestError;
+
+    fn from_str(text: &str) -> Result<Self, ParseDigestError> {
         let digits = text.len() == 16 && text.bytes().all(|b| b.is_ascii_hexdigit());
         let number = u64::from_str_radix(text, 16).ok().filter(|_| digits);
-        number.map(DigestId).ok_or_else(|| {
-            let shown: String = text.chars().take(40).collect();
-            format!("invalid digest {shown}: expected 16 hexadecimal digits")
-        })
+        number
+            .map(DigestId)
+            .ok_or_else(|| ParseDigestError(text.chars().take(40).collect()))
     }
 }
 
 impl TryFrom<String> for DigestId {
-    type Error = String;
+    type Error = ParseDigestError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, ParseDigestError> {
         text.parse()
     }
 }

@@ -5,12 +5,13 @@ use crate::histogram::Buckets;
 use crate::totals::StatementTotals;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use utoipa::ToSchema;
 
 /// Precision of a digest's latency histogram: one part in 8.
 pub const LATENCY_BITS: u32 = 3;
 
 /// Sort key for digests, in descending order.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DigestOrder {
     /// Total time.
@@ -61,7 +62,7 @@ impl DigestOrder {
 }
 
 /// Totals of one digest on one shard.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShardTotals {
     /// Number of statements.
     pub count: u64,
@@ -83,9 +84,10 @@ impl ShardTotals {
 }
 
 /// A digest and its statistics.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DigestView {
     /// Digest id.
+    #[schema(value_type = String)]
     pub id: DigestId,
     /// The current database; empty for none.
     pub database: String,
@@ -94,6 +96,7 @@ pub struct DigestView {
     /// Totals of the digest's statements.
     pub totals: StatementTotals,
     /// Latency histogram, in microseconds.
+    #[schema(value_type = Vec<(u16, u64)>)]
     pub latency: Buckets<LATENCY_BITS>,
     /// Totals per shard.
     pub shards: BTreeMap<String, ShardTotals>,

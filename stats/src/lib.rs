@@ -18,7 +18,7 @@ mod timestamp;
 mod totals;
 pub mod trace;
 
-pub use digest::{DISPLAY_BYTES_MAX, Digest, DigestId, truncate_for_display};
+pub use digest::{DISPLAY_BYTES_MAX, Digest, DigestId, ParseDigestError, truncate_for_display};
 pub use digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
 pub use digest_table::DigestTable;
 pub use histogram::{Buckets, Histogram, SharedHistogram};

@@ -4,6 +4,7 @@ use crate::histogram::{Buckets, SharedHistogram};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use utoipa::ToSchema;
 
 /// Precision of the overall latency histogram: one part in 64.
 pub const TOTAL_BITS: u32 = 6;
@@ -44,9 +45,10 @@ impl WorkerTotals {
 }
 
 /// Load totals over a period.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoadTotals {
     /// Latency histogram, in microseconds.
+    #[schema(value_type = Vec<(u16, u64)>)]
     pub latency: Buckets<TOTAL_BITS>,
     /// Sum of the latencies, in microseconds.
     pub total_us: u64,
@@ -77,7 +79,7 @@ impl LoadTotals {
 }
 
 /// The load of one second.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoadSecond {
     /// The second, in Unix time.
     pub at_s: u64,

@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
+use utoipa::ToSchema;
 
 /// Timing of one shard call of a statement. Times are in microseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShardTime {
     /// Shard name.
     pub shard: String,
@@ -33,7 +34,7 @@ impl fmt::Display for ShardTime {
 }
 
 /// A slow statement. Times are in microseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlowStatement {
     /// Sequence number within the proxy, from 1.
     pub number: u64,
@@ -48,6 +49,7 @@ pub struct SlowStatement {
     /// The current database; empty for none.
     pub database: String,
     /// The digest, if the statement could be tokenized.
+    #[schema(value_type = Option<String>)]
     pub digest: Option<DigestId>,
     /// The SQL, without literals unless `slow_log.values` is set.
     pub text: String,

@@ -1,36 +1,35 @@
 //! UTC timestamp formatting for logs and display.
 
+use chrono::{DateTime, NaiveDateTime};
 use std::fmt;
+
+/// The last millisecond of the year 9999. Later times are displayed as this one: RFC 3339 has no longer year.
+const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Unix milliseconds, displayed in UTC as `2026-12-17T19:57:38.123000Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UtcTimestamp(pub u64);
 
 impl UtcTimestamp {
-    /// Gregorian year, month and day (the inverse of days_from_civil; years from 1970 on).
-    pub fn date(self) -> (u64, u64, u64) {
-        let days = self.0 / 86_400_000 + 719_468;
-        let (era, of_era) = (days / 146_097, days % 146_097);
-        let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-        let of_year = of_era - (365 * year + year / 4 - year / 100);
-        let month = (5 * of_year + 2) / 153;
-        let day = of_year - (153 * month + 2) / 5 + 1;
-        let month = if month < 10 { month + 3 } else { month - 9 };
-        (era * 400 + year + u64::from(month <= 2), month, day)
+    /// Formats the timestamp as `2026-12-17 19:57:38`.
+    pub fn date_and_time(self) -> String {
+        self.calendar().format("%F %T").to_string()
     }
 
-    /// Hour, minute and second.
-    pub fn time(self) -> (u64, u64, u64) {
-        let seconds = self.0 / 1_000 % 86_400;
-        (seconds / 3_600, seconds / 60 % 60, seconds % 60)
+    /// Formats the timestamp as `19:57:38`.
+    pub fn time_of_day(self) -> String {
+        self.calendar().format("%T").to_string()
+    }
+
+    fn calendar(self) -> NaiveDateTime {
+        let time = DateTime::from_timestamp_millis(self.0.min(UNIX_MS_MAX).cast_signed());
+        time.unwrap_or_default().naive_utc()
     }
 }
 
 impl fmt::Display for UtcTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ((y, mo, d), (h, mi, s)) = (self.date(), self.time());
-        let ms = self.0 % 1_000;
-        write!(f, "{y:04}-{mo:02}-{d:02}T{h:02}:{mi:02}:{s:02}.{ms:03}000Z")
+        self.calendar().format("%FT%T%.6fZ").write_to(f)
     }
 }
 
@@ -48,5 +47,19 @@ mod tests {
         ] {
             assert_eq!(UtcTimestamp(seconds * 1_000).to_string(), expected);
         }
+    }
+
+    #[test]
+    fn only_the_full_format_has_a_fraction() {
+        let at = UtcTimestamp(951_786_123_999);
+        assert_eq!(at.to_string(), "2000-02-29T01:02:03.999000Z");
+        assert_eq!(at.date_and_time(), "2000-02-29 01:02:03");
+        assert_eq!(at.time_of_day(), "01:02:03");
+    }
+
+    #[test]
+    fn the_year_has_four_digits() {
+        let at = UtcTimestamp(u64::MAX);
+        assert_eq!(at.to_string(), "9999-12-31T23:59:59.999000Z");
     }
 }

@@ -1,6 +1,7 @@
 //! Per-statement measurements and their totals.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Measurements of one finished statement. Times are in microseconds.
 #[derive(Debug, Clone, Copy, Default)]
@@ -42,7 +43,7 @@ impl Measurement<'_> {
 }
 
 /// Totals over a set of statements. Durations are in microseconds, timestamps in Unix milliseconds.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StatementTotals {
     /// Number of statements.
     pub count: u64,

@@ -71,7 +71,6 @@ refused: INSERT INTO fine SELECT t_id, third FROM thirds WHERE t_id = 3
 refused: INSERT INTO fine SELECT * FROM thirds WHERE t_id = 3
 refused: INSERT INTO fine VALUES (9, (SELECT third FROM thirds WHERE t_id = 3))
 refused: CREATE TABLE made AS SELECT third * 3 AS one FROM thirds
-refused: DO @digits := (SELECT third FROM thirds WHERE t_id = 3), (SELECT COUNT(*) FROM t)
 INSERT INTO fine SELECT n, mean FROM means
 INSERT INTO fine SELECT DISTINCT t_id + 10, 1 FROM thirds
 INSERT INTO fine SELECT id + 20, 2 FROM r WHERE EXISTS (SELECT * FROM thirds WHERE t_id = x)
@@ -85,20 +84,11 @@ refused: DELETE FROM a USING t JOIN large a ON a.t_id = t.id
 SELECT * FROM t ORDER BY id
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY t_id, n
--- DO
-DO (SELECT COUNT(*) FROM t)
-DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
+-- DO runs on a single shard only
 DO @one := (SELECT v FROM t WHERE id = 1)
-DO @sum := (SELECT SUM(w) FROM o WHERE n = 1), @any := EXISTS (SELECT 1 FROM t JOIN s ON s.y = t.g)
-DO @seen := (SELECT SUM(total) FROM totals) + (SELECT COUNT(*) FROM large)
-SELECT CONCAT_WS(' ', @one, @sum, @any, @seen) AS assigned
-DO (SELECT v FROM t)
-SHOW WARNINGS
-DO (1 + (SELECT COUNT(*) FROM t))
-DO (SELECT MAX(w) FROM o) + CAST('1x' AS SIGNED)
-DO LAST_INSERT_ID((SELECT MAX(id) FROM t))
-SELECT LAST_INSERT_ID()
-refused: DO (SELECT COUNT(*) FROM t FOR UPDATE)
+SELECT CONCAT_WS(' ', @one) AS assigned
+refused: DO (SELECT COUNT(*) FROM t)
+refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
 -- CHECKSUM TABLE of what is not there
 CHECKSUM TABLE nowhere, t, no_database.t, s
 SHOW WARNINGS

@@ -117,7 +117,8 @@ async fn single_shard_results_match_a_single_mysql_server() {
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let theirs = connect(servers[2].port).await;
     let mut pair = Pair::between(ours, theirs, "corpus").await;
-    pair.corpus(include_str!("../compare/one_shard.sql")).await;
+    pair.corpus(include_str!("../compare/single_shard.sql"))
+        .await;
     let sql = "SELECT @@collation_connection, @@version, @@transaction_isolation";
     pair.read(sql).await;
     pair.check(400);

@@ -5,6 +5,7 @@ pub mod admin_api;
 pub mod dashboard;
 pub mod dumps;
 pub mod exporters;
+pub mod getting_started;
 pub mod import;
 pub mod lifecycle;
 pub mod listings;

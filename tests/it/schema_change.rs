@@ -5,6 +5,7 @@ pub mod create_select;
 pub mod ddl_lock;
 pub mod definitions;
 pub mod epoch_barrier;
+pub mod job_runner;
 pub mod resumption;
 pub mod stored_functions;
 pub mod stored_objects;

@@ -1,4 +1,4 @@
-//! The proxy has no import cycles, between files or between directories.
+//! The large crates have no import cycles, between files or between directories.
 
 use crate::source::sources;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,17 +84,24 @@ fn module(path: &str) -> Module {
 }
 
 #[test]
-fn the_proxy_has_no_import_cycle() {
-    let mut files = BTreeMap::new();
-    for source in sources() {
-        if let Ok(path) = source.path.with_extension("").strip_prefix("proxy/src") {
-            let code = source.code.split("mod tests").next().unwrap().to_string();
-            files.insert(module(&path.to_string_lossy()), code);
+fn the_large_crates_have_no_import_cycle() {
+    let sources = sources();
+    for dir in ["proxy/src", "rebalance/src", "admin/control/src"] {
+        let mut files = BTreeMap::new();
+        for source in &sources {
+            if let Ok(path) = source.path.with_extension("").strip_prefix(dir) {
+                let code = source.code.split("mod tests").next().unwrap().to_string();
+                files.insert(module(&path.to_string_lossy()), code);
+            }
         }
+        assert!(imports(&files, 1).values().flatten().count() > 10, "{dir}");
+        assert_eq!(find_cycle(imports(&files, 1)), None, "directories of {dir}");
+        assert_eq!(
+            find_cycle(imports(&files, usize::MAX)),
+            None,
+            "files of {dir}"
+        );
     }
-    assert!(imports(&files, 1)[&module("exec")].contains(&module("session")));
-    assert_eq!(find_cycle(imports(&files, 1)), None, "directories");
-    assert_eq!(find_cycle(imports(&files, usize::MAX)), None, "files");
 }
 
 #[test]

@@ -11,3 +11,4 @@ mod names;
 mod sizes;
 mod source;
 mod statements;
+mod terminology;

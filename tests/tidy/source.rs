@@ -30,30 +30,38 @@ impl Source {
     }
 }
 
-/// Every source file of the repository.
-pub fn sources() -> Vec<Source> {
+/// Returns the sorted paths, relative to the repository, of its files with one of these extensions.
+pub fn files(extensions: &[&str]) -> Vec<PathBuf> {
     let mut todo = vec![root().to_path_buf()];
     let mut out = Vec::new();
     while let Some(dir) = todo.pop() {
         for entry in std::fs::read_dir(dir).unwrap().flatten() {
             let (path, name) = (entry.path(), entry.file_name());
             let name = name.to_string_lossy();
-            let is_ours = !name.starts_with('.') && name != "target" && name != "node_modules";
-            if path.is_dir() && is_ours {
+            let is_generated = ["target", "node_modules", "build"].contains(&&*name);
+            if path.is_dir() && !name.starts_with('.') && !is_generated {
                 todo.push(path);
-            } else if name.ends_with(".rs") {
-                let text = std::fs::read_to_string(&path).unwrap();
-                out.push(Source {
-                    path: path.strip_prefix(root()).unwrap().to_path_buf(),
-                    code: code_of(&text),
-                    text,
-                });
+            } else if path
+                .extension()
+                .is_some_and(|e| extensions.iter().any(|wanted| e == *wanted))
+            {
+                out.push(path.strip_prefix(root()).unwrap().to_path_buf());
             }
         }
     }
-    assert!(out.len() > 80, "only {} sources found", out.len());
-    out.sort_by(|a, b| a.path.cmp(&b.path));
+    assert!(out.len() > 80, "only {} files found", out.len());
+    out.sort();
     out
+}
+
+/// Returns every Rust source file of the repository.
+pub fn sources() -> Vec<Source> {
+    let read = |path: PathBuf| {
+        let text = std::fs::read_to_string(root().join(&path)).unwrap();
+        let code = code_of(&text);
+        Source { path, text, code }
+    };
+    files(&["rs"]).into_iter().map(read).collect()
 }
 
 /// The end of the comment or literal that starts at `at`; `None` if none starts there.

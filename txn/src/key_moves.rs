@@ -1,6 +1,6 @@
-//! Tracks *key moves*: commits that move rows between shards by changing their sharding key (decision 51). A
-//! statement that reads one shard before such a commit and another after it may miss a row. It therefore
-//! starts only while no move is open, and must not overlap with one.
+//! Tracks *key moves*: commits that move rows between shards by changing their sharding key
+//! (docs/decisions/cross-shard-writes.md). A statement that reads one shard before such a commit and another
+//! after it may miss a row. It therefore starts only while no move is open, and must not overlap with one.
 
 use catalog::ShardId;
 use peers::call::{KeyMove, TableBits};

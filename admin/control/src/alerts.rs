@@ -8,13 +8,13 @@ mod inspections;
 mod outbox;
 mod receivers;
 
-pub use config::AlertsConfig;
+pub use config::{AlertsConfig, InvalidReceiver};
 pub use receivers::EmailConfig;
 
 use crate::Cluster;
-use crate::clock::now_ms;
 use admin_types::alert::AlertEvent;
 use evaluator::Evaluator;
+use meta_client::clock::now_ms;
 use outbox::Outbox;
 use receivers::Receiver;
 use std::sync::Arc;

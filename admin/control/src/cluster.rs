@@ -3,10 +3,11 @@
 use crate::alert_state::Alerts;
 use crate::proxies::Proxies;
 use catalog::{Catalog, TableName};
-use meta_client::MetaService;
-use peers::BarrierTarget;
+use meta_client::{MetaError, MetaService};
+use peers::{BarrierError, BarrierTarget};
 use schema::size::SizeCache;
 use shard::ShardDirectory;
+use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
@@ -39,6 +40,8 @@ pub struct Cluster {
     pub proxies: Proxies,
     /// The proxy in this process.
     pub proxy: Arc<dyn LocalProxy>,
+    /// The identity under which this process owns jobs.
+    pub incarnation: jobs::IncarnationSource,
     /// Firing alerts and their history.
     pub alerts: Alerts,
     /// Number of differences found by the last schema drift check.
@@ -47,6 +50,17 @@ pub struct Cluster {
     pub sizes: Arc<SizeCache>,
     /// How long the outcome of a distributed transaction is retained.
     pub decision_retention: Duration,
+}
+
+/// Why a catalog change has not taken effect everywhere.
+#[derive(Debug, thiserror::Error)]
+pub enum EpochWaitError {
+    /// A proxy or a statement still uses an older epoch.
+    #[error(transparent)]
+    Barrier(#[from] BarrierError),
+    /// This proxy has no handle for some shard.
+    #[error("this proxy cannot reach every shard")]
+    ShardsUnreachable,
 }
 
 impl Cluster {
@@ -59,6 +73,16 @@ impl Cluster {
     pub(crate) fn flavor(&self) -> sql::Flavor {
         let lower_case = self.catalog().lower_case_names;
         self.shards.flavor().with_lower_case_names(lower_case)
+    }
+
+    /// Parses a sharding clause.
+    pub(crate) fn parse_clause(&self, clause: &str) -> Result<Rule, MetaError> {
+        let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
+        let invalid = |why: String| MetaError::from(catalog::Rejected::Invalid(why));
+        let lexed =
+            sql::Lexed::new(text, mode, self.flavor()).map_err(|e| invalid(e.to_string()))?;
+        let rule = parse_rule(&mut sql::cursor::Cursor::new(text, &lexed.tokens, mode));
+        rule.map_err(|e| invalid(e.to_string()))
     }
 
     /// True if this process has an up-to-date handle for every server in the catalog.
@@ -83,7 +107,7 @@ impl Cluster {
         epoch: u64,
         tables: Vec<TableName>,
         statements: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), EpochWaitError> {
         let peers = &self.proxies.0;
         let wanted = BarrierTarget {
             epoch,
@@ -91,12 +115,11 @@ impl Cluster {
             except: None,
         };
         let timeouts = peers.timeouts(statements);
-        let reached = peers.wait_for_epoch(&wanted, timeouts).await;
-        reached.map_err(|e| e.to_string())?;
+        peers.wait_for_epoch(&wanted, timeouts).await?;
         let until = Instant::now() + SHARDS_TIMEOUT;
         while !self.has_shards() {
             if Instant::now() > until {
-                return Err("this proxy cannot reach every shard".to_string());
+                return Err(EpochWaitError::ShardsUnreachable);
             }
             tokio::time::sleep(SHARDS_POLL_INTERVAL).await;
         }

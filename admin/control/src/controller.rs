@@ -1,13 +1,12 @@
 //! Executes admin commands: validates a command locally, applies it to a copy of the state (dry run) or
 //! submits it, and returns once the proxies have applied the change.
 
-use crate::clock::now_ms;
 use crate::import::{DatabaseImportParams, ImportParams};
 use crate::proxies::Proxies;
 use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
-use crate::{Cluster, ShardConfig, reshard};
+use crate::{Cluster, ShardConfig, job_control, reshard};
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::{Report, Severity};
 use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
@@ -17,10 +16,10 @@ use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
 use catalog::{
     Change, ChangeResult, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName,
 };
+use meta_client::clock::now_ms;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use schema::rule;
 use schema::size::TableSizes;
-use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -217,7 +216,7 @@ impl Controller {
             } => {
                 let request = ImportParams {
                     name: TableName::new(database, table),
-                    rule: self.parse_clause(&clause).map_err(invalid)?,
+                    rule: self.cluster.parse_clause(&clause)?,
                     clause,
                     who: who.to_string(),
                     dry_run,
@@ -329,7 +328,7 @@ impl Controller {
             ReshardOperation::Rules { tables } => tables.clone(),
             _ => Vec::new(),
         };
-        let read = |r: TableRule| Ok((self.parse_clause(&r.clause).map_err(invalid)?, r));
+        let read = |r: TableRule| Ok((self.cluster.parse_clause(&r.clause)?, r));
         let rules: Result<Vec<_>, MetaError> = asked.into_iter().map(read).collect();
         Ok(reshard::ReshardParams {
             operation,
@@ -486,6 +485,11 @@ impl Controller {
             AdminCommand::SetReshardGoal { job, goal } => {
                 reshard_step(job, ReshardStep::SetGoal(goal))
             }
+            AdminCommand::ControlJob { job, request } => Change::Catalog(job_control::command(
+                &self.cluster.catalog(),
+                JobId(job),
+                request,
+            )?),
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::ImportTable { .. }
             | AdminCommand::ImportDatabase { .. }
@@ -502,7 +506,7 @@ impl Controller {
     }
 
     fn put_rule(&self, table: TableName, clause: String) -> Result<Change, MetaError> {
-        let rule = self.parse_clause(&clause).map_err(invalid)?;
+        let rule = self.cluster.parse_clause(&clause)?;
         let checked = rule::check_shard_names(&self.cluster.catalog(), &rule.by);
         checked.map_err(|e| invalid(e.to_string()))?;
         let rule = PendingRule { clause };
@@ -542,15 +546,6 @@ impl Controller {
             table: found.id,
             next,
         })
-    }
-
-    /// Parses a sharding clause.
-    fn parse_clause(&self, clause: &str) -> Result<Rule, String> {
-        let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
-        let flavor = self.cluster.flavor();
-        let lexed = sql::Lexed::new(text, mode, flavor).map_err(|e| e.to_string())?;
-        let rule = parse_rule(&mut sql::cursor::Cursor::new(text, &lexed.tokens, mode));
-        rule.map_err(|e| e.to_string())
     }
 
     /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems

@@ -1,9 +1,9 @@
 //! Schema drift detection: finds tables whose definition on a shard differs from the catalog or from the
 //! other shards.
 
+use crate::Cluster;
 use crate::connection::connect;
 use crate::shard_tables::{ShardTables, holders};
-use crate::{Cluster, table_refresh};
 use admin_types::report::{Finding, Severity};
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName};
@@ -55,10 +55,6 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
         if now.epoch != catalog.epoch {
             // A schema change may have started and been reverted in the meantime.
             found.retain(|f| before.contains(f));
-        } else if catalog.jobs.is_empty() {
-            let (completed, refused) = table_refresh::complete_definitions(&catalog, &shards);
-            found.extend(refused);
-            table_refresh::submit_definitions(cluster, catalog.epoch, completed).await;
         }
         for f in found.iter().filter(|f| !known.contains(f)) {
             tracing::warn!(table = f.subject, drift = f.text, "{}", f.advice);
@@ -159,12 +155,10 @@ fn differences(
 
 fn against_catalog(table: &Table, actual: &TableDefinition) -> Option<String> {
     let known = &table.definition;
-    let only_names = !known.has_column_types() || matches!(table.placement, Placement::View(_));
-    if !only_names {
+    if !matches!(table.placement, Placement::View(_)) {
         return difference(actual, known, "the catalog");
     }
-    // Compare names only: a view's column types follow its base tables, and earlier versions recorded neither
-    // types nor invisible columns.
+    // Compare names only: a view's column types follow its base tables.
     let missing = known
         .columns
         .iter()

@@ -62,7 +62,9 @@ fn monitored_handle(
     kind: &ServerKind,
     (timeouts, checks): (Timeouts, HealthTiming),
 ) -> Result<ShardHandle, String> {
-    let mut login = account.privileged_login(timeouts)?;
+    let mut login = account
+        .privileged_login(timeouts)
+        .map_err(|e| e.to_string())?;
     let (host, port) = external.primary().address();
     (login.shard, login.host, login.port) = (external.name.as_str().into(), host.into(), port);
     let handle = ShardHandle {

@@ -1,10 +1,10 @@
 //! Alerts, and shard health as seen by this proxy's latest health checks.
 
 use crate::Controller;
-use crate::clock::now_ms;
 use admin_types::alert::{AlertView, SilenceView};
 use admin_types::shard::ShardHealth;
 use catalog::silence::Silence;
+use meta_client::clock::now_ms;
 use shard::HealthStatus;
 
 impl Controller {

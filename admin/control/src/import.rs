@@ -2,9 +2,11 @@
 //! the shard that its rule requires. A job blocks access to the table during verification.
 
 mod database;
+mod handler;
 mod rows;
 mod table;
 mod target;
 
 pub(crate) use database::{DatabaseImportParams, import_database};
+pub use handler::ImportHandler;
 pub(crate) use table::{ImportParams, ImportResult, import};

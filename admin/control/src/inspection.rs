@@ -105,7 +105,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             job.id.0,
             job.statement_text()
         );
-        let advice = "repeat the statement, or run CANCEL DDL JOB";
+        let advice = "see shardctl job show; resume or cancel the job if it is paused";
         out.push(Finding::new(Severity::Warning, "schema", text, advice));
     }
 }

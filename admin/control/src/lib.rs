@@ -7,7 +7,6 @@
 pub mod accounts;
 mod alert_state;
 pub mod alerts;
-mod clock;
 mod cluster;
 mod connection;
 mod controller;
@@ -20,6 +19,7 @@ mod health;
 mod host_checks;
 mod import;
 mod inspection;
+mod job_control;
 mod name_case;
 mod ownership;
 mod probe;
@@ -41,8 +41,10 @@ mod transactions;
 
 pub use accounts::OwnAccounts;
 pub use alert_state::Alerts;
-pub use cluster::{Cluster, LocalProxy};
+pub use cluster::{Cluster, EpochWaitError, LocalProxy};
 pub use controller::Controller;
 pub use gauges::ClusterGauges;
+pub use import::ImportHandler;
 pub use reshard::advice::advise;
-pub use shard_config::ShardConfig;
+pub use shard_config::{CredentialsError, ShardConfig};
+pub use statistics::KillError;

@@ -67,7 +67,7 @@ pub(crate) async fn probe(
     let subject = format!("shard {}", account.name);
     let login = match account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT)) {
         Ok(login) => login,
-        Err(e) => return vec![Finding::new(Severity::Critical, subject, e, "")],
+        Err(e) => return vec![Finding::new(Severity::Critical, subject, e.to_string(), "")],
     };
     let mut out = inspect(&subject, &login).await;
     let catalog = cluster.catalog();
@@ -102,19 +102,33 @@ pub(crate) async fn probe(
     }
     if let Some(known) = catalog.shard_named(&account.name) {
         let identity = ownership::inspect_identity(&subject, &login, (&catalog, known.id)).await;
-        out.extend(identity.ok().flatten());
+        out.extend(or_unverified(&subject, "the server's identity", identity));
         if known.primary().address() != (&*login.host, login.port) {
             out.extend(promotion::inspect(cluster, &subject, &login).await);
         }
     } else {
         if !as_external {
             let leftovers = provisioning::check_empty(&subject, &login, &catalog).await;
-            out.extend(leftovers.ok().flatten());
+            let what = "that the server is empty";
+            out.extend(or_unverified(&subject, what, leftovers));
         }
         let owner = ownership::inspect(&subject, &login, &catalog).await;
-        out.extend(owner.ok().flatten());
+        out.extend(or_unverified(&subject, "the server's owner", owner));
     }
     out
+}
+
+/// Returns the finding of a check, or a critical one if the check could not run.
+fn or_unverified(
+    subject: &str,
+    what: &str,
+    checked: Result<Option<Finding>, ShardError>,
+) -> Option<Finding> {
+    checked.unwrap_or_else(|error| {
+        let text = format!("cannot verify {what}: {error}");
+        let advice = "fix the error and retry, or use --force to skip the check";
+        Some(Finding::new(Severity::Critical, subject, text, advice))
+    })
 }
 
 /// Inspects a server's version, settings, clock, disk and replication.

@@ -36,7 +36,7 @@ impl Proxies {
         let convert = |h: PeerOutcome<LogFilterResult>| {
             let (filter, error) = match h.result.ok()? {
                 Ok(filter) => (filter, None),
-                Err(why) => (String::new(), Some(why)),
+                Err(why) => (String::new(), Some(why.0)),
             };
             let proxy = h.proxy.name;
             Some(ProxyLog {

@@ -81,7 +81,8 @@ pub(crate) async fn start(
         .flat_map(estimate_notes)
         .chain(space_notes)
         .collect();
-    let (time, too_short) = forecast::duration(&found, &request.limits, &state.reshard_history);
+    let history = state.job_history.of_type(catalog::JobType::Reshard);
+    let (time, too_short) = forecast::duration(&found, &request.limits, history);
     notes.extend(time.into_iter().chain(cross_engine.notes()));
     if matches!(
         request.operation,
@@ -145,8 +146,8 @@ fn check_versions(state: &State) -> Result<(), MetaError> {
     }
 }
 
-/// Refuses to start if clients have a database with the name reserved for resharding, which earlier versions
-/// allowed. They could read and drop all shadow tables in it.
+/// Refuses to start if clients have a database with the name reserved for resharding. They could read and
+/// drop all shadow tables in it.
 fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
     match catalog.databases.contains_key(rebalance::MOVE_DATABASE) {
         false => Ok(()),
@@ -207,7 +208,8 @@ fn plan_jobs(
             last,
             shard,
         } => {
-            let change = |f: &Function, to| with_slots_on(f, *first..=*last, to);
+            let change =
+                |f: &Function, to| with_slots_on(f, *first..=*last, to).map_err(|e| e.to_string());
             let what = format!("slots {first}-{last}");
             vec![plan_partition_move(catalog, (table, &what), shard, change)?]
         }
@@ -295,7 +297,8 @@ fn plan_key_move(
     let tables = groups.into_values().next().unwrap_or_default();
     let sharding = tables.iter().find_map(|t| t.sharding());
     let sharding = sharding.ok_or_else(|| format!("{table} is not sharded"))?;
-    let (function, note) = with_key_on(sharding, &key_values(sharding, key), to)?;
+    let (function, note) =
+        with_key_on(sharding, &key_values(sharding, key), to).map_err(|e| e.to_string())?;
     let moved = moves_for_function(&tables, |_| Ok(function.clone()))?;
     let text = format!("move key {key} of {} to {shard}{note}", names(&tables));
     Ok((text, moved))
@@ -323,7 +326,9 @@ fn plan_drain(
         if !tables.iter().any(uses) {
             continue;
         }
-        let moved = moves_for_function(&tables, |f| spread(f, &others, &PartitionWeights::new()))?;
+        let moved = moves_for_function(&tables, |f| {
+            spread(f, &others, &PartitionWeights::new()).map_err(|e| e.to_string())
+        })?;
         out.push((format!("drain {shards}: {}", names(&tables)), moved));
     }
     // Unsharded tables stay together, because statements join them.
@@ -344,7 +349,7 @@ fn plan_rules(
     let (mut now, mut all) = (catalog.clone(), Vec::<TableMove>::new());
     for (rule, asked) in rules {
         let mut moved = plan_rule(&now, &*table_named(&now, &asked.table)?, rule)?;
-        now = now.after_moves(&moved)?;
+        now = now.after_moves(&moved).map_err(|e| e.to_string())?;
         for one in &mut moved {
             if let Some(known) = catalog.tables.get(&one.name) {
                 one.before = TableMove::new(known, known.placement.clone(), None).before;

@@ -53,18 +53,30 @@ fn mysql_port() -> u16 {
     3306
 }
 
-fn read_password(text: &str, file: Option<&Path>) -> Result<String, String> {
+/// A file in a shard's configuration is unusable.
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    /// The password file cannot be read.
+    #[error("{0}: {1}")]
+    PasswordFile(PathBuf, std::io::Error),
+    /// The CA file is unusable.
+    #[error(transparent)]
+    Tls(#[from] tls::TlsError),
+}
+
+fn read_password(text: &str, file: Option<&Path>) -> Result<String, CredentialsError> {
     let Some(path) = file else {
         return Ok(text.to_string());
     };
-    let text = std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
+    let text = std::fs::read_to_string(path)
+        .map_err(|e| CredentialsError::PasswordFile(path.into(), e))?;
     Ok(text.trim_end_matches(['\r', '\n']).to_string())
 }
 
 impl ShardConfig {
     /// Returns the most privileged login for the shard: the management account if configured, otherwise
     /// `user`. Fails if the password file or the CA file is unusable.
-    pub fn privileged_login(&self, timeouts: Timeouts) -> Result<Login, String> {
+    pub fn privileged_login(&self, timeouts: Timeouts) -> Result<Login, CredentialsError> {
         let (user, password) = match self.manager_user.is_empty() {
             true => (
                 &self.user,

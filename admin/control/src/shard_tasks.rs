@@ -358,12 +358,14 @@ async fn provision(cluster: &Cluster, account: &ShardConfig) -> Result<(), Strin
     if !account.manager_user.is_empty() {
         claim(cluster, account).await?;
     }
-    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT))?;
+    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT));
+    let login = login.map_err(|e| e.to_string())?;
     provisioning::copy_schema(&login, &cluster.catalog(), &cluster.shards.all()).await
 }
 
 async fn claim(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
-    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT))?;
+    let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT));
+    let login = login.map_err(|e| e.to_string())?;
     if account.manager_user.is_empty() {
         if cluster.catalog().shard_named(&account.name).is_some() {
             return Ok(());

@@ -3,12 +3,13 @@
 
 use crate::accounts::OwnAccounts;
 use crate::{
-    Cluster, Controller, ShardConfig, external_servers, name_case, ownership, provisioning,
+    Cluster, Controller, CredentialsError, ShardConfig, external_servers, name_case, ownership,
+    provisioning,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
 use meta::Service;
-use meta_client::MetaService;
+use meta_client::{MetaError, MetaService};
 use shard::account::ManagementConn;
 use shard::{
     HealthTiming, InstanceHealth, PrimaryTerm, ServerKind, ShardDirectory, ShardHandle, Timeouts,
@@ -48,20 +49,40 @@ fn is_ignored_entry(catalog: &Catalog, name: &str) -> bool {
     is_gone
 }
 
+/// Why the configured shards cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenShardsError {
+    /// A password file or CA file is unusable.
+    #[error(transparent)]
+    Credentials(#[from] CredentialsError),
+    /// A server belongs to another cluster or shard.
+    #[error("{0}")]
+    Ownership(String),
+    /// Naming the cluster, generating a password or copying the schema to a new shard failed.
+    #[error("{0}")]
+    Setup(String),
+    /// A shard cannot be added to the catalog.
+    #[error(transparent)]
+    Meta(#[from] MetaError),
+}
+
 /// Creates a handle for a shard's primary.
 fn handle(
     account: &ShardConfig,
     shard: &catalog::Shard,
     timeouts: Timeouts,
     own: &OwnAccounts,
-) -> Result<ShardHandle, String> {
+) -> Result<ShardHandle, OpenShardsError> {
     let mut privileged = account.privileged_login(timeouts)?;
     let (name, (host, port)) = (&*shard.name, shard.primary().address());
     privileged.term = PrimaryTerm::new(shard.term);
     (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
     let (login, manager) = match account.manager_user.is_empty() {
         true => (privileged, None),
-        false => (own.login(&privileged)?, Some(privileged)),
+        false => (
+            own.login(&privileged).map_err(OpenShardsError::Setup)?,
+            Some(privileged),
+        ),
     };
     Ok(ShardHandle {
         login,
@@ -86,6 +107,11 @@ fn waits_to_join(catalog: &Catalog, name: &str) -> bool {
     catalog.shard_named(name).is_none() && jobs.any(|r| !r.spec.joins.is_empty())
 }
 
+async fn check_ownership(manager: &shard::Login, catalog: &Catalog) -> Result<(), OpenShardsError> {
+    let checked = ownership::refuse_foreign(manager, catalog).await;
+    checked.map_err(OpenShardsError::Ownership)
+}
+
 /// Opens the configured shards and adds unknown ones to the catalog. Returns the shard directory and the
 /// shards to pass to [`add_later`]. If the servers have `just_started`, their configured addresses override
 /// the catalog's.
@@ -95,9 +121,10 @@ pub async fn open(
     timing: ShardTiming,
     service: &Service,
     own: &OwnAccounts,
-) -> Result<(ShardDirectory, Vec<ShardConfig>), String> {
+) -> Result<(ShardDirectory, Vec<ShardConfig>), OpenShardsError> {
     let (meta, mut deferred) = (service.handle(), Vec::new());
-    ownership::name_cluster(&*meta).await?;
+    let named = ownership::name_cluster(&*meta).await;
+    named.map_err(OpenShardsError::Setup)?;
     let mut shards = HashMap::new();
     for s in configured {
         let current = meta.watch().borrow().clone();
@@ -106,7 +133,7 @@ pub async fn open(
         }
         if !s.manager_user.is_empty() && current.shard_named(&s.name).is_none() {
             // Check before anything is created on the server or published in the catalog.
-            ownership::refuse_foreign(&s.privileged_login(timing.timeouts)?, &current).await?;
+            check_ownership(&s.privileged_login(timing.timeouts)?, &current).await?;
         }
         if waits_to_join(&current, &s.name) {
             deferred.push(s.clone());
@@ -131,9 +158,10 @@ pub async fn open(
                 let put = catalog::Command::PutShard { name, host, port };
                 if !current.databases.is_empty() && current.shard_named(&s.name).is_none() {
                     let login = s.privileged_login(timing.timeouts)?;
-                    provisioning::copy_schema(&login, &current, &shards).await?;
+                    let copied = provisioning::copy_schema(&login, &current, &shards).await;
+                    copied.map_err(OpenShardsError::Setup)?;
                 }
-                meta.propose(put, None).await.map_err(|e| e.to_string())?
+                meta.propose(put, None).await?
             }
         };
         let mut all = catalog.shards.values().chain(catalog.joining.values());
@@ -142,7 +170,7 @@ pub async fn open(
         };
         let handle = handle(s, shard, timing.timeouts, own)?;
         if let Some(manager) = &handle.manager {
-            ownership::refuse_foreign(manager, &catalog).await?;
+            check_ownership(manager, &catalog).await?;
         }
         prepare_account(&handle, own, service).await;
         shards.insert(s.name.clone(), handle);

@@ -11,6 +11,20 @@ use stats::{
 };
 use std::collections::BTreeMap;
 
+/// Why the session with the given id was not killed.
+#[derive(Debug, thiserror::Error)]
+pub enum KillError {
+    /// More than one proxy has a session with this id.
+    #[error("several proxies have a session {0}: connect to the proxy directly and run KILL there")]
+    Ambiguous(u32),
+    /// The session may be on a proxy that did not respond: session id, proxy name and error.
+    #[error("session {0} was not found, and proxy {1} {2}")]
+    Unreachable(u32, String, String),
+    /// No proxy has the session.
+    #[error("there is no session {0}")]
+    NotFound(u32),
+}
+
 impl Proxies {
     /// Returns statement statistics by digest.
     pub async fn digests(&self, request: DigestsRequest) -> DigestList {
@@ -71,12 +85,11 @@ impl Proxies {
     }
 
     /// Kills a session, or only its running statement if `query` is set, on whichever proxy has it.
-    pub async fn kill(&self, id: u32, query: bool) -> Result<(), String> {
+    pub async fn kill(&self, id: u32, query: bool) -> Result<(), KillError> {
         // Ids are unique among registered proxies, but an unregistered proxy may use the same ones.
         let sessions = self.sessions().await.sessions;
         if sessions.iter().filter(|s| s.id == id).count() > 1 {
-            let why = "connect to the proxy directly and run KILL there";
-            return Err(format!("several proxies have a session {id}: {why}"));
+            return Err(KillError::Ambiguous(id));
         }
         let request = KillRequest {
             id,
@@ -93,11 +106,8 @@ impl Proxies {
             return Ok(());
         }
         Err(match unreachable.first() {
-            Some(s) => format!(
-                "session {id} was not found, and proxy {} {}",
-                s.proxy, s.error
-            ),
-            None => format!("there is no session {id}"),
+            Some(s) => KillError::Unreachable(id, s.proxy.clone(), s.error.clone()),
+            None => KillError::NotFound(id),
         })
     }
 }

@@ -1,10 +1,10 @@
 //! Lists traffic rules with their hit counts, and removes expired rules and alert silences.
 
 use crate::Controller;
-use crate::clock::now_ms;
 use admin_types::traffic::TrafficRuleView;
 use catalog::traffic::TrafficRule;
 use catalog::{Change, Command};
+use meta_client::clock::now_ms;
 
 /// Name prefix of a rule's hit counter; the rule number follows.
 pub(crate) const HITS_PREFIX: &str = "traffic_rule_";

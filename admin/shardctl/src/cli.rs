@@ -93,6 +93,14 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: reshard::Verb,
     },
+    /// List, pause, resume and cancel resharding, schema change and import jobs.
+    #[command(
+        after_help = "Examples:\n  shardctl job list\n  shardctl job show 42\n  shardctl job cancel 42"
+    )]
+    Job {
+        #[command(subcommand)]
+        verb: job::Verb,
+    },
     /// List, drain and fence proxies; show their counters and log levels.
     Proxy {
         #[command(subcommand)]

@@ -85,10 +85,13 @@ impl Client {
         };
         let user = std::env::var("USER").unwrap_or_else(|_| "shardctl".to_string());
         let user: String = user.chars().filter(char::is_ascii_graphic).collect();
-        let tls = cli.tls_ca.as_deref().map(tls::client_config).transpose()?;
+        let tls = cli.tls_ca.as_deref().map(tls::client_config).transpose();
+        let tls = tls.map_err(|e| e.to_string())?;
         let has_tls = tls.is_some();
         Ok(Self {
-            http: Http::new(&token, tls)?.on_behalf_of(&user),
+            http: Http::new(&token, tls)
+                .map_err(|e| e.to_string())?
+                .on_behalf_of(&user),
             has_tls,
             has_no_token: token.is_empty(),
             endpoint: address(&cli.endpoint, has_tls)?.to_string(),

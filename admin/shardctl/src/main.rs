@@ -95,6 +95,7 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::Table { verb } => subcommands::table::run(&client, verb).await,
         Command::Rule { verb } => subcommands::rule::run(&client, verb).await,
         Command::Reshard { verb } => subcommands::reshard::run(&client, verb).await,
+        Command::Job { verb } => subcommands::job::run(&client, verb).await,
         Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,
         Command::User { verb } => subcommands::user::run(&client, verb).await,
         Command::Session { verb } => subcommands::session::run(&client, verb).await,

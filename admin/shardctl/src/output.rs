@@ -4,6 +4,7 @@ use crate::CliError;
 use admin_types::session::UnreachableProxy;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
+use stats::UtcTimestamp;
 use std::io::{BufRead, IsTerminal, Write};
 
 /// Prints a table, or `none` if it has no rows.
@@ -64,18 +65,7 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
 
 /// Formats Unix milliseconds as a UTC timestamp.
 pub(crate) fn time(ms: u64) -> String {
-    let (days, rest) = (ms / 86_400_000, ms / 1000 % 86_400);
-    // Howard Hinnant's civil_from_days, for days since 1970.
-    let z = days + 719_468;
-    let (era, doe) = (z / 146_097, z % 146_097);
-    let yoe = (doe - doe / 1_460 + doe / 36_524 - doe / 146_096) / 365;
-    let doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-    let mp = (5 * doy + 2) / 153;
-    let day = doy - (153 * mp + 2) / 5 + 1;
-    let month = if mp < 10 { mp + 3 } else { mp - 9 };
-    let year = yoe + era * 400 + u64::from(month <= 2);
-    let (h, m, s) = (rest / 3600, rest / 60 % 60, rest % 60);
-    format!("{year:04}-{month:02}-{day:02} {h:02}:{m:02}:{s:02}")
+    UtcTimestamp(ms).date_and_time()
 }
 
 #[cfg(test)]

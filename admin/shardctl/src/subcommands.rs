@@ -5,6 +5,7 @@ pub(crate) mod audit;
 pub(crate) mod cluster;
 pub(crate) mod database;
 pub(crate) mod inspect;
+pub(crate) mod job;
 pub(crate) mod proxy;
 pub(crate) mod reshard;
 pub(crate) mod rule;

@@ -2,6 +2,7 @@
 
 use admin_types::alert::SilenceCommand;
 use admin_types::command::AdminCommand;
+use admin_types::job::JobRequest;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
 use catalog::reshard::Goal;
@@ -105,6 +106,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             format!("that resharding job {job} {}", step(*goal)),
         ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
+        C::ControlJob { job, request } => describe_job(*job, *request),
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
         C::User(command) => describe_user(command),
@@ -123,6 +125,16 @@ fn describe_drain(incarnation: u64, draining: bool) -> (Verb, String) {
     match draining {
         true => (("Started", "start"), object),
         false => (("Stopped", "stop"), object),
+    }
+}
+
+fn describe_job(job: u64, request: JobRequest) -> (Verb, String) {
+    match request {
+        JobRequest::Pause => (("Paused", "pause"), format!("job {job}")),
+        JobRequest::Resume => (("Resumed", "resume"), format!("job {job}")),
+        JobRequest::Cancel | JobRequest::ForceCancel => {
+            (REQUEST, format!("the cancellation of job {job}"))
+        }
     }
 }
 

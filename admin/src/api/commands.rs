@@ -1,35 +1,28 @@
 //! `/v1/commands`: executes admin commands, which cover every cluster change except metadata service
-//! membership. Each resource describes its own commands.
+//! membership.
 
 use super::access::forbidden;
 use super::{ApiResult, App, api_error};
-use crate::openapi::{Resource, Schema};
 use crate::role::AccessRole;
 use admin_types::command::{CommandRequest, CommandResponse};
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::routing::post;
-use axum::{Extension, Json, Router};
+use axum::{Extension, Json};
 use meta_client::http::USER_HEADER;
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[],
-    schemas: &[Schema {
-        name: "CommandResponse",
-        fields: &[
-            ("dry_run", "boolean"),
-            ("result", "any"),
-            ("notes", "string[]"),
-        ],
-    }],
-    commands: &[],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/commands", post(execute))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(execute_command))
 }
 
-async fn execute(
+/// Execute an admin command.
+#[utoipa::path(
+    post,
+    path = "/v1/commands",
+    request_body = CommandRequest,
+    responses((status = 200, body = CommandResponse)),
+)]
+async fn execute_command(
     State(app): State<App>,
     Extension(role): Extension<AccessRole>,
     headers: HeaderMap,

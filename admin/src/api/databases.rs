@@ -1,37 +1,18 @@
 //! `/v1/databases`: databases and their default shards.
 
 use super::{ApiResult, App};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::database::DatabaseView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/databases",
-        response: "Database[]",
-        summary: "List databases",
-    }],
-    schemas: &[Schema {
-        name: "Database",
-        fields: &[
-            ("name", "string"),
-            ("default_shard", "string"),
-            ("tables", "integer"),
-        ],
-    }],
-    commands: &[Variant {
-        name: "import_database",
-        fields: &[("name", "string"), ("shard", "string")],
-    }],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/databases", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_databases))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<DatabaseView>> {
+/// List databases.
+#[utoipa::path(get, path = "/v1/databases", responses((status = 200, body = Vec<DatabaseView>)))]
+async fn list_databases(State(app): State<App>) -> ApiResult<Vec<DatabaseView>> {
     let catalog = app.catalog();
     let view = |(name, d): (&String, &catalog::Database)| DatabaseView {
         name: name.clone(),

@@ -1,50 +1,25 @@
 //! `/v1/log`: reads and changes the proxies' log filters at runtime.
 
 use super::App;
-use crate::openapi::{Fields, GetEndpoint, Resource, Schema};
 use admin_types::log::{LogChange, LogList};
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/log",
-        response: "LogList",
-        summary: "Get the log filter of every proxy",
-    }],
-    schemas: &[
-        Schema {
-            name: "LogList",
-            fields: &[
-                ("proxies", "ProxyLog[]"),
-                ("unreachable", "UnreachableProxy[]"),
-                ("stale", "string?"),
-            ],
-        },
-        Schema {
-            name: "ProxyLog",
-            fields: &[
-                ("proxy", "string"),
-                ("filter", "string"),
-                ("error", "string?"),
-            ],
-        },
-    ],
-    commands: &[],
-};
-
-/// The request body of `POST /v1/log`.
-pub(crate) const LOG_CHANGE: Fields = &[("filter", "string")];
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/log", get(show).post(change))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(get_log_filters))
+        .routes(routes!(set_log_filter))
 }
 
-async fn show(State(app): State<App>) -> Json<LogList> {
+/// Get the log filter of every proxy.
+#[utoipa::path(get, path = "/v1/log", responses((status = 200, body = LogList)))]
+async fn get_log_filters(State(app): State<App>) -> Json<LogList> {
     Json(app.controller.proxies().log(None).await)
 }
 
-async fn change(State(app): State<App>, Json(change): Json<LogChange>) -> Json<LogList> {
+/// Set the log filter of every proxy.
+#[utoipa::path(post, path = "/v1/log", request_body = LogChange, responses((status = 200, body = LogList)))]
+async fn set_log_filter(State(app): State<App>, Json(change): Json<LogChange>) -> Json<LogList> {
     Json(app.controller.proxies().log(Some(change.filter)).await)
 }

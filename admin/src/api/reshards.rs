@@ -1,145 +1,30 @@
 //! `/v1/reshards`: progress and history of resharding jobs, and balancing advice.
 
 use super::{ApiResult, App, api_error};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::reshard::{ReshardAdvice, ReshardView};
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
-use catalog::job_history::ReshardRecord;
+use catalog::job_history::JobRecord;
 use catalog::{JobId, Reshard, State as MetaState};
 use std::time::Duration;
+use utoipa_axum::{router::OpenApiRouter, routes};
 
 /// How long the advice endpoint waits for table sizes. Shorter than the read timeout of `shardctl`.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[
-        GetEndpoint {
-            path: "/v1/reshards",
-            response: "Reshard[]",
-            summary: "List unfinished resharding jobs",
-        },
-        GetEndpoint {
-            path: "/v1/reshards/advice",
-            response: "ReshardAdvice[]",
-            summary: "Get the load and size of each table group by shard, with suggested moves",
-        },
-        GetEndpoint {
-            path: "/v1/reshards/history",
-            response: "ReshardRecord[]",
-            summary: "List recent resharding jobs and their outcomes, newest first",
-        },
-    ],
-    schemas: &[
-        Schema {
-            name: "ReshardOperation",
-            // Exactly one field must be set.
-            fields: &[
-                ("spread", "any?"),
-                ("drain", "any?"),
-                ("remove", "any?"),
-                ("move", "any?"),
-                ("slots", "any?"),
-                ("key", "any?"),
-                ("rules", "any?"),
-            ],
-        },
-        Schema {
-            name: "ExternalServerOptions",
-            fields: &[("collations", "any?"), ("to_external", "boolean?")],
-        },
-        Schema {
-            name: "ReshardAdvice",
-            fields: &[
-                ("tables", "string"),
-                ("shards", "any"),
-                ("moves", "any"),
-                ("note", "string"),
-                ("is_uneven_in_size", "boolean"),
-            ],
-        },
-        Schema {
-            name: "ReshardRecord",
-            fields: &[
-                ("job", "integer"),
-                ("text", "string"),
-                ("who", "string"),
-                ("started_at_ms", "integer"),
-                ("cutover_at_ms", "integer?"),
-                ("ended", "any?"),
-                ("rows", "integer"),
-                ("pause_ms", "integer?"),
-            ],
-        },
-        Schema {
-            name: "ReshardLimits",
-            fields: &[
-                ("paused", "boolean?"),
-                ("rows_per_second", "integer?"),
-                ("threads_running_max", "integer?"),
-                ("replica_lag_s_max", "integer?"),
-                ("commit_ms_max", "integer?"),
-                ("work_percent_max", "integer?"),
-                ("streams_max", "integer?"),
-                ("pause_ms_max", "integer?"),
-                ("rollback_window_s", "integer?"),
-                ("transaction_s_max", "integer?"),
-                ("between", "string?"),
-            ],
-        },
-        Schema {
-            name: "Reshard",
-            fields: &[
-                ("job", "integer"),
-                ("text", "string"),
-                ("phase", "string"),
-                ("stage", "string"),
-                ("adds_shard", "boolean"),
-                ("goal", "string"),
-                ("limits", "any"),
-                ("driver", "string"),
-                ("tables", "any"),
-                ("rows_per_second", "integer"),
-                ("lag_ms", "integer"),
-                ("pause_ms", "integer?"),
-                ("aborted_cutovers", "integer"),
-                ("killed_transactions", "integer"),
-                ("last_error", "string"),
-            ],
-        },
-    ],
-    commands: &[
-        Variant {
-            name: "reshard",
-            fields: &[
-                ("operation", "ReshardOperation"),
-                ("auto", "boolean"),
-                ("limits", "ReshardLimits"),
-                ("external", "ExternalServerOptions?"),
-            ],
-        },
-        Variant {
-            name: "set_reshard_goal",
-            fields: &[("job", "integer"), ("goal", "string")],
-        },
-        Variant {
-            name: "set_reshard_limits",
-            fields: &[("job", "integer"), ("limits", "ReshardLimits")],
-        },
-    ],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new()
-        .route("/v1/reshards", get(list))
-        .route("/v1/reshards/advice", get(advice))
-        .route("/v1/reshards/history", get(history))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(list_reshards))
+        .routes(routes!(get_reshard_advice))
+        .routes(routes!(list_reshard_history))
 }
 
-async fn history(State(app): State<App>) -> ApiResult<Vec<ReshardRecord>> {
+/// List recent resharding jobs and their outcomes, newest first.
+#[utoipa::path(get, path = "/v1/reshards/history", responses((status = 200, body = Vec<JobRecord>)))]
+async fn list_reshard_history(State(app): State<App>) -> ApiResult<Vec<JobRecord>> {
     let state = app.controller.meta().state().await.map_err(api_error)?;
-    let mut all: Vec<_> = state.reshard_history.into_iter().rev().collect();
+    let records = state.job_history.of_type(catalog::JobType::Reshard);
+    let mut all: Vec<_> = records.rev().cloned().collect();
     // A history record is updated only when the catalog changes, but the pause is reported after the cutover.
     for record in &mut all {
         let reported = state.reshards.get(&record.job).and_then(|p| p.pause_ms);
@@ -148,7 +33,9 @@ async fn history(State(app): State<App>) -> ApiResult<Vec<ReshardRecord>> {
     Ok(Json(all))
 }
 
-async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
+/// Get the load and size of each table group by shard, with suggested moves.
+#[utoipa::path(get, path = "/v1/reshards/advice", responses((status = 200, body = Vec<ReshardAdvice>)))]
+async fn get_reshard_advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
     let loads = app.controller.proxies().partitions().await;
     let catalog = app.controller.meta().watch().borrow().clone();
     let sizes = app.controller.table_sizes(SIZES_TIMEOUT).await;
@@ -159,7 +46,9 @@ async fn advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
     ))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<ReshardView>> {
+/// List unfinished resharding jobs.
+#[utoipa::path(get, path = "/v1/reshards", responses((status = 200, body = Vec<ReshardView>)))]
+async fn list_reshards(State(app): State<App>) -> ApiResult<Vec<ReshardView>> {
     let state = app.controller.meta().state().await.map_err(api_error)?;
     Ok(Json(reshards(&state)))
 }

@@ -1,48 +1,19 @@
 //! `/v1/rules`: sharding rules that apply whenever their table is created.
 
 use super::{ApiResult, App};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::rule::RuleView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use catalog::{PendingRule, TableName};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/rules",
-        response: "Rule[]",
-        summary: "List sharding rules",
-    }],
-    schemas: &[Schema {
-        name: "Rule",
-        fields: &[
-            ("database", "string"),
-            ("table", "string"),
-            ("clause", "string"),
-        ],
-    }],
-    commands: &[
-        Variant {
-            name: "put_rule",
-            fields: &[
-                ("database", "string"),
-                ("table", "string"),
-                ("clause", "string"),
-            ],
-        },
-        Variant {
-            name: "drop_rule",
-            fields: &[("database", "string"), ("table", "string")],
-        },
-    ],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/rules", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_rules))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<RuleView>> {
+/// List sharding rules.
+#[utoipa::path(get, path = "/v1/rules", responses((status = 200, body = Vec<RuleView>)))]
+async fn list_rules(State(app): State<App>) -> ApiResult<Vec<RuleView>> {
     let view = |(name, rule): (&TableName, &PendingRule)| RuleView {
         database: name.database.clone(),
         table: name.table.clone(),

@@ -1,43 +1,20 @@
 //! `/v1/sequences`: the AUTO_INCREMENT sequences that the metadata service manages.
 
 use super::{ApiResult, App, api_error};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::sequence::{SequenceView, uses_sequence};
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use catalog::Table;
 use std::sync::Arc;
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/sequences",
-        response: "Sequence[]",
-        summary: "List the next AUTO_INCREMENT value of each table",
-    }],
-    schemas: &[Schema {
-        name: "Sequence",
-        fields: &[
-            ("database", "string"),
-            ("table", "string"),
-            ("next", "integer"),
-        ],
-    }],
-    commands: &[Variant {
-        name: "raise_sequence",
-        fields: &[
-            ("database", "string"),
-            ("table", "string"),
-            ("next", "integer"),
-        ],
-    }],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/sequences", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_sequences))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<SequenceView>> {
+/// List the next AUTO_INCREMENT value of each table.
+#[utoipa::path(get, path = "/v1/sequences", responses((status = 200, body = Vec<SequenceView>)))]
+async fn list_sequences(State(app): State<App>) -> ApiResult<Vec<SequenceView>> {
     let state = app.controller.meta().state().await.map_err(api_error)?;
     let with_ids = state.catalog.tables.values().filter(|t| uses_sequence(t));
     let view = |t: &Arc<Table>| SequenceView {

@@ -1,40 +1,19 @@
 //! `/v1/settings`: cluster-wide settings.
 
 use super::{ApiResult, App, api_error};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::setting::SettingView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use catalog::settings::{SETTINGS, Setting};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/settings",
-        response: "Setting[]",
-        summary: "List cluster settings",
-    }],
-    schemas: &[Schema {
-        name: "Setting",
-        fields: &[
-            ("name", "string"),
-            ("value", "string"),
-            ("default", "string"),
-            ("range", "string"),
-            ("help", "string"),
-        ],
-    }],
-    commands: &[Variant {
-        name: "set",
-        fields: &[("name", "string"), ("value", "string?")],
-    }],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/settings", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_settings))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<SettingView>> {
+/// List cluster settings.
+#[utoipa::path(get, path = "/v1/settings", responses((status = 200, body = Vec<SettingView>)))]
+async fn list_settings(State(app): State<App>) -> ApiResult<Vec<SettingView>> {
     let state = app.controller.meta().state().await.map_err(api_error)?;
     let view = |s: &Setting| SettingView {
         name: s.name.to_string(),

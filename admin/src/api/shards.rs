@@ -1,55 +1,19 @@
 //! `/v1/shards`: shards and external servers.
 
 use super::{ApiResult, App};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::shard::ShardView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
 use catalog::{Catalog, Placement, Shard};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/shards",
-        response: "Shard[]",
-        summary: "List shards and external servers",
-    }],
-    schemas: &[Schema {
-        name: "Shard",
-        fields: &[
-            ("name", "string"),
-            ("host", "string"),
-            ("port", "integer"),
-            ("disabled", "boolean"),
-            ("tables", "integer"),
-            ("own_tables", "integer"),
-            ("leaving", "boolean"),
-            ("external", "boolean"),
-        ],
-    }],
-    commands: &[
-        Variant {
-            name: "put_shard",
-            fields: &[
-                ("name", "string"),
-                ("host", "string"),
-                ("port", "integer"),
-                ("force", "boolean?"),
-                ("external", "boolean?"),
-            ],
-        },
-        Variant {
-            name: "disable_shard",
-            fields: &[("name", "string"), ("disabled", "boolean")],
-        },
-    ],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/shards", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_shards))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
+/// List shards and external servers.
+#[utoipa::path(get, path = "/v1/shards", responses((status = 200, body = Vec<ShardView>)))]
+async fn list_shards(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
     let catalog = app.catalog();
     let view = |s: &Shard| ShardView {
         name: s.name.clone(),

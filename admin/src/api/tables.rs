@@ -1,69 +1,34 @@
 //! `/v1/tables`: tables and their placement.
 
 use super::{ApiResult, App, api_error};
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::table::TableView;
+use axum::Json;
 use axum::extract::{Path, State};
-use axum::routing::get;
-use axum::{Json, Router};
 use catalog::Rejected;
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[
-        GetEndpoint {
-            path: "/v1/tables",
-            response: "Table[]",
-            summary: "List tables and their shards",
-        },
-        GetEndpoint {
-            path: "/v1/tables/{database}/{table}",
-            response: "Table",
-            summary: "Get one table",
-        },
-    ],
-    schemas: &[Schema {
-        name: "Table",
-        fields: &[
-            ("database", "string"),
-            ("table", "string"),
-            ("kind", "string"),
-            ("key", "string[]"),
-            ("shards", "string[]"),
-            ("group", "integer?"),
-            ("id", "integer"),
-            ("columns", "string[]"),
-            ("auto_increment", "string?"),
-        ],
-    }],
-    commands: &[
-        Variant {
-            name: "import_table",
-            fields: &[
-                ("database", "string"),
-                ("table", "string"),
-                ("clause", "string"),
-            ],
-        },
-        Variant {
-            name: "refresh_table",
-            fields: &[("database", "string"), ("table", "string")],
-        },
-    ],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new()
-        .route("/v1/tables", get(list))
-        .route("/v1/tables/{database}/{table}", get(one))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(list_tables))
+        .routes(routes!(get_table))
 }
 
-async fn list(State(app): State<App>) -> ApiResult<Vec<TableView>> {
+/// List tables and their shards.
+#[utoipa::path(get, path = "/v1/tables", responses((status = 200, body = Vec<TableView>)))]
+async fn list_tables(State(app): State<App>) -> ApiResult<Vec<TableView>> {
     let catalog = app.catalog();
     let tables = catalog.tables.values();
     Ok(Json(tables.map(|t| TableView::new(&catalog, t)).collect()))
 }
 
-async fn one(
+/// Get one table.
+#[utoipa::path(
+    get,
+    path = "/v1/tables/{database}/{table}",
+    params(("database" = String, Path), ("table" = String, Path)),
+    responses((status = 200, body = TableView)),
+)]
+async fn get_table(
     State(app): State<App>,
     Path((database, table)): Path<(String, String)>,
 ) -> ApiResult<TableView> {

@@ -1,55 +1,17 @@
 //! `/v1/traffic`: the traffic rules that block or throttle statements.
 
 use super::App;
-use crate::openapi::{GetEndpoint, Resource, Schema, Variant};
 use admin_types::traffic::TrafficRuleView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/traffic",
-        response: "TrafficRule[]",
-        summary: "List traffic rules and their hit counts",
-    }],
-    schemas: &[Schema {
-        name: "TrafficRule",
-        fields: &[
-            ("number", "integer"),
-            ("criteria", "string"),
-            ("effect", "string"),
-            ("reason", "string"),
-            ("until_ms", "integer?"),
-            ("hits", "integer"),
-        ],
-    }],
-    commands: &[
-        Variant {
-            name: "put_traffic_rule",
-            fields: &[
-                ("digest", "string?"),
-                ("user", "string?"),
-                ("database", "string?"),
-                ("client", "string?"),
-                ("concurrency_max", "integer?"),
-                ("qps_max", "integer?"),
-                ("minutes", "integer?"),
-                ("only_count", "boolean?"),
-                ("reason", "string?"),
-            ],
-        },
-        Variant {
-            name: "drop_traffic_rule",
-            fields: &[("number", "integer")],
-        },
-    ],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/traffic", get(list))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_traffic_rules))
 }
 
-async fn list(State(app): State<App>) -> Json<Vec<TrafficRuleView>> {
+/// List traffic rules and their hit counts.
+#[utoipa::path(get, path = "/v1/traffic", responses((status = 200, body = Vec<TrafficRuleView>)))]
+async fn list_traffic_rules(State(app): State<App>) -> Json<Vec<TrafficRuleView>> {
     Json(app.controller.traffic_rules().await)
 }

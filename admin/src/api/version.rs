@@ -1,30 +1,18 @@
 //! `/v1/version`: the process version and its catalog epoch.
 
 use super::{ApiResult, App};
-use crate::openapi::{GetEndpoint, Resource, Schema};
 use admin_types::version::VersionView;
+use axum::Json;
 use axum::extract::State;
-use axum::routing::get;
-use axum::{Json, Router};
+use utoipa_axum::{router::OpenApiRouter, routes};
 
-pub(super) const RESOURCE: Resource = Resource {
-    endpoints: &[GetEndpoint {
-        path: "/v1/version",
-        response: "Version",
-        summary: "Get the process version and its catalog epoch",
-    }],
-    schemas: &[Schema {
-        name: "Version",
-        fields: &[("version", "string"), ("epoch", "integer")],
-    }],
-    commands: &[],
-};
-
-pub(super) fn routes() -> Router<App> {
-    Router::new().route("/v1/version", get(show))
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(get_version))
 }
 
-async fn show(State(app): State<App>) -> ApiResult<VersionView> {
+/// Get the process version and its catalog epoch.
+#[utoipa::path(get, path = "/v1/version", responses((status = 200, body = VersionView)))]
+async fn get_version(State(app): State<App>) -> ApiResult<VersionView> {
     Ok(Json(VersionView {
         version: env!("CARGO_PKG_VERSION").to_string(),
         epoch: app.catalog().epoch,

@@ -2,12 +2,13 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, formatting, live};
+use super::{Dashboard, formatting};
 use admin_types::alert::{AlertEvent, SilenceCommand, SilenceView};
 use admin_types::command::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
+use meta_client::clock::now_ms;
 use serde::Deserialize;
 
 struct AlertRow {
@@ -37,7 +38,7 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 }
 
 fn page(dashboard: &Dashboard, notice: Option<Result<String, String>>) -> Response {
-    let (alerts, now_ms) = (dashboard.controller.alerts(), live::now_ms());
+    let (alerts, now_ms) = (dashboard.controller.alerts(), now_ms());
     let row = |alert: AlertEvent| AlertRow {
         since: formatting::ago(alert.since_ms, now_ms),
         until: alert.until_ms.map(|until| formatting::ago(until, now_ms)),
@@ -80,7 +81,7 @@ pub(super) async fn put(
             };
             execute(&dashboard, command, "Created the silence.").await
         }
-        Err(_) => Err("The duration must be a whole number of minutes.".to_string()),
+        Err(_) => Err("The duration must be an integer of minutes.".to_string()),
     };
     page(&dashboard, Some(notice))
 }

@@ -3,12 +3,13 @@
 
 use super::hints::{Hint, hints};
 use super::page::{Layout, html};
-use super::{Dashboard, formatting, live, statements};
+use super::{Dashboard, formatting, statements};
 use admin_types::statistics::SlowView;
 use askama::Template;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use meta_client::clock::now_ms;
 use peers::SessionScope;
 use peers::call::{DigestsRequest, SlowLogRequest};
 use stats::{
@@ -116,7 +117,7 @@ pub(super) async fn show(
 }
 
 fn facts(d: &DigestView) -> Vec<(&'static str, String)> {
-    let (f, now_ms) = (&d.totals, live::now_ms());
+    let (f, now_ms) = (&d.totals, now_ms());
     let users: Vec<_> = d.users.iter().map(String::as_str).collect();
     let n = f.count.max(1);
     vec![

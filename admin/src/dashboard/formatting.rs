@@ -94,14 +94,12 @@ pub(super) fn ago(at_ms: u64, now_ms: u64) -> String {
 
 /// Formats the UTC time of day.
 pub(super) fn time_of_day(at_ms: u64) -> String {
-    let (h, m, s) = UtcTimestamp(at_ms).time();
-    format!("{h:02}:{m:02}:{s:02}")
+    UtcTimestamp(at_ms).time_of_day()
 }
 
 /// Formats the UTC date and time.
 pub(super) fn timestamp(at_ms: u64) -> String {
-    let (y, m, d) = UtcTimestamp(at_ms).date();
-    format!("{y:04}-{m:02}-{d:02} {}", time_of_day(at_ms))
+    UtcTimestamp(at_ms).date_and_time()
 }
 
 #[cfg(test)]

@@ -9,11 +9,12 @@ use admin_types::statistics::{DigestList, LoadList};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::Stream;
 use futures_util::stream::unfold;
+use meta_client::clock::now_ms;
 use peers::call::DigestsRequest;
 use stats::DigestOrder;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Interval between updates, and the maximum age of their data.
@@ -37,12 +38,6 @@ pub(super) struct Snapshot {
 /// Caches the latest snapshot for all open pages.
 #[derive(Default)]
 pub(super) struct SnapshotCache(tokio::sync::Mutex<Option<(Instant, Arc<Snapshot>)>>);
-
-/// Returns the current time in Unix milliseconds.
-pub(super) fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |t| t.as_millis() as u64)
-}
 
 impl Dashboard {
     /// Returns the cached snapshot, or polls the proxies if it is about a second old.

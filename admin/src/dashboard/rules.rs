@@ -2,12 +2,13 @@
 
 use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
-use super::{Dashboard, formatting, live};
+use super::{Dashboard, formatting};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
+use meta_client::clock::now_ms;
 use serde::Deserialize;
 
 struct RuleRow {
@@ -25,7 +26,7 @@ struct Rules {
 }
 
 async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
-    let now_ms = live::now_ms();
+    let now_ms = now_ms();
     let rules = dashboard.controller.traffic_rules().await;
     let row = |rule: TrafficRuleView| {
         let left = rule
@@ -69,7 +70,7 @@ fn number(name: &str, text: &str) -> Result<Option<u32>, String> {
         text => text
             .parse()
             .map(Some)
-            .map_err(|_| format!("{name} must be a whole number, not {text}.")),
+            .map_err(|_| format!("{name} must be an integer, not {text}.")),
     }
 }
 

@@ -123,7 +123,9 @@ pub(super) async fn kill(State(dashboard): State<Dashboard>, Form(kill): Form<Ki
     } else {
         "session"
     };
-    let notice = killed.map(|()| format!("Killed {what} {}.", kill.id));
+    let notice = killed
+        .map_err(|e| e.to_string())
+        .map(|()| format!("Killed {what} {}.", kill.id));
     if notice.is_ok() {
         tracing::info!(session = kill.id, query, "killed from the dashboard");
     }

@@ -1,10 +1,11 @@
 //! The Slow SQL page: statement digests, filtered and sorted by their statistics.
 
 use super::page::{Layout, html};
-use super::{Dashboard, formatting, live};
+use super::{Dashboard, formatting};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
+use meta_client::clock::now_ms;
 use peers::call::DigestsRequest;
 use serde::Deserialize;
 use stats::{DigestOrder, DigestView};
@@ -172,7 +173,7 @@ pub(super) async fn show(
         limit: FETCH_MAX,
         only: None,
     });
-    let (list, now_ms) = (list.await, live::now_ms());
+    let (list, now_ms) = (list.await, now_ms());
     let time = list.digests.iter().map(|d| d.totals.total_us);
     let total_us = time.sum::<u64>() + list.others.total_us;
     let found = list.digests.iter().filter(|d| params.matches(d, now_ms));

@@ -1,11 +1,12 @@
 //! The Topology page: shards, proxies and metadata nodes.
 
 use super::page::{Layout, html};
-use super::{Dashboard, formatting, live};
+use super::{Dashboard, formatting};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
+use meta_client::clock::now_ms;
 use meta_client::{ClusterView, MemberView, ProxyView};
 
 /// A proxy without a heartbeat for longer than this is shown as unhealthy.
@@ -99,7 +100,7 @@ fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
         name: p.name.clone(),
         address: p.address.clone(),
         version: p.version.clone(),
-        since: formatting::ago(p.since_ms, live::now_ms()),
+        since: formatting::ago(p.since_ms, now_ms()),
         sessions,
         is_healthy: heartbeat_age.is_none(),
         state,

@@ -3,9 +3,10 @@
 use catalog::Command;
 use catalog::silence::Silence;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Firing alerts, alert history and silences.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AlertView {
     /// The alerts that are currently firing.
     pub firing: Vec<AlertEvent>,
@@ -17,7 +18,7 @@ pub struct AlertView {
 }
 
 /// A firing or resolved alert.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AlertEvent {
     /// Alert name, such as `ShardDown`.
     pub name: String,
@@ -37,7 +38,7 @@ pub struct AlertEvent {
 }
 
 /// An active silence.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SilenceView {
     /// Silence number.
     pub number: u64,
@@ -50,7 +51,7 @@ pub struct SilenceView {
 }
 
 /// An admin command that creates or removes a silence.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum SilenceCommand {
     /// Temporarily suppresses notifications for the alerts that match all given fields.

@@ -1,15 +1,17 @@
 //! Request and response types of `POST /v1/commands`.
 
 use crate::alert::SilenceCommand;
+use crate::job::JobRequest;
 use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
 use crate::traffic::TrafficCommand;
 use crate::user::UserCommand;
 use catalog::ChangeResult;
 use catalog::reshard::Goal;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A cluster change requested by an administrator.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AdminCommand {
     /// Adds a shard or an external server, or changes its address.
@@ -137,6 +139,13 @@ pub enum AdminCommand {
         /// The limits to change.
         limits: LimitChange,
     },
+    /// Pauses, resumes or cancels a job of any type.
+    ControlJob {
+        /// Job id.
+        job: u64,
+        /// What the job is to do.
+        request: JobRequest,
+    },
     /// Creates or drops a traffic rule.
     #[serde(untagged)]
     Traffic(TrafficCommand),
@@ -181,6 +190,7 @@ impl AdminCommand {
             | AdminCommand::ResolveTransaction { .. }
             | AdminCommand::SetReshardGoal { .. }
             | AdminCommand::SetReshardLimits { .. }
+            | AdminCommand::ControlJob { .. }
             | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)
             | AdminCommand::User(_) => Vec::new(),
@@ -189,7 +199,7 @@ impl AdminCommand {
 }
 
 /// An admin command with its execution options.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandRequest {
     /// The command to execute.
@@ -203,7 +213,7 @@ pub struct CommandRequest {
 }
 
 /// The result of an admin command or its dry run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CommandResponse {
     /// True if this was a dry run and nothing was changed.
     pub dry_run: bool,

@@ -3,9 +3,10 @@
 use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
 /// The counters of all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CounterList {
     /// The counters of the proxies that replied.
     pub proxies: Vec<ProxyCounters>,
@@ -16,7 +17,7 @@ pub struct CounterList {
 }
 
 /// The counters of one proxy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProxyCounters {
     /// Proxy name.
     pub proxy: String,
@@ -32,7 +33,7 @@ pub struct ProxyCounters {
     pub prepared: u64,
     /// Age of the oldest prepared branch that is not blocked, in milliseconds.
     pub prepared_oldest_ms: u64,
-    /// Number of branches that cannot be undone without an operator's decision. Older versions omit it.
+    /// Number of branches that cannot be undone without an operator's decision.
     #[serde(default)]
     pub blocked: u64,
     /// Counter values since startup, by name.

@@ -1,9 +1,10 @@
 //! Response type of `GET /v1/databases`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A database in the catalog.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DatabaseView {
     /// Database name.
     pub name: String,

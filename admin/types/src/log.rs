@@ -2,9 +2,10 @@
 
 use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The log filters of all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LogList {
     /// The filters of the proxies that replied.
     pub proxies: Vec<ProxyLog>,
@@ -15,7 +16,7 @@ pub struct LogList {
 }
 
 /// The log filter of one proxy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProxyLog {
     /// Proxy name.
     pub proxy: String,
@@ -26,7 +27,7 @@ pub struct ProxyLog {
 }
 
 /// A request to change the log filter of all proxies until they restart.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LogChange {
     /// Log levels by module. An empty string restores each proxy's startup filter.

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use std::fmt::Write;
+use utoipa::ToSchema;
 
 /// Severity of a finding. The highest one determines the exit code of `shardctl inspect`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// The check passed.
@@ -26,7 +27,7 @@ impl std::fmt::Display for Severity {
 }
 
 /// The result of one health check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Finding {
     /// Severity of the finding.
     pub severity: Severity,
@@ -61,7 +62,7 @@ impl Finding {
 }
 
 /// The results of all health checks.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Report {
     /// The findings, most severe first.
     pub findings: Vec<Finding>,

@@ -4,9 +4,10 @@ use catalog::DayWindow;
 use catalog::reshard::{Goal, ReshardLimits, TableProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
 /// A resharding operation: the rows to move and their destination.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ReshardOperation {
     /// Spreads sharded tables evenly over all enabled shards.
@@ -82,7 +83,7 @@ impl ReshardOperation {
 }
 
 /// A table and its new sharding rule.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TableRule {
     /// Table name, as `database.table`.
@@ -92,7 +93,7 @@ pub struct TableRule {
 }
 
 /// Options for tables that move between MySQL and MariaDB.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExternalServerOptions {
     /// Maps each collation that the target flavor lacks to its replacement.
@@ -109,7 +110,7 @@ impl ExternalServerOptions {
 }
 
 /// A partial update of a resharding job's limits; `None` leaves a limit unchanged.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitChange {
     /// Pauses or resumes backfill and cutover.
@@ -135,6 +136,7 @@ pub struct LimitChange {
     pub transaction_s_max: Option<u32>,
     /// See [`ReshardLimits::between`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
     pub between: Option<DayWindow>,
 }
 
@@ -160,7 +162,7 @@ impl LimitChange {
 }
 
 /// Load and size of a table group by shard, with suggested moves.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReshardAdvice {
     /// The group's table names, comma-separated.
     pub tables: String,
@@ -176,7 +178,7 @@ pub struct ReshardAdvice {
 }
 
 /// One shard's share of a table group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShardShare {
     /// Shard name.
     pub shard: String,
@@ -190,7 +192,7 @@ pub struct ShardShare {
 }
 
 /// A suggested partition move.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AdvisedMove {
     /// Partition name.
     pub partition: String,
@@ -199,7 +201,7 @@ pub struct AdvisedMove {
 }
 
 /// An unfinished resharding job and its progress.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReshardView {
     /// Job id.
     pub job: u64,

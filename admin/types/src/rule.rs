@@ -1,9 +1,10 @@
 //! Response type of `GET /v1/rules`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A sharding rule that applies when its table is created.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RuleView {
     /// Database name.
     pub database: String,

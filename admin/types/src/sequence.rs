@@ -2,9 +2,10 @@
 
 use catalog::{Placement, Table};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The AUTO_INCREMENT sequence of a table.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SequenceView {
     /// Database name.
     pub database: String,

@@ -1,9 +1,10 @@
 //! Response types of `GET /v1/sessions`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The client sessions on all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SessionList {
     /// The sessions on the proxies that replied.
     pub sessions: Vec<ClientSession>,
@@ -14,7 +15,7 @@ pub struct SessionList {
 }
 
 /// A client session.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClientSession {
     /// Name of the session's proxy.
     pub proxy: String,
@@ -39,7 +40,7 @@ pub struct ClientSession {
 }
 
 /// A proxy that did not reply.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UnreachableProxy {
     /// Proxy name.
     pub proxy: String,

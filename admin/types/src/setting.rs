@@ -1,9 +1,10 @@
 //! Response type of `GET /v1/settings`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A cluster setting.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SettingView {
     /// Setting name.
     pub name: String,

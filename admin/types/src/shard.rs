@@ -1,9 +1,10 @@
 //! Response type of `GET /v1/shards`, and shard health for the dashboard.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A shard or an external server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShardView {
     /// Shard name.
     pub name: String,

@@ -3,9 +3,10 @@
 use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
 use stats::{DigestView, LoadSecond, SlowStatement, StatementTotals};
+use utoipa::ToSchema;
 
 /// Statement statistics by digest, merged from all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DigestList {
     /// The top digests in the requested order.
     pub digests: Vec<DigestView>,
@@ -18,7 +19,7 @@ pub struct DigestList {
 }
 
 /// A slow statement and the proxy that executed it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlowView {
     /// Proxy name.
     pub proxy: String,
@@ -28,7 +29,7 @@ pub struct SlowView {
 }
 
 /// The slow statements of all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlowList {
     /// The statements, newest first.
     pub statements: Vec<SlowView>,
@@ -39,7 +40,7 @@ pub struct SlowList {
 }
 
 /// The load of the last few minutes, summed over all proxies.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoadList {
     /// One sample per second, oldest first.
     pub seconds: Vec<LoadSecond>,

@@ -2,9 +2,10 @@
 
 use catalog::{Catalog, Placement, Table};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A table and its placement.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TableView {
     /// Database name.
     pub database: String,

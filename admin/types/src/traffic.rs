@@ -3,9 +3,10 @@
 use catalog::Command;
 use catalog::traffic::TrafficRule;
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// An active traffic rule.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TrafficRuleView {
     /// Rule number.
     pub number: u64,
@@ -22,7 +23,7 @@ pub struct TrafficRuleView {
 }
 
 /// An admin command that creates or drops a traffic rule.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum TrafficCommand {
     /// Creates a rule for the statements that match all given fields. Without a limit, they are refused.

@@ -1,9 +1,10 @@
 //! Response types of `GET /v1/transactions` and `GET /v1/transactions/{name}`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The in-doubt branches of distributed transactions.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TransactionList {
     /// The branches found on the reachable shards.
     pub branches: Vec<InDoubtBranchView>,
@@ -12,7 +13,7 @@ pub struct TransactionList {
 }
 
 /// A transaction's branch on one shard, waiting for the coordinator's decision.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct InDoubtBranchView {
     /// Global transaction id.
     pub transaction: String,
@@ -27,7 +28,7 @@ pub struct InDoubtBranchView {
 }
 
 /// A shard that could not be queried.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UnreachableShard {
     /// Shard name.
     pub shard: String,
@@ -36,7 +37,7 @@ pub struct UnreachableShard {
 }
 
 /// The outcome of a distributed transaction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TransactionView {
     /// Global transaction id.
     pub transaction: String,

@@ -2,9 +2,10 @@
 
 use catalog::{Command, PrivilegeSet, Verifiers};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// A cluster user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UserView {
     /// User name.
     pub name: String,
@@ -13,7 +14,7 @@ pub struct UserView {
 }
 
 /// A user's privileges on one database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GrantView {
     /// Database name, or `*` for all databases.
     pub database: String,
@@ -22,7 +23,7 @@ pub struct GrantView {
 }
 
 /// An admin command that changes a user.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum UserCommand {
     /// Creates a user without privileges.

@@ -1,9 +1,10 @@
 //! Response type of `GET /v1/version`.
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The version and catalog epoch of the responding process.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionView {
     /// Software version.
     pub version: String,

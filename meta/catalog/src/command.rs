@@ -3,7 +3,7 @@
 mod apply;
 
 use crate::definition::TableDefinition;
-use crate::job::{Effect, Job, JobId, NewJob, ShardProgress};
+use crate::job::{Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::silence::Silence;
@@ -80,6 +80,22 @@ pub enum Command {
     AbandonJob {
         /// Job id.
         job: JobId,
+    },
+    /// Changes the owner or state of a DDL or import job.
+    Job {
+        /// Job id.
+        job: JobId,
+        /// The change.
+        transition: JobTransition,
+    },
+    /// Applies a command only if a DDL or import job still has this owner.
+    AsJobOwner {
+        /// Job id.
+        job: JobId,
+        /// The incarnation that believes it owns the job.
+        owner: u64,
+        /// The command to apply.
+        command: Box<Command>,
     },
     /// Starts a resharding job. Its id is the new catalog's `last_id`.
     StartReshard(NewReshard),
@@ -216,6 +232,15 @@ impl Rejected {
 }
 
 impl Command {
+    /// Returns true if the command completes a DDL or import job.
+    pub(crate) fn finishes_job(&self) -> bool {
+        match self {
+            Command::FinishJob { .. } => true,
+            Command::AsJobOwner { command, .. } => command.finishes_job(),
+            _ => false,
+        }
+    }
+
     /// Describes the command for the audit log. Returns `None` for internal job steps.
     pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
@@ -238,6 +263,8 @@ impl Command {
             }
             Command::DropRule { table } => format!("dropped the sharding rule for {table}"),
             Command::StartJob(new) => new.statement_text(),
+            Command::Job { job, transition } => transition.audit_text(*job),
+            Command::AsJobOwner { command, .. } => command.audit_text()?,
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
             Command::CreateUser { name, .. } => format!("created user {name}"),
             Command::SetPassword { name, .. } => format!("changed the password of user {name}"),

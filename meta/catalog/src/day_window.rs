@@ -54,10 +54,15 @@ impl fmt::Display for DayWindow {
     }
 }
 
-impl FromStr for DayWindow {
-    type Err = String;
+/// A string that is not a [`DayWindow`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a valid time window: use the form 22:00-06:00 (UTC), or always")]
+pub struct ParseDayWindowError(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for DayWindow {
+    type Err = ParseDayWindowError;
+
+    fn from_str(text: &str) -> Result<Self, ParseDayWindowError> {
         if text == "always" {
             return Ok(Self::default());
         }
@@ -70,17 +75,15 @@ impl FromStr for DayWindow {
         let ends = ends.and_then(|(from, to)| Some((minute(from)?, minute(to)?)));
         match ends {
             Some((from_min, to_min)) => Ok(Self { from_min, to_min }),
-            None => Err(format!(
-                "`{text}` is not a valid time window: use the form 22:00-06:00 (UTC), or always"
-            )),
+            None => Err(ParseDayWindowError(text.to_string())),
         }
     }
 }
 
 impl TryFrom<String> for DayWindow {
-    type Error = String;
+    type Error = ParseDayWindowError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, ParseDayWindowError> {
         text.parse()
     }
 }

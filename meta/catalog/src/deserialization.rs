@@ -1,5 +1,6 @@
 //! Deserializes a catalog. Tables are stored with the id of their table group, which is resolved here.
 
+use crate::Rejected;
 use crate::definition::TableDefinition;
 use crate::group::TableGroup;
 use crate::job::{Job, JobId};
@@ -49,9 +50,9 @@ pub(crate) struct StoredCatalog {
 }
 
 impl TryFrom<StoredCatalog> for Catalog {
-    type Error = String;
+    type Error = Rejected;
 
-    fn try_from(s: StoredCatalog) -> Result<Catalog, String> {
+    fn try_from(s: StoredCatalog) -> Result<Catalog, Rejected> {
         let groups = s.groups.into_iter().map(|g| (g.id, Arc::new(g)));
         let mut catalog = Catalog {
             epoch: s.epoch,
@@ -83,7 +84,7 @@ impl TryFrom<StoredCatalog> for Catalog {
                 None => drop(definitions.insert(table.definition.clone())),
             }
             let put = catalog.put_record(table);
-            put.map_err(|why| format!("table {name}: {why}"))?;
+            put.map_err(|why| Rejected::Invalid(format!("table {name}: {why}")))?;
         }
         Ok(catalog)
     }

@@ -154,6 +154,8 @@ mod tests {
             objects: vec![TableName::new("d", "t")],
             shards: vec![ShardId(2)],
             kind: NewJobKind::Ddl("TRUNCATE d.t".into()),
+            owner: 0,
+            origin: Default::default(),
         });
         assert!(c.apply(&ddl).is_err());
         let name = "old".to_string();

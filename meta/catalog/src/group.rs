@@ -4,14 +4,25 @@ mod compiled_function;
 
 pub use compiled_function::CompiledFunction;
 
-use crate::SameName;
 use crate::function::{
     BoundLiteral, Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition,
 };
 use crate::key::{KeyType, KeyValue};
 use crate::model::{GroupId, KeyColumn, ShardId};
+use crate::{Rejected, SameName};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+
+/// A validation message that says why a sharding function, key or key value is invalid.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidSharding(pub(crate) String);
+
+impl From<InvalidSharding> for Rejected {
+    fn from(e: InvalidSharding) -> Self {
+        Rejected::Invalid(e.0)
+    }
+}
 
 /// Id of a partition within its table group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -95,8 +106,8 @@ struct StoredGroup {
 }
 
 impl TryFrom<StoredGroup> for TableGroup {
-    type Error = String;
-    fn try_from(g: StoredGroup) -> Result<Self, String> {
+    type Error = InvalidSharding;
+    fn try_from(g: StoredGroup) -> Result<Self, InvalidSharding> {
         TableGroup::new(g.id, g.kind, g.key, g.partitions)
     }
 }
@@ -108,8 +119,8 @@ impl TableGroup {
         kind: FunctionKind,
         key: Vec<KeyType>,
         partitions: Vec<Partition>,
-    ) -> Result<TableGroup, String> {
-        let compiled = CompiledFunction::new(kind, &key, &partitions)?;
+    ) -> Result<TableGroup, InvalidSharding> {
+        let compiled = CompiledFunction::new(kind, &key, &partitions).map_err(InvalidSharding)?;
         let mut shards: Vec<_> = partitions.iter().map(|p| p.shard).collect();
         shards.sort_unstable();
         shards.dedup();
@@ -128,7 +139,7 @@ impl TableGroup {
         id: GroupId,
         function: &Function,
         key: &[KeyColumn],
-    ) -> Result<TableGroup, String> {
+    ) -> Result<TableGroup, InvalidSharding> {
         let key = key.iter().map(|k| k.kind.widest()).collect();
         TableGroup::new(id, function.kind(), key, partitions(function))
     }
@@ -254,17 +265,21 @@ fn serialize_id<S: serde::Serializer>(group: &Arc<TableGroup>, s: S) -> Result<S
 
 impl Sharding {
     /// Builds a sharding with a new table group for `function`.
-    pub fn new(key: Vec<KeyColumn>, function: Function, group: GroupId) -> Result<Self, String> {
+    pub fn new(
+        key: Vec<KeyColumn>,
+        function: Function,
+        group: GroupId,
+    ) -> Result<Self, InvalidSharding> {
         let group = TableGroup::of_function(group, &function, &key)?;
         let group = Arc::new(group);
         Ok(Self { key, group })
     }
 
     /// Builds a sharding in an existing group. Fails unless the key types hash and compare like the group's.
-    pub fn in_group(key: Vec<KeyColumn>, group: Arc<TableGroup>) -> Result<Self, String> {
+    pub fn in_group(key: Vec<KeyColumn>, group: Arc<TableGroup>) -> Result<Self, InvalidSharding> {
         let widest = key.iter().map(|k| k.kind.widest());
         if !widest.eq(group.key.iter().cloned()) {
-            return Err("the sharding key types differ".to_string());
+            return Err(InvalidSharding("the sharding key types differ".into()));
         }
         Ok(Self { key, group })
     }

@@ -9,12 +9,13 @@ use crate::command::Rejected;
 use crate::state::{ChangeResult, State};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use utoipa::ToSchema;
 
 /// The largest proxy number. 0 means no number.
 pub const NUMBER_MAX: u16 = 1_023;
 
 /// The endpoint at which other proxies reach a proxy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PeerPort {
     /// Host and port.
     pub address: String,

@@ -1,9 +1,15 @@
 //! DDL and import jobs: catalog changes that take several steps and track their progress per shard.
 
+mod ownership;
+
+pub use ownership::{JobLease, JobState, JobTransition, JobType};
+
 use crate::model::{ShardId, Table, TableName};
 use crate::record::TableRecord;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 /// Job id, never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,6 +26,25 @@ pub struct NewJob {
     pub shards: Vec<ShardId>,
     /// The kind of job.
     pub kind: NewJobKind,
+    /// The incarnation of the proxy that starts the job; 0 if it is not registered yet.
+    #[serde(default)]
+    pub owner: u64,
+    /// What another proxy needs to continue the job.
+    #[serde(default)]
+    pub origin: Arc<JobOrigin>,
+}
+
+/// The request that started a job, as far as another proxy needs it to continue the job.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobOrigin {
+    /// The user who started the job. A DDL job continues with this user's privileges.
+    pub user: String,
+    /// The statement that resumes a DDL job; `None` if it depends on session state that is not recorded.
+    pub statement: Option<String>,
+    /// The session variables that differ from their defaults, as SQL values by name.
+    pub settings: BTreeMap<String, String>,
+    /// True if the job may continue after a takeover without an operator's confirmation.
+    pub is_automatic: bool,
 }
 
 /// The kind of a new job.
@@ -42,6 +67,12 @@ pub struct Job {
     pub objects: Vec<TableName>,
     /// The kind of job and its progress.
     pub kind: JobKind,
+    /// The incarnation of the proxy that runs the job; 0 if it was not registered.
+    pub owner: u64,
+    /// What the owner does with the job.
+    pub state: JobState,
+    /// What another proxy needs to continue the job.
+    pub origin: Arc<JobOrigin>,
 }
 
 /// The kind of a job, with its progress.
@@ -137,6 +168,9 @@ impl NewJob {
             database: self.database,
             objects: self.objects,
             kind,
+            owner: self.owner,
+            state: JobState::Foreground,
+            origin: self.origin,
         }
     }
 
@@ -158,6 +192,19 @@ impl Job {
     /// Returns true if the job locks the table or its database.
     pub fn works_on(&self, table: &TableName) -> bool {
         self.objects.iter().any(|o| o.covers(table))
+    }
+
+    /// Returns the shards that have applied the DDL statement or, with `or_in_doubt`, may have.
+    pub fn changed_shards(&self, or_in_doubt: bool) -> Vec<ShardId> {
+        let JobKind::Ddl(ddl) = &self.kind else {
+            return Vec::new();
+        };
+        let changed = ddl.shards.iter().filter(|(_, progress)| match progress {
+            ShardProgress::Done => true,
+            ShardProgress::Sent { .. } => or_in_doubt,
+            ShardProgress::Pending | ShardProgress::Failed(_) => false,
+        });
+        changed.map(|(shard, _)| *shard).collect()
     }
 
     /// Returns true if the job has completed on every shard.

@@ -1,59 +1,86 @@
-//! History of resharding jobs: who started each job, and when it started, cut over and ended.
+//! History of jobs: who started each job, when it started and ended, and its outcome.
 
-use crate::job::JobId;
+use crate::job::{JobId, JobState, JobType};
 use crate::model::Catalog;
 use crate::reshard::{Reshard, ReshardProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
+use utoipa::ToSchema;
 
-/// Maximum number of jobs in the history, including running ones.
+/// Maximum number of finished jobs of each type in the history.
 const HISTORY_MAX: usize = 500;
+/// Maximum length of a description or an error in the history, in characters.
+const TEXT_CHARS_MAX: usize = 1_000;
 
-/// The outcome of a resharding job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The outcome of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum ReshardOutcome {
-    /// The job cut over to the new placement.
+pub enum JobOutcome {
+    /// The job was carried out.
     Completed,
-    /// The job cut over and was then rolled back.
+    /// A resharding job cut over and was then rolled back.
     RolledBack,
-    /// The job was cancelled before its cutover.
+    /// The job was cancelled.
     Cancelled,
+    /// The job ended with an error and left nothing changed.
+    Failed,
 }
 
-impl ReshardOutcome {
+impl JobOutcome {
     /// Returns the outcome as text.
     pub fn name(self) -> &'static str {
         match self {
-            ReshardOutcome::Completed => "completed",
-            ReshardOutcome::RolledBack => "rolled back",
-            ReshardOutcome::Cancelled => "cancelled",
+            JobOutcome::Completed => "completed",
+            JobOutcome::RolledBack => "rolled back",
+            JobOutcome::Cancelled => "cancelled",
+            JobOutcome::Failed => "failed",
         }
     }
 }
 
-/// The history entry of a resharding job. Times are Unix milliseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReshardRecord {
+/// The history entry of a job. Times are Unix milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct JobRecord {
     /// Job id.
+    #[schema(value_type = u64)]
     pub job: JobId,
+    /// Job type.
+    #[schema(value_type = String)]
+    pub job_type: JobType,
     /// Description of the job.
     pub text: String,
     /// The user who started the job.
     pub who: String,
     /// Start time.
     pub started_at_ms: u64,
-    /// Time of the first cutover.
+    /// Time of the first cutover of a resharding job.
     pub cutover_at_ms: Option<u64>,
     /// End time and outcome; `None` while the job is running.
-    pub ended: Option<(u64, ReshardOutcome)>,
+    pub ended: Option<(u64, JobOutcome)>,
     /// Number of rows copied.
     pub rows: u64,
     /// How long statements were buffered during the cutover, in milliseconds.
     pub pause_ms: Option<u64>,
+    /// The last error of a DDL or import job; empty if there was none.
+    pub error: String,
 }
 
-impl ReshardRecord {
+impl JobRecord {
+    fn new(job: JobId, job_type: JobType, text: &str, (who, at_ms): (&str, u64)) -> Self {
+        Self {
+            job,
+            job_type,
+            text: shortened(text),
+            who: who.to_string(),
+            started_at_ms: at_ms,
+            cutover_at_ms: None,
+            ended: None,
+            rows: 0,
+            pause_ms: None,
+            error: String::new(),
+        }
+    }
+
     fn record_cutover(&mut self, now: &Reshard, at_ms: u64) {
         if now.phase.is_cut_over() && self.cutover_at_ms.is_none() {
             self.cutover_at_ms = Some(at_ms);
@@ -68,50 +95,111 @@ impl ReshardRecord {
     }
 }
 
-/// Updates the history with the difference between the catalogs before and after a change.
-pub(crate) fn update_history(
-    history: &mut VecDeque<ReshardRecord>,
-    (before, catalog): (&Catalog, &Catalog),
-    progress: &BTreeMap<JobId, ReshardProgress>,
-    (who, at_ms): (&str, u64),
-) {
-    for (id, now) in &catalog.reshards {
-        if !before.reshards.contains_key(id) {
-            history.push_back(ReshardRecord {
-                job: *id,
-                text: now.spec.text.clone(),
-                who: who.to_string(),
-                started_at_ms: at_ms,
-                cutover_at_ms: None,
-                ended: None,
-                rows: 0,
-                pause_ms: None,
-            });
+/// Recent jobs, including unfinished ones, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobHistory(VecDeque<JobRecord>);
+
+fn shortened(text: &str) -> String {
+    text.chars().take(TEXT_CHARS_MAX).collect()
+}
+
+impl JobHistory {
+    /// Returns all records, oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &JobRecord> {
+        self.0.iter()
+    }
+
+    /// Returns the records of one type of job, oldest first.
+    pub fn of_type(&self, job_type: JobType) -> impl DoubleEndedIterator<Item = &JobRecord> {
+        self.iter().filter(move |r| r.job_type == job_type)
+    }
+
+    fn record_mut(&mut self, job: JobId) -> Option<&mut JobRecord> {
+        self.0.iter_mut().rev().find(|r| r.job == job)
+    }
+
+    pub(crate) fn record_error(&mut self, job: JobId, error: &str) {
+        if let Some(record) = self.record_mut(job) {
+            record.error = shortened(error);
         }
-        if let Some(record) = history.iter_mut().rev().find(|r| r.job == *id) {
-            record.record_cutover(now, at_ms);
-            if let Some(progress) = progress.get(id) {
-                record.record_progress(progress);
+    }
+
+    /// Records the DDL and import jobs that a change started or ended. `completes` is true if the change
+    /// completes a job.
+    pub(crate) fn record_jobs(
+        &mut self,
+        (before, now): (&Catalog, &Catalog),
+        completes: bool,
+        (who, at_ms): (&str, u64),
+    ) {
+        for lease in now
+            .job_leases()
+            .filter(|l| !before.jobs.contains_key(&l.id))
+        {
+            if let Some(job) = now.jobs.get(&lease.id) {
+                let text = job.statement_text();
+                self.push(JobRecord::new(job.id, lease.job_type, &text, (who, at_ms)));
+            }
+        }
+        for job in before
+            .jobs
+            .values()
+            .filter(|j| !now.jobs.contains_key(&j.id))
+        {
+            let outcome = match job.state {
+                _ if completes => JobOutcome::Completed,
+                JobState::Paused | JobState::Cancelling { .. } => JobOutcome::Cancelled,
+                JobState::Foreground | JobState::Background => JobOutcome::Failed,
+            };
+            if let Some(record) = self.record_mut(job.id) {
+                record.ended = Some((at_ms, outcome));
+                if completes {
+                    record.error.clear();
+                }
             }
         }
     }
-    for (id, last) in &before.reshards {
-        let is_over = !catalog.reshards.contains_key(id);
-        let known = history.iter_mut().rev().find(|r| r.job == *id);
-        let Some(record) = known.filter(|_| is_over) else {
-            continue;
-        };
-        if let Some(progress) = progress.get(id) {
-            record.record_progress(progress);
+
+    /// Records the resharding jobs that a change started, advanced or ended.
+    pub(crate) fn record_reshards(
+        &mut self,
+        (before, now): (&Catalog, &Catalog),
+        progress: &BTreeMap<JobId, ReshardProgress>,
+        (who, at_ms): (&str, u64),
+    ) {
+        for (id, reshard) in &now.reshards {
+            if !before.reshards.contains_key(id) {
+                let text = &reshard.spec.text;
+                self.push(JobRecord::new(*id, JobType::Reshard, text, (who, at_ms)));
+            }
+            if let Some(record) = self.record_mut(*id) {
+                record.record_cutover(reshard, at_ms);
+            }
         }
-        let outcome = match (last.phase.is_cut_over(), record.cutover_at_ms) {
-            (true, _) => ReshardOutcome::Completed,
-            (false, Some(_)) => ReshardOutcome::RolledBack,
-            (false, None) => ReshardOutcome::Cancelled,
-        };
-        record.ended = Some((at_ms, outcome));
+        for (id, last) in &before.reshards {
+            let Some(record) = self.record_mut(*id) else {
+                continue;
+            };
+            if let Some(progress) = progress.get(id) {
+                record.record_progress(progress);
+            }
+            let outcome = match (last.phase.is_cut_over(), record.cutover_at_ms) {
+                (true, _) => JobOutcome::Completed,
+                (false, Some(_)) => JobOutcome::RolledBack,
+                (false, None) => JobOutcome::Cancelled,
+            };
+            record.ended = (!now.reshards.contains_key(id)).then_some((at_ms, outcome));
+        }
     }
-    while history.len() > HISTORY_MAX {
-        history.pop_front();
+
+    /// Adds a record. The limit is per type, so that a large schema does not evict the resharding history.
+    fn push(&mut self, record: JobRecord) {
+        let is_evictable = |r: &JobRecord| r.job_type == record.job_type && r.ended.is_some();
+        if self.0.iter().filter(|r| is_evictable(r)).count() >= HISTORY_MAX
+            && let Some(oldest) = self.0.iter().position(is_evictable)
+        {
+            self.0.remove(oldest);
+        }
+        self.0.push_back(record);
     }
 }

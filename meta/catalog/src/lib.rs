@@ -38,9 +38,12 @@ pub use day_window::DayWindow;
 pub use definition::TableDefinition;
 pub use effective_privileges::EffectivePrivileges;
 pub use function::{BoundLiteral, Function, FunctionKind, NoPartition, RangeBound};
-pub use group::{Partition, PartitionId, Sharding, TableGroup};
+pub use group::{InvalidSharding, Partition, PartitionId, Sharding, TableGroup};
 pub use incarnation::{Fence, Incarnation, PeerPort, Registration};
-pub use job::{Job, JobId, JobKind, NewJob, NewJobKind, ShardProgress};
+pub use job::{
+    Job, JobId, JobKind, JobLease, JobOrigin, JobState, JobTransition, JobType, NewJob, NewJobKind,
+    ShardProgress,
+};
 pub use key::{KeyType, KeyUsage, KeyValue, Unroutable};
 pub use model::{
     AutoIncrement, Catalog, Database, GroupId, KeyColumn, PendingRule, Placement, ShardId, Table,

@@ -2,6 +2,7 @@
 //!
 //! Proposals include the function, because the group may not exist yet. A stored catalog has only the id.
 
+use crate::Rejected;
 use crate::definition::TableDefinition;
 use crate::function::Function;
 use crate::group::{Sharding, TableGroup};
@@ -94,7 +95,7 @@ impl From<&Table> for TableRecord {
 impl Catalog {
     /// Adds or replaces a table. Ids that are 0 are allocated, the table's before the group's; replaying a
     /// log depends on this order.
-    pub(crate) fn put_record(&mut self, record: TableRecord) -> Result<(), String> {
+    pub(crate) fn put_record(&mut self, record: TableRecord) -> Result<(), Rejected> {
         let id = match record.id {
             TableId(0) => TableId(self.next_id()),
             known => known,
@@ -122,7 +123,7 @@ impl Catalog {
 
     /// Resolves a sharding to the group that it names or to one with the same placement, and builds a new
     /// group if there is none.
-    fn sharding(&mut self, record: ShardingRecord) -> Result<Sharding, String> {
+    fn sharding(&mut self, record: ShardingRecord) -> Result<Sharding, Rejected> {
         let ShardingRecord {
             key,
             function,
@@ -131,20 +132,21 @@ impl Catalog {
         if let Some(known) = self.groups.get(&group) {
             if function.is_some_and(|f| f != known.function()) {
                 let id = group.0;
-                return Err(format!(
+                return Err(Rejected::Invalid(format!(
                     "the sharding function of table group {id} has changed"
-                ));
+                )));
             }
-            return Sharding::in_group(key, known.clone());
+            return Ok(Sharding::in_group(key, known.clone())?);
         }
-        let function = function.ok_or_else(|| format!("table group {} does not exist", group.0))?;
+        let function = function
+            .ok_or_else(|| Rejected::Invalid(format!("table group {} does not exist", group.0)))?;
         let mut new = TableGroup::of_function(group, &function, &key)?;
         if group == GroupId(0) {
             if let Some(same_placement) = self.groups.values().find(|g| g.is_placed_like(&new)) {
-                return Sharding::in_group(key, same_placement.clone());
+                return Ok(Sharding::in_group(key, same_placement.clone())?);
             }
             new.id = GroupId(self.next_id());
         }
-        Sharding::in_group(key, Arc::new(new))
+        Ok(Sharding::in_group(key, Arc::new(new))?)
     }
 }

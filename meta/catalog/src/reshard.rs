@@ -106,7 +106,7 @@ impl NewReshard {
 }
 
 /// The state that a resharding job works toward.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
     /// Backfill and catch up, then wait for the command to cut over.
@@ -120,7 +120,7 @@ pub enum Goal {
 }
 
 /// Throttling and timeouts of a resharding job.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ReshardLimits {
     /// Suspends backfill and cutover. Catch-up continues.
     pub paused: bool,
@@ -146,6 +146,7 @@ pub struct ReshardLimits {
     pub transaction_s_max: u32,
     /// The daily window for backfill and cutover. Catch-up runs at all times.
     #[serde(default, skip_serializing_if = "DayWindow::is_always")]
+    #[schema(value_type = String)]
     pub between: DayWindow,
 }
 
@@ -304,7 +305,7 @@ pub struct ReshardProgress {
 }
 
 /// The progress of one table.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TableProgress {
     /// Table name.
     pub name: String,
@@ -343,7 +344,7 @@ impl Catalog {
             }
             // An invalid placement must fail now, not during the cutover while statements are buffered.
             let mut trial = self.clone();
-            trial.place(t, true).map_err(Rejected::Invalid)?;
+            trial.place(t, true)?;
         }
         self.last_id += 1;
         let reshard = Reshard {
@@ -357,25 +358,27 @@ impl Catalog {
     }
 
     /// Returns the catalog as it would be after all the given moves.
-    pub fn after_moves(&self, moved: &[TableMove]) -> Result<Catalog, String> {
+    pub fn after_moves(&self, moved: &[TableMove]) -> Result<Catalog, Rejected> {
         let mut next = self.clone();
         moved.iter().try_for_each(|m| next.place(m, true))?;
         Ok(next)
     }
 
     /// Returns a table's placement after the cutover if `after` is true, else before it.
-    pub fn placement_of(&self, moved: &TableMove, after: bool) -> Result<Placement, String> {
+    pub fn placement_of(&self, moved: &TableMove, after: bool) -> Result<Placement, Rejected> {
         let mut trial = self.clone();
         trial.place(moved, after)?;
         let table = trial.tables.get(&moved.name);
-        let table = table.ok_or_else(|| format!("table {} does not exist", moved.name))?;
+        let table = table
+            .ok_or_else(|| Rejected::Invalid(format!("table {} does not exist", moved.name)))?;
         Ok(table.placement.clone())
     }
 
     /// Applies a table's placement after the cutover if `after` is true, else the one before it.
-    fn place(&mut self, moved: &TableMove, after: bool) -> Result<(), String> {
+    fn place(&mut self, moved: &TableMove, after: bool) -> Result<(), Rejected> {
         let known = self.tables.get(&moved.name);
-        let known = known.ok_or_else(|| format!("table {} does not exist", moved.name))?;
+        let known = known
+            .ok_or_else(|| Rejected::Invalid(format!("table {} does not exist", moved.name)))?;
         let mut record = TableRecord::from(&**known);
         record.placement = match after {
             true => moved.after.clone(),
@@ -529,7 +532,7 @@ impl Catalog {
             if moved.before == moved.after {
                 continue;
             }
-            self.place(moved, after).map_err(Rejected::Invalid)?;
+            self.place(moved, after)?;
             if let Some(table) = self.tables.get(&moved.name) {
                 let (id, epoch) = (table.id, self.epoch);
                 Arc::make_mut(&mut self.moved).insert(id, epoch);

@@ -1,5 +1,7 @@
 //! Cluster-wide settings, with their defaults, valid ranges and descriptions.
 
+use crate::Rejected;
+
 /// The type and valid values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
@@ -66,16 +68,16 @@ pub fn find(name: &str) -> Option<&'static Setting> {
 
 impl Setting {
     /// Validates a value. The error states the valid range.
-    pub fn check(&self, value: &str) -> Result<(), String> {
+    pub fn check(&self, value: &str) -> Result<(), Rejected> {
         let SettingKind::Integer { min, max } = self.kind;
         let fits = |n: u64| (min..=max).contains(&n);
         if value.parse().is_ok_and(fits) {
             return Ok(());
         }
-        Err(format!(
+        Err(Rejected::Invalid(format!(
             "{} must be an integer from {min} to {max}, not {value}",
             self.name
-        ))
+        )))
     }
 
     /// Returns the valid range as text.

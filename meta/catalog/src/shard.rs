@@ -1,5 +1,6 @@
 //! Shards and their server instances.
 
+use crate::Rejected;
 use crate::model::ShardId;
 use serde::{Deserialize, Serialize};
 
@@ -114,9 +115,9 @@ struct StoredShard {
 }
 
 impl TryFrom<StoredShard> for Shard {
-    type Error = String;
+    type Error = Rejected;
 
-    fn try_from(s: StoredShard) -> Result<Shard, String> {
+    fn try_from(s: StoredShard) -> Result<Shard, Rejected> {
         let mut instances = s.instances;
         // The sort is stable, so replicas keep their order.
         instances.sort_by_key(|i| i.role != Role::Primary);
@@ -128,7 +129,10 @@ impl TryFrom<StoredShard> for Shard {
                 term: s.term,
                 instances,
             }),
-            n => Err(format!("shard {} has {n} primaries instead of one", s.name)),
+            n => Err(Rejected::Invalid(format!(
+                "shard {} has {n} primaries instead of one",
+                s.name
+            ))),
         }
     }
 }

@@ -5,8 +5,7 @@ use crate::command::{Command, Rejected};
 use crate::incarnation::is_none;
 pub use crate::incarnation::{Fence, Incarnation, Registration};
 use crate::job::{Effect, JobId};
-use crate::job_history;
-use crate::job_history::ReshardRecord;
+use crate::job_history::JobHistory;
 use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
 use crate::reshard::ReshardProgress;
@@ -14,6 +13,7 @@ use crate::settings;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
+use utoipa::ToSchema;
 
 /// Maximum number of audit records. The oldest are dropped.
 pub(crate) const AUDIT_MAX: usize = 10_000;
@@ -98,6 +98,13 @@ pub enum Change {
         /// The current progress.
         progress: ReshardProgress,
     },
+    /// Records the last error of a DDL or import job in the history.
+    ReportJobError {
+        /// Job id.
+        job: JobId,
+        /// The error message.
+        error: String,
+    },
     /// Changes a cluster setting.
     Set {
         /// Setting name.
@@ -108,7 +115,7 @@ pub enum Change {
 }
 
 /// An entry of the audit log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct AuditRecord {
     /// Sequence number of the change, starting at 1.
     pub number: u64,
@@ -123,7 +130,7 @@ pub struct AuditRecord {
 }
 
 /// The result of applying a proposal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum ChangeResult {
     /// The change was applied.
     Done {
@@ -131,6 +138,7 @@ pub enum ChangeResult {
         epoch: u64,
     },
     /// The leased AUTO_INCREMENT values.
+    #[schema(value_type = Object)]
     Ids(Range<u64>),
     /// A proxy without a peer port was registered under this incarnation. It has no proxy number.
     Incarnation(u64),
@@ -145,6 +153,7 @@ pub enum ChangeResult {
         epoch: u64,
     },
     /// The change was rejected, and the state is unchanged.
+    #[schema(value_type = Object)]
     Rejected(Rejected),
 }
 
@@ -182,9 +191,8 @@ pub struct State {
     /// The progress of running resharding jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, ReshardProgress>,
-    /// Recent resharding jobs, including running ones, oldest first.
-    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
-    pub reshard_history: VecDeque<ReshardRecord>,
+    /// Recent jobs, including unfinished ones.
+    pub job_history: JobHistory,
     /// Number of changes applied so far.
     pub changes: u64,
     /// The audit log, oldest first.
@@ -234,12 +242,7 @@ impl State {
         (who, at_ms): (&str, u64),
     ) -> Result<ChangeResult, Rejected> {
         match change {
-            Change::Catalog(command) => {
-                let next = self.catalog.apply(command)?;
-                let (past, catalogs) = (&mut self.reshard_history, (&self.catalog, &next));
-                job_history::update_history(past, catalogs, &self.reshards, (who, at_ms));
-                self.catalog = next;
-            }
+            Change::Catalog(command) => self.change_catalog(command, (who, at_ms))?,
             Change::LeaseIds {
                 table,
                 at_least,
@@ -270,12 +273,13 @@ impl State {
             Change::FinishImport { job, table, next } => {
                 let name = table.name.clone();
                 let (job, effect) = (*job, Effect::PutTable(table.clone()));
-                self.catalog = self.catalog.apply(&Command::FinishJob { job, effect })?;
+                self.change_catalog(&Command::FinishJob { job, effect }, (who, at_ms))?;
                 if let (Some(next), Some(imported)) = (next, self.catalog.tables.get(&name)) {
                     self.sequences.insert(imported.id.0, *next);
                 }
             }
             Change::ResolveTransaction { .. } => {}
+            Change::ReportJobError { job, error } => self.job_history.record_error(*job, error),
             Change::ReportReshardProgress { job, progress } => {
                 let running = &self.catalog.reshards;
                 self.reshards.retain(|id, _| running.contains_key(id));
@@ -289,7 +293,7 @@ impl State {
                 match value {
                     None => drop(self.settings.remove(name)),
                     Some(v) => {
-                        setting.check(v).map_err(Rejected::Invalid)?;
+                        setting.check(v)?;
                         self.settings.insert(name.clone(), v.clone());
                     }
                 }
@@ -298,6 +302,21 @@ impl State {
         Ok(ChangeResult::Done {
             epoch: self.catalog.epoch,
         })
+    }
+
+    fn change_catalog(&mut self, command: &Command, by: (&str, u64)) -> Result<(), Rejected> {
+        if let Some(owner) = command.replaced_owner()
+            && self.incarnations.contains_key(&owner)
+        {
+            let why = format!("the job's owner, incarnation {owner}, is still registered");
+            return Err(Rejected::Invalid(why));
+        }
+        let next = self.catalog.apply(command)?;
+        let (history, catalogs) = (&mut self.job_history, (&self.catalog, &next));
+        history.record_jobs(catalogs, command.finishes_job(), by);
+        history.record_reshards(catalogs, &self.reshards, by);
+        self.catalog = next;
+        Ok(())
     }
 
     fn raise_sequence(&mut self, table: TableId, next: u64) -> Result<(), Rejected> {
@@ -355,7 +374,7 @@ impl Change {
                 let how = if *keep { "kept" } else { "undone" };
                 format!("resolved transaction {transaction} manually: {how}")
             }
-            Change::ReportReshardProgress { .. } => return None,
+            Change::ReportReshardProgress { .. } | Change::ReportJobError { .. } => return None,
             Change::Set { name, value } => match value {
                 Some(v) => format!("set {name} = {v}"),
                 None => format!("reset {name} to its default"),

@@ -3,16 +3,18 @@
 use crate::command::Rejected;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
 /// The database name that stands for all databases in a grant.
 pub const EVERYWHERE: &str = "*";
 
 /// Validates a database name. The error explains why it is not allowed.
-pub fn check_database(name: &str) -> Result<(), String> {
-    match name == EVERYWHERE {
-        true => Err("* is reserved for privileges on all databases".to_string()),
-        false => Ok(()),
+pub fn check_database(name: &str) -> Result<(), Rejected> {
+    if name == EVERYWHERE {
+        let why = "* is reserved for privileges on all databases";
+        return Err(Rejected::Invalid(why.into()));
     }
+    Ok(())
 }
 
 /// The virtual database whose tables expose the proxies' state. A user who may read it sees the sessions and
@@ -28,7 +30,7 @@ const VERIFIER_BYTES_MAX: usize = 256;
 
 /// The hashes that a password is verified against: `*HEX` for mysql_native_password and
 /// `$5$rounds=...$salt$hash` for caching_sha2_password. The password itself is never stored.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 pub struct Verifiers(pub Vec<String>);
 
@@ -40,7 +42,7 @@ impl std::fmt::Debug for Verifiers {
 
 impl Verifiers {
     /// Validates the number and format of the verifiers.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), Rejected> {
         let native = |v: &str| {
             let hex = v.strip_prefix('*').unwrap_or_default();
             hex.len() == 40 && hex.bytes().all(|b| b.is_ascii_hexdigit())
@@ -50,22 +52,20 @@ impl Verifiers {
         if fine && (1..=VERIFIERS_MAX).contains(&self.0.len()) {
             return Ok(());
         }
-        Err(
-            "the password must be given as the hash that `shardwright hash-password` prints"
-                .to_string(),
-        )
+        let why = "the password must be given as the hash that `shardwright hash-password` prints";
+        Err(Rejected::Invalid(why.into()))
     }
 }
 
 /// Validates a user name.
-pub fn check_name(name: &str) -> Result<(), String> {
+pub fn check_name(name: &str) -> Result<(), Rejected> {
     let count = name.chars().count();
     if (1..=NAME_CHARS_MAX).contains(&count) && !name.chars().any(char::is_control) {
         return Ok(());
     }
-    Err(format!(
+    Err(Rejected::Invalid(format!(
         "a user name must have 1 to {NAME_CHARS_MAX} characters and no control characters"
-    ))
+    )))
 }
 
 /// A privilege on a database.
@@ -107,8 +107,9 @@ impl Privilege {
 }
 
 /// A set of privileges. Its text form is a list such as `read,write`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(try_from = "String", into = "String")]
+#[schema(value_type = String)]
 pub struct PrivilegeSet(u8);
 
 impl PrivilegeSet {
@@ -159,15 +160,18 @@ impl std::fmt::Display for PrivilegeSet {
     }
 }
 
+/// A word in a privilege list that names no [`Privilege`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not a privilege; use read, write, ddl or admin")]
+pub struct UnknownPrivilege(String);
+
 impl std::str::FromStr for PrivilegeSet {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
+    type Err = UnknownPrivilege;
+    fn from_str(text: &str) -> Result<Self, UnknownPrivilege> {
         let mut out = PrivilegeSet::default();
         for word in text.split(',').map(str::trim) {
             let privilege = Privilege::ALL.iter().find(|r| r.name() == word);
-            let privilege = privilege.ok_or_else(|| {
-                format!("{word:?} is not a privilege; use read, write, ddl or admin")
-            })?;
+            let privilege = privilege.ok_or_else(|| UnknownPrivilege(word.to_string()))?;
             out.0 |= privilege.bit();
         }
         Ok(out)
@@ -175,8 +179,8 @@ impl std::str::FromStr for PrivilegeSet {
 }
 
 impl TryFrom<String> for PrivilegeSet {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
+    type Error = UnknownPrivilege;
+    fn try_from(text: String) -> Result<Self, UnknownPrivilege> {
         text.parse()
     }
 }

@@ -72,9 +72,17 @@ fn cause(e: &dyn std::error::Error) -> String {
     e.to_string()
 }
 
+/// The HTTP client cannot be built, for example because its TLS configuration is unusable.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", cause(.0))]
+pub struct HttpSetupError(reqwest::Error);
+
 impl Http {
     /// Builds a client that sends `token`, over TLS if `tls` is given.
-    pub fn new(token: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, String> {
+    pub fn new(
+        token: &str,
+        tls: Option<Arc<rustls::ClientConfig>>,
+    ) -> Result<Self, HttpSetupError> {
         // The provider is process-wide. A second call only reports that it is already installed.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
@@ -92,7 +100,7 @@ impl Http {
             "http"
         };
         Ok(Self {
-            client: builder.build().map_err(|e| cause(&e))?,
+            client: builder.build().map_err(HttpSetupError)?,
             token: token.into(),
             scheme,
             user: None,

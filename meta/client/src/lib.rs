@@ -4,6 +4,7 @@
 //! path: a proxy plans against its local snapshot of the catalog.
 
 pub mod cache;
+pub mod clock;
 pub mod http;
 mod precondition;
 pub mod protocol;
@@ -22,12 +23,14 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
+use utoipa::ToSchema;
 
 /// An error of a request to the metadata service.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize, ToSchema)]
 pub enum MetaError {
     /// The change was rejected by the state machine.
     #[error(transparent)]
+    #[schema(value_type = Object)]
     Rejected(#[from] Rejected),
     /// The service is unreachable or could not store the change. The change was not applied.
     #[error("the metadata service cannot store the change: {0}")]

@@ -2,6 +2,7 @@
 
 use catalog::{Catalog, Command, PeerPort};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Maximum time that a node holds a long poll for catalog updates.
 pub const LONG_POLL_MS_MAX: u64 = 30_000;
@@ -42,7 +43,7 @@ pub enum RenewReply {
 }
 
 /// The Raft role of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
     /// Orders and commits changes.
@@ -64,7 +65,7 @@ impl std::fmt::Display for MemberRole {
 }
 
 /// A node of the service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberView {
     /// Node id.
     pub id: u64,
@@ -77,7 +78,7 @@ pub struct MemberView {
 }
 
 /// The state of the Raft cluster as one node sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterView {
     /// Id of the responding node.
     pub node: u64,
@@ -94,7 +95,7 @@ pub struct ClusterView {
 }
 
 /// A change of the Raft membership.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberChange {
     /// Adds a node as a learner and replicates the state to it.
@@ -117,7 +118,7 @@ pub enum MemberChange {
 }
 
 /// A registered proxy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProxyView {
     /// The proxy's incarnation.
     pub incarnation: u64,

@@ -100,7 +100,8 @@ impl RemoteMeta {
     /// Fetches the catalog from any node, or from the cache with a warning, and starts the tasks that watch
     /// it and renew the lease.
     pub async fn start(config: RemoteConfig) -> Result<Self, MetaError> {
-        let http = Http::new(&config.token, config.tls.clone()).map_err(MetaError::Unavailable)?;
+        let http = Http::new(&config.token, config.tls.clone())
+            .map_err(|e| MetaError::Unavailable(e.to_string()))?;
         let remote = Self(Arc::new(Inner {
             http,
             preferred: AtomicUsize::new(0),

@@ -1,17 +1,11 @@
 //! Builds proposals with unique request ids, so that a retried request is applied only once.
 
 use crate::MetaError;
+use crate::clock::now_ms;
 use catalog::{Change, ChangeResult, Proposal};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Length of a request id, in bytes.
 const REQUEST_BYTES: usize = 16;
-
-/// Returns the current Unix time in milliseconds, for display.
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |d| d.as_millis() as u64)
-}
 
 /// Builds a proposal with a new request id.
 pub fn proposal(

@@ -16,7 +16,7 @@ pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES};
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
-pub use log::{LogFilterRequest, LogFilterResult};
+pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest};
 

@@ -37,6 +37,17 @@ impl Default for PeersConfig {
     }
 }
 
+/// An invalid setting in `[peers]`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PeersConfigError {
+    /// The named limit is 0.
+    #[error("peers.{0} must be at least 1")]
+    Zero(&'static str),
+    /// The advertised address has no port.
+    #[error("peers.advertise = {0}: expected host and port, such as proxy-1:3308")]
+    Advertise(String),
+}
+
 impl PeersConfig {
     pub(crate) fn call_timeout(&self) -> Duration {
         Duration::from_millis(self.call_timeout_ms)
@@ -47,7 +58,7 @@ impl PeersConfig {
     }
 
     /// Validates the settings; the error names the offending key.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), PeersConfigError> {
         let positive = [
             ("call_timeout_ms", self.call_timeout_ms),
             ("catalog_sync_timeout_ms", self.catalog_sync_timeout_ms),
@@ -55,12 +66,10 @@ impl PeersConfig {
             ("calls_max", self.calls_max as u64),
         ];
         if let Some((name, _)) = positive.iter().find(|(_, n)| *n == 0) {
-            return Err(format!("peers.{name} must be at least 1"));
+            return Err(PeersConfigError::Zero(name));
         }
         match &self.advertise {
-            Some(a) if !has_port(a) => Err(format!(
-                "peers.advertise = {a}: expected host and port, such as proxy-1:3308"
-            )),
+            Some(a) if !has_port(a) => Err(PeersConfigError::Advertise(a.clone())),
             _ => Ok(()),
         }
     }
@@ -90,6 +99,6 @@ mod tests {
             calls_max: 0,
             ..Default::default()
         };
-        assert!(none.check().unwrap_err().contains("peers.calls_max"));
+        assert_eq!(none.check(), Err(PeersConfigError::Zero("calls_max")));
     }
 }

@@ -1,6 +1,7 @@
 //! A proxy's identity toward its peers: a key pair generated at each start and held only in memory. Only the
 //! SHA-256 of the certificate, which is not secret, is registered.
 
+use crate::port::PeerPortError;
 use aws_lc_rs::digest::{SHA256, digest};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -24,9 +25,8 @@ impl std::fmt::Debug for Identity {
 
 impl Identity {
     /// Generates a key pair and a self-signed certificate.
-    pub fn generate() -> Result<Self, String> {
-        let failed =
-            |e: &dyn std::fmt::Display| format!("cannot generate the peer certificate: {e}");
+    pub fn generate() -> Result<Self, PeerPortError> {
+        let failed = |e: &dyn std::fmt::Display| PeerPortError::Certificate(e.to_string());
         let generated = rcgen::generate_simple_self_signed(vec!["shardwright-peer".to_string()]);
         let generated = generated.map_err(|e| failed(&e))?;
         let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der());

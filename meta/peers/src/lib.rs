@@ -3,7 +3,7 @@
 //! Layer 1. A request is a [`PeerCall`]. The caller gets a reply or an error for each proxy, so an
 //! unresponsive proxy is never silently omitted. Calls are JSON frames over mutual TLS 1.3, with certificates
 //! that are generated at startup and registered with the metadata service
-//! (docs/decisions/0007-channel-between-proxies.md). This crate is independent of sessions: the proxy handles
+//! (docs/decisions/proxy-coordination.md). This crate is independent of sessions: the proxy handles
 //! calls through [`CallHandler`].
 
 mod barrier;

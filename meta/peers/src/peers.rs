@@ -5,7 +5,7 @@ use crate::client::{Outgoing, OutgoingCall};
 use crate::config::PeersConfig;
 use crate::error::{CallRefused, PeerError};
 use crate::identity::Identity;
-use crate::port::OwnPort;
+use crate::port::{OwnPort, PeerPortError};
 use crate::proxy_list::Roster;
 use crate::server::{self, Reply, Request};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
@@ -119,7 +119,7 @@ impl Peers {
     }
 
     /// Creates a handle for a proxy with an embedded metadata node, which has no peers.
-    pub fn alone(me: LocalPeer) -> Result<Self, String> {
+    pub fn alone(me: LocalPeer) -> Result<Self, PeerPortError> {
         let empty: ProxyListFn = Arc::new(|| Box::pin(async { Ok(Vec::new()) }));
         let port = OwnPort {
             identity: Identity::generate()?,

@@ -6,6 +6,17 @@ use catalog::PeerPort;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use tokio::net::TcpListener;
 
+/// Why the local endpoint of the peer channel cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerPortError {
+    /// The key or certificate cannot be generated.
+    #[error("cannot generate the peer certificate: {0}")]
+    Certificate(String),
+    /// The address cannot be bound.
+    #[error("cannot listen on {0} (peers.listen): {1}")]
+    Listen(SocketAddr, std::io::Error),
+}
+
 /// The local endpoint of the peer channel.
 pub struct OwnPort {
     /// The certificate and private key.
@@ -21,10 +32,10 @@ impl OwnPort {
         config: &PeersConfig,
         clients: SocketAddr,
         service: &str,
-    ) -> Result<(Self, PeerPort), String> {
+    ) -> Result<(Self, PeerPort), PeerPortError> {
         let identity = Identity::generate()?;
         let at = config.listen.unwrap_or((clients.ip(), 0).into());
-        let failed = |e| format!("cannot listen on {at} (peers.listen): {e}");
+        let failed = |e| PeerPortError::Listen(at, e);
         let listener = TcpListener::bind(at).await.map_err(failed)?;
         let address = match &config.advertise {
             Some(address) => address.clone(),

@@ -30,7 +30,7 @@ struct Running {
 
 /// Nodes whose directories and addresses survive restarts.
 struct Cluster {
-    folders: Vec<TempDir>,
+    data_dirs: Vec<TempDir>,
     addresses: Vec<String>,
     running: Vec<Option<Running>>,
 }
@@ -42,14 +42,14 @@ fn http() -> Http {
 impl Cluster {
     async fn start(nodes: usize) -> Cluster {
         let mut c = Cluster {
-            folders: Vec::new(),
+            data_dirs: Vec::new(),
             addresses: Vec::new(),
             running: Vec::new(),
         };
         for n in 0..nodes {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             c.addresses.push(listener.local_addr().unwrap().to_string());
-            c.folders.push(TempDir::new("node"));
+            c.data_dirs.push(TempDir::new("node"));
             c.running.push(None);
             c.run(n, listener).await;
         }
@@ -73,7 +73,7 @@ impl Cluster {
         let until = Instant::now() + DEADLINE;
         let node = loop {
             // The stopped node's tasks may still have its database file open.
-            match MetaNode::start(n as u64 + 1, &self.folders[n].0, Some(http())).await {
+            match MetaNode::start(n as u64 + 1, &self.data_dirs[n].0, Some(http())).await {
                 Ok(node) => break node,
                 Err(e) => assert!(Instant::now() < until, "{e}"),
             }
@@ -308,7 +308,7 @@ async fn members_join_by_snapshot_and_leave_without_blocking_changes() {
     c.node(0).raft().trigger().purge_log(logged).await.unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     c.addresses.push(listener.local_addr().unwrap().to_string());
-    c.folders.push(TempDir::new("node"));
+    c.data_dirs.push(TempDir::new("node"));
     c.running.push(None);
     c.run(1, listener).await;
     let (id, address) = (2, c.addresses[1].clone());
@@ -390,8 +390,8 @@ async fn tls_is_required_when_configured() {
     roots.add(made.cert.der().clone()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let folder = TempDir::new("tls");
-    let node = MetaNode::start(1, &folder.0, Some(client_config(roots.clone())))
+    let data_dir = TempDir::new("tls");
+    let node = MetaNode::start(1, &data_dir.0, Some(client_config(roots.clone())))
         .await
         .unwrap();
     node.bootstrap(&address).await.unwrap();

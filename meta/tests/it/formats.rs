@@ -266,15 +266,15 @@ fn check(state: &State) {
 
 /// Starts a node on the fixture, restarts it, and returns the state, which must be the same both times.
 async fn load_state(snapshot: Option<&Value>) -> State {
-    let folder = TempDir::new("format");
-    restore(&folder.0, FIXTURE_FORMAT, snapshot);
-    let node = MetaNode::embedded(&folder.0).await.unwrap();
+    let data_dir = TempDir::new("format");
+    restore(&data_dir.0, FIXTURE_FORMAT, snapshot);
+    let node = MetaNode::embedded(&data_dir.0).await.unwrap();
     let state = node.state().await.unwrap();
     check(&state);
     node.stop().await;
     drop(node);
-    until_closed(&folder.0).await;
-    let restarted = MetaNode::embedded(&folder.0).await.unwrap();
+    until_closed(&data_dir.0).await;
+    let restarted = MetaNode::embedded(&data_dir.0).await.unwrap();
     assert_eq!(restarted.state().await.unwrap(), state, "after a restart");
     restarted.stop().await;
     state
@@ -301,9 +301,9 @@ async fn log_snapshot_and_cache_match_the_fixture() {
     let pinned: Value = serde_json::from_str(&written).unwrap();
     assert_eq!(load_state(Some(&pinned)).await, state);
 
-    let folder = TempDir::new("format-cache");
+    let data_dir = TempDir::new("format-cache");
     let (file, json) = (
-        folder.0.join("catalog.cache"),
+        data_dir.0.join("catalog.cache"),
         pinned["catalog"].to_string(),
     );
     let crc = crc32fast::hash(json.as_bytes()).to_le_bytes();
@@ -327,9 +327,9 @@ fn proposals_serialize_as_in_the_fixture() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_refuses_files_of_another_format_version() {
     for format in [FIXTURE_FORMAT - 1, FIXTURE_FORMAT + 1] {
-        let folder = TempDir::new("other-format");
-        restore(&folder.0, format, None);
-        let started = MetaNode::embedded(&folder.0).await;
+        let data_dir = TempDir::new("other-format");
+        restore(&data_dir.0, format, None);
+        let started = MetaNode::embedded(&data_dir.0).await;
         let error = started.map(drop).unwrap_err().to_string();
         assert!(
             error.contains(&format!("has format version {format}")),

@@ -69,10 +69,10 @@ fn put(name: &str) -> Change {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_acknowledged_that_is_not_stored() {
-    let folder = TempDir::new("full");
+    let data_dir = TempDir::new("full");
     let full = Arc::new(AtomicBool::new(false));
     let disk = FullDisk {
-        disk: RedbDisk::open(&folder.0.join("meta.redb")).unwrap(),
+        disk: RedbDisk::open(&data_dir.0.join("meta.redb")).unwrap(),
         full: full.clone(),
     };
     let node = MetaNode::start_on(1, Arc::new(disk), None).await.unwrap();
@@ -91,8 +91,8 @@ async fn nothing_is_acknowledged_that_is_not_stored() {
     assert!(node.failed().await.contains("No space left"));
     node.stop().await;
     drop(node);
-    until_closed(&folder.0).await;
-    let node = MetaNode::embedded(&folder.0).await.unwrap();
+    until_closed(&data_dir.0).await;
+    let node = MetaNode::embedded(&data_dir.0).await.unwrap();
     node.submit("dba", put("s4"), None).await.unwrap();
     let names: Vec<_> = node
         .state()

@@ -54,10 +54,10 @@ struct Builder(&'static str);
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
-        let folder = TempDir::new("suite");
-        let disk = open(self.0, &folder.0);
+        let data_dir = TempDir::new("suite");
+        let disk = open(self.0, &data_dir.0);
         let machine = StateMachine::open(disk.clone()).unwrap();
-        Ok((folder, LogStore(disk), machine))
+        Ok((data_dir, LogStore(disk), machine))
     }
 }
 
@@ -71,12 +71,12 @@ fn openrafts_suite_passes() {
 #[test]
 fn kill_9_loses_nothing_that_was_acknowledged() {
     for engine in engines() {
-        let folder = TempDir::new("kill9");
+        let data_dir = TempDir::new("kill9");
         let mut acknowledged = None;
         for round in 0..12u64 {
             let mut child = Command::new(env!("CARGO_BIN_EXE_append-until-killed"))
                 .arg(engine)
-                .arg(&folder.0)
+                .arg(&data_dir.0)
                 .stdout(Stdio::piped())
                 .spawn()
                 .unwrap();
@@ -98,7 +98,7 @@ fn kill_9_loses_nothing_that_was_acknowledged() {
                 }
             }
             killer.join().unwrap();
-            let disk = open(engine, &folder.0);
+            let disk = open(engine, &data_dir.0);
             let last = disk.last().unwrap().map(|(n, _)| n);
             assert!(
                 last >= acknowledged,

@@ -153,7 +153,7 @@ area! {
     /// and `foreign_key_checks` disabled, because rows could be lost. The proxy prevents this automatically,
     /// unless a stored program or the statement itself disables the checks.
     InsertUnchecked = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "this table takes no inserts without both unique_checks and foreign_key_checks now: set \
+        "Cannot insert into this table with both unique_checks and foreign_key_checks disabled; set \
          unique_checks = 1";
 
     /// In `compensating` mode, the proxy must know which tables a statement modifies on a participant shard.
@@ -172,8 +172,7 @@ area! {
     /// In `compensating` mode, a row cannot be modified while its last change may still be undone. The
     /// shard's global row lock check returns this error and rolls back only the statement.
     RowInDoubt = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
-        "The last change of a row belongs to a transaction over several shards that is in doubt; roll back, \
-         and repeat";
+        "The last change of a row belongs to a distributed transaction that is in doubt; roll back and retry";
 
     /// The transaction tried to modify a row whose last change may still be undone. It was rolled back to
     /// release its lock on the row, which the undo needs.

@@ -1,5 +1,6 @@
 //! Reloads a certificate when its files change, so that renewal needs no restart.
 
+use crate::TlsError;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -30,26 +31,24 @@ struct State {
     polled_at: Instant,
 }
 
-fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
+fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
     let certs: Result<Vec<_>, _> = CertificateDer::pem_file_iter(cert)
-        .map_err(|e| format!("{}: {e}", cert.display()))?
+        .map_err(|e| TlsError::Pem(cert.into(), e))?
         .collect();
-    let certs = certs.map_err(|e| format!("{}: {e}", cert.display()))?;
+    let certs = certs.map_err(|e| TlsError::Pem(cert.into(), e))?;
     if certs.is_empty() {
-        return Err(format!("{}: file contains no certificate", cert.display()));
+        return Err(TlsError::NoCertificate(cert.into()));
     }
-    let secret =
-        PrivateKeyDer::from_pem_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
+    let secret = PrivateKeyDer::from_pem_file(key).map_err(|e| TlsError::Pem(key.into(), e))?;
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     let certified = CertifiedKey::from_der(certs, secret, &provider);
-    let certified =
-        certified.map_err(|e| format!("{} and {}: {e}", cert.display(), key.display()))?;
+    let certified = certified.map_err(|e| TlsError::KeyPair(cert.into(), key.into(), e))?;
     Ok(Arc::new(certified))
 }
 
 impl ReloadingCert {
     /// Loads both files.
-    pub(crate) fn open(cert: &Path, key: &Path) -> Result<Self, String> {
+    pub(crate) fn open(cert: &Path, key: &Path) -> Result<Self, TlsError> {
         let file_versions = file_versions(cert, key);
         let state = State {
             served: read(cert, key)?,

@@ -49,6 +49,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     s.io.user = user.clone();
     let client = &mut s.client;
     client.user = user;
+    // Before anything can fail: the session must not keep the previous user's shard account.
+    client.account_epoch = None;
     client.database = Default::default();
     client.info.set_identity(&client.user.name, None);
     if response.collation != 0 {
@@ -58,7 +60,6 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     if let Some(db) = &response.database {
         client.use_database(&s.worker, db)?;
     }
-    client.account_epoch = None;
     s.put_ok_with_database(0);
     Ok(Outcome::quiet())
 }

@@ -84,7 +84,12 @@ fn split_remaining(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usiz
     moved.collect()
 }
 
-async fn run_statement(s: &mut Session, text: &[u8], lexed: &mut Lexed, more: u16) -> ExecResult {
+pub(super) async fn run_statement(
+    s: &mut Session,
+    text: &[u8],
+    lexed: &mut Lexed,
+    more: u16,
+) -> ExecResult {
     s.begin_statement("Query", text);
     let catalog = s.worker.catalog();
     let plan = exec::plan(&s.worker, &s.client, &catalog, text, lexed);

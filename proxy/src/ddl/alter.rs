@@ -71,7 +71,7 @@ impl DdlExecutor<'_> {
                     shards: self.shards_of(&entry),
                     sql: String::from_utf8_lossy(run.text).into_owned(),
                 };
-                self.rename(step, renames, &placements).await?;
+                self.rename(step, renames, &placements, run).await?;
                 self.refresh_renamed(vec![to]).await;
                 Ok(())
             }

@@ -1,6 +1,7 @@
 //! Dispatches a DDL statement, either to a single connection or to a job.
 
 use super::alter::force;
+use super::job::ownership;
 use super::lock::{ddl_lock, lock_tables};
 use super::stored_object::routine;
 use super::table::{create_select, create_select_session, maintenance, temporary};
@@ -10,7 +11,6 @@ use crate::exec::backend::leased;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::control;
 use crate::exec::{Run, default_shard};
-use crate::session::ddl_state::DdlState;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{ClientError, DdlError, WriteError};
@@ -41,7 +41,7 @@ pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult 
 /// Runs the statement, and plans it again whenever it had to wait for a DDL lock.
 async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     let deadline = Instant::now() + ddl_lock::wait_timeout(s);
-    s.client.ddl = DdlState::default();
+    s.client.ddl.reset();
     let mut done = run_attempt(s, ddl, run).await;
     Box::pin(force::close_rollback_window(s, (ddl, run), &done, deadline)).await?;
     while done.is_err()
@@ -60,8 +60,11 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
             catalog: &catalog,
             ..run
         };
-        s.client.ddl = DdlState::default();
+        s.client.ddl.reset();
         done = Box::pin(run_attempt(s, &planned.ddl, retry)).await;
+    }
+    if let Err(error) = &done {
+        ownership::record_client_failure(s, error);
     }
     done
 }
@@ -78,6 +81,7 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
         return Err(DdlError::DdlNotUtf8.into());
     }
     check_syntax(s, ddl, run).await?;
+    s.client.ddl.origin = Some(Box::new(ownership::origin(s, ddl, run)));
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());

@@ -1,4 +1,4 @@
-//! Creating, dropping, renaming and maintaining tables and databases.
+//! Creating, dropping, renaming and maintaining tables.
 
 pub(crate) mod auto_increment;
 pub(crate) mod collations;

@@ -214,7 +214,8 @@ impl Branches {
         let branch = branch.await?;
         branch.wrote = true;
         if writes && worker.flavor.get().mariadb {
-            // The triggers of mode `compensating` need this, whatever this session's mode is (decision 41).
+            // The triggers of mode `compensating` need this, whatever this session's mode is
+            // (docs/decisions/global-row-locks.md).
             let settings = match branch.pins.is_empty() {
                 true => client.settings.wanted(user_variables),
                 false => &client.settings.all,

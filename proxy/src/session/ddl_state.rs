@@ -1,6 +1,6 @@
 //! The state of a running DDL statement, including conflicts with other DDL on the same objects.
 
-use catalog::{Command, ShardId, TableName};
+use catalog::{Command, JobId, JobLease, JobOrigin, ShardId, TableName};
 
 /// A conflict that makes a DDL statement restart.
 #[derive(Debug, Clone)]
@@ -29,4 +29,22 @@ pub(crate) struct DdlState {
     /// The command that will add the table of CREATE TABLE ... SELECT to the catalog. Until then only this
     /// session sees the table.
     pub filling: Option<Box<Command>>,
+    /// What a new job records about the statement.
+    pub origin: Option<Box<JobOrigin>>,
+    /// The job that the statement started or resumed last.
+    pub lease: Option<JobLease>,
+    /// A shard has rejected the statement for a reason that retrying does not remove.
+    pub was_rejected: bool,
+    /// The job that the job runner has opened this session for. The statement may only resume that job.
+    pub background_job: Option<JobId>,
+}
+
+impl DdlState {
+    /// Resets the state for a new attempt of a statement.
+    pub(crate) fn reset(&mut self) {
+        *self = DdlState {
+            background_job: self.background_job,
+            ..DdlState::default()
+        };
+    }
 }

@@ -55,7 +55,7 @@ impl Collector for Durations {
                 totals.slow,
             ),
             (
-                "slow_statements_left_out",
+                "slow_statements_dropped",
                 "Slow statements missing from the slow log because of its rate limit or a write failure",
                 *left_out,
             ),

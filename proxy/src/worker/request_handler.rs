@@ -3,14 +3,18 @@
 use super::Worker;
 use super::lock_waits::VictimKill;
 use crate::metrics::count;
-use crate::worker_request::{EpochCheck, WorkerLag, WorkerRequest};
+use crate::worker_request::{EpochCheck, JobAttempt, WorkerLag, WorkerRequest};
 use peers::call::epochs::LaggingWorker;
 use std::rc::Rc;
 use tokio::sync::mpsc;
 
 impl Worker {
-    /// Serves requests for the lifetime of the runtime.
-    pub(crate) fn serve_requests(self: Rc<Self>, mut requests: mpsc::Receiver<WorkerRequest>) {
+    /// Serves requests for the lifetime of the runtime. `spawn_job` starts an attempt of a DDL job.
+    pub(crate) fn serve_requests(
+        self: Rc<Self>,
+        mut requests: mpsc::Receiver<WorkerRequest>,
+        spawn_job: fn(Rc<Worker>, JobAttempt),
+    ) {
         supervisor::spawn_local("worker_requests", async move || {
             while let Some(request) = requests.recv().await {
                 // The requester may no longer be waiting.
@@ -30,6 +34,10 @@ impl Worker {
                     }
                     WorkerRequest::KillVictim(number, reply) => {
                         reply.send(self.kill_victim(number)).is_ok()
+                    }
+                    WorkerRequest::RunJob(attempt) => {
+                        spawn_job(self.clone(), *attempt);
+                        true
                     }
                 };
                 supervisor::succeeded();

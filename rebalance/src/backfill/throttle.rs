@@ -6,8 +6,9 @@ use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::replica_lag::Replicas;
 use catalog::ShardId;
 use catalog::reshard::ReshardLimits;
+use meta_client::clock::now_ms;
 use shard::ServerConn;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// How often the servers are probed.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,9 +36,7 @@ impl Throttle {
 
     /// True if the current time of day is outside the job's allowed window.
     pub(crate) fn is_outside_window(limits: &ReshardLimits) -> bool {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now_ms = since_1970.map_or(0, |t| t.as_millis() as u64);
-        !limits.between.contains(now_ms)
+        !limits.between.contains(now_ms())
     }
 
     /// Returns the reason if the limits currently allow neither copying nor a cutover.

@@ -35,7 +35,7 @@ struct Pending {
     reached: BinlogPosition,
     /// Like `reached`, but ignoring prepared and open transactions.
     seen: BinlogPosition,
-    /// Timestamp of the latest change, in seconds since the Unix epoch.
+    /// Timestamp of the oldest change in `keys`, in seconds since the Unix epoch.
     written_s: u32,
     failed: Option<ReshardError>,
 }
@@ -72,7 +72,7 @@ impl ChangeQueue {
         })
     }
 
-    /// Estimates the catch-up lag in milliseconds, from the timestamp of the latest queued change.
+    /// Estimates the catch-up lag in milliseconds, from the timestamp of the oldest queued change.
     pub(crate) fn lag_ms(&self) -> u64 {
         let pending = self.pending.borrow();
         if pending.keys.is_empty() {
@@ -83,6 +83,18 @@ impl ChangeQueue {
             .unwrap_or_default();
         let written = Duration::from_secs(pending.written_s.into());
         now.saturating_sub(written).as_millis() as u64
+    }
+
+    fn enqueue(&self, rows: Vec<TableChange>, written_s: u32) {
+        let mut pending = self.pending.borrow_mut();
+        if pending.keys.is_empty() {
+            pending.written_s = written_s;
+        }
+        for (table, key) in rows {
+            if pending.keys.entry(table).or_default().insert(key) {
+                pending.count += 1;
+            }
+        }
     }
 
     fn end(&self, error: ReshardError) {
@@ -281,19 +293,7 @@ impl BinlogReader {
 
     fn flush_open(&mut self, written_s: u32) {
         let rows = std::mem::take(&mut self.open);
-        self.enqueue(rows, written_s);
-    }
-
-    fn enqueue(&mut self, rows: Vec<TableChange>, written_s: u32) {
-        let mut pending = self.changes.pending.borrow_mut();
-        if !rows.is_empty() {
-            pending.written_s = written_s;
-        }
-        for (table, key) in rows {
-            if pending.keys.entry(table).or_default().insert(key) {
-                pending.count += 1;
-            }
-        }
+        self.changes.enqueue(rows, written_s);
     }
 
     fn statement(
@@ -314,7 +314,7 @@ impl BinlogReader {
         }
         if let Some(xid) = text.strip_prefix("XA COMMIT ") {
             let rows = self.prepared.remove(xid.trim().as_bytes());
-            self.enqueue(rows.unwrap_or_default(), written_s);
+            self.changes.enqueue(rows.unwrap_or_default(), written_s);
         } else if let Some(xid) = text.strip_prefix("XA ROLLBACK ") {
             self.prepared.remove(xid.trim().as_bytes());
         } else {
@@ -323,5 +323,22 @@ impl BinlogReader {
             statement_events::check(&self.tables, (&database, &text), self.flavor)?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lag_is_the_age_of_the_oldest_queued_change() {
+        let queue = ChangeQueue::default();
+        let change = |key: &str| vec![(0, ChangedRows::Row(key.into()))];
+        queue.enqueue(change("id = 1"), 1);
+        queue.enqueue(change("id = 2"), u32::MAX);
+        assert!(queue.lag_ms() > 0);
+        assert!(queue.take().is_ok());
+        queue.enqueue(change("id = 3"), u32::MAX);
+        assert_eq!(queue.lag_ms(), 0);
     }
 }

@@ -2,11 +2,11 @@
 //! a [`BufferedTables`].
 
 use crate::ReshardError;
-use crate::clock::now_ms;
 use crate::context::JobContext;
 use crate::state_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
 use catalog::{Rejected, ReshardStep};
 use meta_client::MetaError;
+use meta_client::clock::now_ms;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 

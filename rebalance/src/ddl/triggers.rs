@@ -142,8 +142,8 @@ async fn create_definers_on(
         if !m.lock_definers().await? {
             return Err(ReshardError::new("definer accounts are being changed"));
         }
-        let rights = definer.privileges(catalog, catalog.databases.keys());
-        m.put_definer(definer, &rights).await?;
+        let privileges = definer.privileges(catalog, catalog.databases.keys());
+        m.put_definer(definer, &privileges).await?;
     }
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Runs one resharding job: reads its state from the catalog and performs the next action.
 
 use crate::ReshardError;
-use crate::clock::now_ms;
 use crate::context::JobContext;
 use crate::cutover::attempt::{BufferedTables, propose, run_attempt};
 use crate::cutover::external_rename;
@@ -14,6 +13,7 @@ use crate::model::table_names::Layout;
 use crate::server::connections::Servers;
 use crate::state_machine::{CutoverMachine, JobAction, Reply, Stage, should_end};
 use catalog::{ReshardPhase, ReshardStep};
+use meta_client::clock::now_ms;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -4,7 +4,6 @@
 
 use crate::ReshardError;
 use crate::backfill::throttle::Throttle;
-use crate::clock::now_ms;
 use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;
@@ -12,11 +11,12 @@ use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
 use crate::model::table_names::quoted;
 use crate::preflight::local_objects::{default_databases, find_local_objects};
 use crate::server::connections::Servers;
-use crate::server::fencing::{Fence, find_unfenceable};
+use crate::server::fencing::{Fence, find_unfenceable, require_ended};
 use crate::server::table_locks::try_lock;
 use crate::state_machine::{CutoverMachine, Stage, should_end};
 use catalog::reshard::named_locks;
 use catalog::{Catalog, Reshard, ReshardPhase, ShardId, TableName};
+use meta_client::clock::now_ms;
 use shard::ServerConn;
 use shard::account::kill_other_sessions;
 use std::time::Duration;
@@ -231,7 +231,7 @@ impl LeavingShard {
 
     async fn end_sessions(&mut self) -> Result<(), ReshardError> {
         if !self.fence.end_sessions().await? {
-            kill_other_sessions(&mut self.conn).await?;
+            require_ended(kill_other_sessions(&mut self.conn).await?)?;
         }
         Ok(())
     }

@@ -107,8 +107,12 @@ pub(crate) fn moving_table(
     let table = table.ok_or_else(|| format!("there is no table {name}"))?;
     let of = |e: String| format!("{name}: {e}");
     let is_rollback = serving == Layout::New;
-    let from = catalog.placement_of(moved, is_rollback).map_err(of)?;
-    let to = catalog.placement_of(moved, !is_rollback).map_err(of)?;
+    let placement = |after| {
+        catalog
+            .placement_of(moved, after)
+            .map_err(|e| of(e.to_string()))
+    };
+    let (from, to) = (placement(is_rollback)?, placement(!is_rollback)?);
     let cross_engine = CrossEngine::of(moved, is_rollback);
     let all = affected_shards(&from, &to, &catalog.shard_ids());
     let holders_now = holders(catalog, &from, &all);

@@ -1,5 +1,6 @@
 //! Balances a partition function across shards while moving as little data as possible.
 
+use super::PlacementError;
 use catalog::function::HashPartition;
 use catalog::slot::SLOTS;
 use catalog::{Function, ShardId};
@@ -14,9 +15,9 @@ pub fn spread(
     function: &Function,
     shards: &[ShardId],
     weights: &PartitionWeights,
-) -> Result<Function, String> {
+) -> Result<Function, PlacementError> {
     if shards.is_empty() {
-        return Err("no shard is left to take the rows".to_string());
+        return Err(PlacementError::NoShards);
     }
     match function {
         Function::Hash(parts) => Ok(Function::Hash(spread_slots(parts, shards))),

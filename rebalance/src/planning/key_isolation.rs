@@ -1,6 +1,7 @@
 //! Reassigns a single sharding key or a range of hash slots to a chosen shard, for example to isolate a large
 //! tenant.
 
+use super::PlacementError;
 use catalog::function::{HashPartition, ListPartition, RangePartition};
 use catalog::slot::SLOTS;
 use catalog::{BoundLiteral, Function, KeyType, KeyValue, ShardId, Sharding};
@@ -12,17 +13,19 @@ pub fn with_key_on(
     sharding: &Sharding,
     values: &[BoundLiteral],
     to: ShardId,
-) -> Result<(Function, String), String> {
+) -> Result<(Function, String), PlacementError> {
     let compiled = sharding.group.compiled();
     let key = compiled.key(values)?;
     for (value, column) in key.iter().zip(&sharding.key) {
         if let (KeyValue::Number(n), KeyType::Integer { min, max }) = (value, &column.kind)
             && !(min..=max).contains(&n)
         {
-            return Err(format!("column {} cannot hold the value {n}", column.name));
+            return Err(PlacementError::OutOfRange(column.name.clone(), *n));
         }
     }
-    let at = compiled.partition(&key).map_err(|e| e.to_string())?;
+    let at = compiled
+        .partition(&key)
+        .map_err(PlacementError::NoPartition)?;
     match sharding.group.function() {
         Function::Hash(parts) => {
             let slot = compiled.slot(&key);
@@ -37,9 +40,7 @@ pub fn with_key_on(
         Function::Range(parts) => {
             let is_whole = matches!(compiled.key_type(0), Some(KeyType::Integer { .. }));
             let ([KeyValue::Number(n)], true) = (&key[..], is_whole) else {
-                let why = "only an integer range can be split around a key: give the table a new rule with \
-                    the bounds that you want (--rule)";
-                return Err(why.to_string());
+                return Err(PlacementError::NotIntegerRange);
             };
             let parts = with_number_on(parts, (at, *n), to);
             Ok((Function::Range(parts), String::new()))
@@ -53,16 +54,13 @@ pub fn with_slots_on(
     function: &Function,
     slots: RangeInclusive<u16>,
     to: ShardId,
-) -> Result<Function, String> {
+) -> Result<Function, PlacementError> {
     let Function::Hash(parts) = function else {
-        return Err("only tables that are sharded by HASH have slots: use --partition".to_string());
+        return Err(PlacementError::NotHashed);
     };
     let (first, last) = slots.into_inner();
     if first > last || last >= SLOTS {
-        return Err(format!(
-            "there are no slots {first}-{last}: name the first and the last one, from 0 to {}",
-            SLOTS - 1
-        ));
+        return Err(PlacementError::NoSuchSlots(first, last));
     }
     Ok(Function::Hash(reassigned(parts, first..last + 1, to)))
 }

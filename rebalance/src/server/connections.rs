@@ -62,11 +62,6 @@ impl Role {
         lock_name(&self.name(job))
     }
 
-    /// The lock name used by proxies of the previous version, which may still be running the job.
-    fn legacy_lock(self, job: JobId) -> String {
-        format!("'shardwright_{}'", self.name(job))
-    }
-
     fn name(self, job: JobId) -> String {
         let role = match self {
             Role::Prepare => "prepare".to_string(),
@@ -179,9 +174,7 @@ impl Servers {
     }
 
     async fn kill_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), ReshardError> {
-        let names = roles
-            .iter()
-            .flat_map(|r| [r.lock(self.job), r.legacy_lock(self.job)]);
+        let names = roles.iter().map(|r| r.lock(self.job));
         let held = names.map(|name| format!("IS_USED_LOCK({name})"));
         let held = format!("SELECT {}", held.collect::<Vec<_>>().join(", "));
         let until = Instant::now() + KILL_TIMEOUT;

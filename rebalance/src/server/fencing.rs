@@ -80,7 +80,7 @@ impl Fence {
     /// own.
     pub(crate) async fn end_sessions(&mut self) -> Result<bool, ReshardError> {
         for manager in &mut self.managers {
-            manager.kill_proxy_sessions().await?;
+            require_ended(manager.kill_proxy_sessions().await?)?;
         }
         Ok(!self.managers.is_empty())
     }
@@ -113,4 +113,10 @@ impl Fence {
         }
         Ok(())
     }
+}
+
+/// Fails unless the killed sessions have ended: one that is still running may commit a write.
+pub(crate) fn require_ended(have_ended: bool) -> Result<(), ReshardError> {
+    let error = || ReshardError::new("killed sessions are still running on the shard");
+    have_ended.then_some(()).ok_or_else(error)
 }

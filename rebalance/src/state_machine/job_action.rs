@@ -41,13 +41,13 @@ pub fn wants_cutover(job: &Reshard) -> bool {
 
 /// True if the job was told to end or its rollback window has expired. A job that cannot start can still end.
 pub(crate) fn should_end(job: &Reshard, now_ms: u64) -> bool {
-    let way_back_ms = job.spec.limits.rollback_window_s.saturating_mul(1_000);
+    let window_ms = job.spec.limits.rollback_window_s.saturating_mul(1_000);
     match job.phase {
         ReshardPhase::Copying => job.spec.goal == Goal::Finished,
         ReshardPhase::CutOver(at) => match job.spec.goal {
             Goal::Finished => true,
             Goal::RolledBack => false,
-            Goal::Ready | Goal::CutOver => now_ms.saturating_sub(at) >= way_back_ms,
+            Goal::Ready | Goal::CutOver => now_ms.saturating_sub(at) >= window_ms,
         },
         _ => false,
     }

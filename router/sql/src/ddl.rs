@@ -493,6 +493,27 @@ pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
     }
 }
 
+/// True if RENAME TABLE or ALTER TABLE has `NOWAIT` after a table name.
+pub fn has_nowait(mut c: Cursor<'_>) -> bool {
+    let mut find = || {
+        while c.eat_one(&["TABLE", "TABLES"]).is_none() {
+            c.next()?;
+        }
+        c.eat_all(&["IF", "EXISTS"]);
+        loop {
+            c.object_name()?;
+            if c.eat("NOWAIT") {
+                return Some(());
+            }
+            eat_wait(&mut c)?;
+            c.eat_one(&["TO"])?;
+            c.object_name()?;
+            c.eat_op(Op::Comma).then_some(())?;
+        }
+    };
+    find().is_some()
+}
+
 /// Consumes an optional `WAIT n` or `NOWAIT`; returns `None` if WAIT has no number.
 fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
     if c.eat("WAIT") {

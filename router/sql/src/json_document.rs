@@ -180,6 +180,7 @@ mod tests {
             ("ARRAY;;NEW", "[1]"),
             ("ARRAY;;INTEGER", "[1"),
             ("DATE;;", r#""1'), (2""#),
+            ("TIME;;", r#""-32:00:00.000000""#),
             ("OPAQUE;;", r#""base64:type13:AA==""#),
             ("TIMESTAMP;;", r#""0000-00-00 00:00:00.000000""#),
             (&format!("ARRAY;;{}", "BLOB,".repeat(2000)), &many),

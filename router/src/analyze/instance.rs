@@ -122,8 +122,7 @@ impl TableInstance {
         match &self.relation {
             Relation::Table(t) => match t.has_column(column) {
                 true => HasColumn::Yes,
-                // An earlier version recorded only visible columns, and servers have columns that no listing
-                // shows.
+                // A definition without types may be incomplete, and servers have unlisted columns.
                 false if !t.definition.has_column_types() || is_pseudo(column) => HasColumn::Maybe,
                 false => HasColumn::No,
             },

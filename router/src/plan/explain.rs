@@ -355,9 +355,6 @@ fn gathered(f: &QueryPlan, route: &GatherRoute, catalog: &Catalog, out: &mut Lin
 
 fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -> String {
     let mut what = copied.table.columns_text().to_string();
-    if !copied.partitions.is_empty() {
-        what += &format!(" of {}", copied.partitions);
-    }
     if let Some(filter) = &fetch.filter {
         what += &format!(" where {}", String::from_utf8_lossy(&filter.text).trim());
     }

@@ -9,7 +9,7 @@ UPDATE_GOLDEN=1 cargo test -p shardwright-router -->
 
 A statement either returns the same result as a single server, or fails with error 1235 and the reason. This
 page shows how each kind of statement is executed. Run `EXPLAIN SHARD <statement>` to see the plan of your own
-statement, and see [limits](limits.md) for everything that is not supported.
+statement, and see [MySQL compatibility](mysql-compatibility.md) for what is not supported.
 
 In the examples, `users` and `bills` are sharded by `id`, `orders` by `user_id`, and `events` by ranges of
 `day`. `city` is a reference table; `notes` and `logs` are unsharded tables on different shards.

@@ -3,7 +3,36 @@
 use crate::foreign_key::{cross_shard_message, stays_on_one_shard};
 use crate::{difference, key, side_effects};
 use catalog::{Catalog, DefinitionUpdate, Placement, Table, TableDefinition};
+use errors::RuleObstacle;
 use std::sync::Arc;
+
+/// Why a definition that was read from the shards cannot be stored in the catalog.
+#[derive(Debug, thiserror::Error)]
+pub enum DefinitionConflict {
+    /// No definition was given.
+    #[error("none of the table's shards was read")]
+    NotRead,
+    /// The named shard differs from the first one, as described.
+    #[error("the shards differ; on {0}: {1}")]
+    ShardsDiffer(String, String),
+    /// The named sharding key column has another type.
+    #[error(
+        "the type of sharding key column {0} has changed, and row placement depends on it: change it back"
+    )]
+    KeyType(String),
+    /// A foreign key could reference rows on another shard.
+    #[error("{0}")]
+    ForeignKey(String),
+    /// The definition violates the table's sharding rule.
+    #[error("{0}")]
+    Rule(RuleObstacle),
+}
+
+impl From<RuleObstacle> for DefinitionConflict {
+    fn from(why: RuleObstacle) -> Self {
+        Self::Rule(why)
+    }
+}
 
 /// Returns the catalog update for a table, given each shard's name and definition. Fails if the shards
 /// disagree, or if the new definition would leave rows on the wrong shard.
@@ -11,13 +40,13 @@ pub fn definition_update(
     catalog: &Catalog,
     table: &Table,
     found: &[(&str, &TableDefinition)],
-) -> Result<DefinitionUpdate, String> {
+) -> Result<DefinitionUpdate, DefinitionConflict> {
     let Some(((first, definition), others)) = found.split_first() else {
-        return Err("none of the table's shards was read".to_string());
+        return Err(DefinitionConflict::NotRead);
     };
     for (shard, other) in others {
         if let Some(what) = difference(other, definition, first) {
-            return Err(format!("the shards differ; on {shard}: {what}"));
+            return Err(DefinitionConflict::ShardsDiffer(shard.to_string(), what));
         }
     }
     // A view has no rows of its own to place.
@@ -26,17 +55,16 @@ pub fn definition_update(
         let now = key::sharding_key(definition, &names)?;
         let mut pairs = now.iter().zip(&s.key);
         if let Some((now, _)) = pairs.find(|(a, b)| a.kind != b.kind) {
-            return Err(format!(
-                "the type of sharding key column {} has changed, and row placement depends on it: change it \
-                 back",
-                now.name
-            ));
+            return Err(DefinitionConflict::KeyType(now.name.clone()));
         }
         key::check_unique_keys(definition, &s.key, table.sequence_key())?;
     }
     let mut keys = definition.foreign_keys.iter();
     if let Some(k) = keys.find(|k| !stays_on_one_shard(catalog, &table.name, &table.placement, k)) {
-        return Err(cross_shard_message(&table.name, &k.table));
+        return Err(DefinitionConflict::ForeignKey(cross_shard_message(
+            &table.name,
+            &k.table,
+        )));
     }
     side_effects::check(catalog, &table.name, &table.placement, definition)?;
     Ok(DefinitionUpdate {
@@ -95,7 +123,9 @@ mod tests {
     }
 
     fn refused(found: &[(&str, &TableDefinition)]) -> String {
-        definition_update(&Catalog::default(), &table(), found).unwrap_err()
+        definition_update(&Catalog::default(), &table(), found)
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]

@@ -122,7 +122,7 @@ fn search_query(text: &str, scope: &SearchScope) -> String {
     parts.map(part).concat().join(" UNION ALL ")
 }
 
-/// How a table's rows are distributed over several shards.
+/// How a table's rows are distributed among shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TableDistribution {
     /// Each shard has a subset of the rows.

@@ -24,7 +24,7 @@ pub mod temp_table;
 pub mod translate;
 pub mod trigger;
 
-pub use catalog_update::{definition_update, is_current};
+pub use catalog_update::{DefinitionConflict, definition_update, is_current};
 pub use difference::difference;
 pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};

@@ -2,6 +2,7 @@
 //! the server applies when it stores a row in the real table.
 
 use crate::temp_table::Definition;
+use crate::temp_table::UnsupportedDefinition;
 use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition, UPDATE_ORDER_COLUMN};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
@@ -14,7 +15,7 @@ pub enum StagingMode {
     Update,
     /// Like `Update`, with an extra column that records the order in which rows are updated.
     UpdateRowByRow,
-    /// New rows are inserted. There are no keys, because duplicates are detected on the destination shards.
+    /// New rows are inserted. Keys are omitted, because duplicates are detected on the destination shards.
     /// The AUTO_INCREMENT column is nullable.
     Insert,
 }
@@ -26,7 +27,7 @@ pub fn staging_table(
     database: &str,
     table: &str,
     change: StagingMode,
-) -> Result<StagingDefinition, String> {
+) -> Result<StagingDefinition, UnsupportedDefinition> {
     let mode = LexMode::default();
     let lexed = Lexed::new(create.as_bytes(), mode, flavor);
     let lexed = lexed.map_err(|e| e.to_string())?;
@@ -53,7 +54,7 @@ pub fn staging_table(
     for item in items.iter().filter(|i| !d.is_column(i)) {
         let is_primary = d.is_word(item.start, "PRIMARY");
         if d.is_word(item.start, "PERIOD") {
-            return Err("it has a period".to_string());
+            return Err("it has a period".into());
         }
         if is_primary || d.is_word(item.start, "UNIQUE") {
             let words = item.clone().skip(if is_primary { 2 } else { 3 });
@@ -71,24 +72,33 @@ pub fn staging_table(
             parts.push(d.slice(item.clone()));
         }
     }
-    if change == StagingMode::UpdateRowByRow {
-        parts.push(format!(
-            "{} BIGINT UNSIGNED INVISIBLE",
-            quote_name(UPDATE_ORDER_COLUMN)
-        ));
-    }
-    let (db, name, row) = (
+    parts.extend(helper_columns(change));
+    out.create = format!(
+        "CREATE TEMPORARY TABLE {}.{} ({}) ENGINE=InnoDB{}",
         quote_name(database),
         quote_name(table),
-        quote_name(ROW_COLUMN),
-    );
-    out.create = format!(
-        "CREATE TEMPORARY TABLE {db}.{name} ({}, {row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE, \
-         UNIQUE KEY {row} ({row})) ENGINE=InnoDB{}",
         parts.join(", "),
         d.options(end)?
     );
     Ok(out)
+}
+
+/// Returns the definitions of the invisible columns that a staging table adds, and of their key.
+fn helper_columns(change: StagingMode) -> Vec<String> {
+    let (row, order) = (quote_name(ROW_COLUMN), quote_name(UPDATE_ORDER_COLUMN));
+    let mut parts = Vec::new();
+    if change == StagingMode::UpdateRowByRow {
+        parts.push(format!("{order} BIGINT UNSIGNED INVISIBLE"));
+    }
+    parts.push(format!(
+        "{row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"
+    ));
+    parts.push(match change {
+        // The server may require a primary key, and the table's own is omitted.
+        StagingMode::Insert => format!("PRIMARY KEY ({row})"),
+        StagingMode::Update | StagingMode::UpdateRowByRow => format!("UNIQUE KEY {row} ({row})"),
+    });
+    parts
 }
 
 /// Returns a column definition without AUTO_INCREMENT, and records the column in `out`.
@@ -172,6 +182,7 @@ mod tests {
     fn insert_staging_omits_keys() {
         let t = staging_table((CREATE, Flavor::default()), "d", "t", StagingMode::Insert).unwrap();
         assert!(t.create.contains("(`id` bigint(20), `a`"), "{}", t.create);
-        assert!(!t.create.contains("PRIMARY") && t.create.contains("CHECK"));
+        assert!(!t.create.contains("PRIMARY KEY (`id`)") && t.create.contains("CHECK"));
+        assert!(t.create.contains("PRIMARY KEY (`__shardwright_row`)"));
     }
 }

@@ -39,6 +39,17 @@ pub struct KeylessVariant {
     pub order: Vec<usize>,
 }
 
+/// A validation message that says why no temporary table can be derived from a definition.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct UnsupportedDefinition(String);
+
+impl<S: Into<String>> From<S> for UnsupportedDefinition {
+    fn from(why: S) -> Self {
+        Self(why.into())
+    }
+}
+
 /// Builds the temporary table definition from SHOW CREATE TABLE output.
 ///
 /// `keeps` selects the columns that the statement may use, and `shows` those whose keys may matter. The
@@ -48,7 +59,7 @@ pub fn temp_table_for_table(
     (database, table): (&str, &str),
     keeps: impl Fn(&str) -> bool,
     shows: impl Fn(&str) -> bool,
-) -> Result<TempTableDefinition, String> {
+) -> Result<TempTableDefinition, UnsupportedDefinition> {
     let mode = LexMode::default();
     let lexed = Lexed::new(create.as_bytes(), mode, flavor).map_err(|e| e.to_string())?;
     let tokens = &lexed.tokens[..];

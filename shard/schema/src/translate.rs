@@ -33,17 +33,21 @@ const MARIADB_ONLY_TYPES: [(&str, &str); 3] = [
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CollationMap(BTreeMap<String, String>);
 
+/// A source and a target collation that do not share a character set.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{0} and {1} must be collations of the same character set, because strings are not converted"
+)]
+pub struct CharsetMismatch(String, String);
+
 impl CollationMap {
     /// Fails if a pair has different character sets, because strings are copied without conversion.
-    pub fn new(pairs: &BTreeMap<String, String>) -> Result<CollationMap, String> {
+    pub fn new(pairs: &BTreeMap<String, String>) -> Result<CollationMap, CharsetMismatch> {
         let mut out = CollationMap::default();
         for (from, to) in pairs {
             let (from, to) = (normalize_collation(from), normalize_collation(to));
             if charset_of(&from).is_none() || charset_of(&from) != charset_of(&to) {
-                return Err(format!(
-                    "{from} and {to} must be collations of the same character set, because strings are not \
-                     converted"
-                ));
+                return Err(CharsetMismatch(from, to));
             }
             out.insert(&from, &to);
         }

@@ -29,8 +29,8 @@ impl ManagementConn {
         Ok(self.column(&sql).await?.first().is_some_and(|n| n == "1"))
     }
 
-    /// Drops an incarnation's accounts. On return their connections are gone, and it can neither log in nor
-    /// create another account. Returns false if a connection that creates accounts could not be killed.
+    /// Drops an incarnation's accounts. If this returns true, their connections are gone, and it can neither
+    /// log in nor create another account. Returns false if a killed connection has not ended yet.
     pub async fn end(&mut self, incarnation: u64) -> Result<bool, ShardError> {
         let holder = format!("SELECT IS_USED_LOCK({})", lock_of(incarnation));
         for thread in self.numbers(&holder).await? {
@@ -41,14 +41,15 @@ impl ManagementConn {
         }
         let all = self.list().await?.into_iter();
         let names: Vec<_> = all.filter(|n| n.incarnation == incarnation).collect();
-        self.drop_accounts(&names).await?;
+        let is_fenced = self.drop_accounts(&names).await?;
         let sql = format!("SELECT RELEASE_LOCK({})", lock_of(incarnation));
         self.column(&sql).await?;
-        Ok(true)
+        Ok(is_fenced)
     }
 
-    /// Drops accounts and kills their connections.
-    pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<(), ShardError> {
+    /// Kills the connections of accounts and drops them. Returns false if a connection has not ended yet; the
+    /// accounts then stay, locked, because a proxy without accounts counts as fenced.
+    pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<bool, ShardError> {
         for name in names {
             let sql = format!("ALTER USER {} ACCOUNT LOCK", account(*name));
             match self.conn.run(&sql).await {
@@ -57,17 +58,19 @@ impl ManagementConn {
                 other => drop(other?),
             }
         }
-        self.kill_connections(names).await?;
+        if !self.kill_connections(names).await? {
+            return Ok(false);
+        }
         for name in names {
             let sql = format!("DROP USER IF EXISTS {}", account(*name));
             self.conn.run(&sql).await?;
         }
-        Ok(())
+        Ok(true)
     }
 
-    async fn kill_connections(&mut self, names: &[AccountName]) -> Result<(), ShardError> {
+    async fn kill_connections(&mut self, names: &[AccountName]) -> Result<bool, ShardError> {
         if names.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();
         let sql = format!(
@@ -77,21 +80,22 @@ impl ManagementConn {
         for _ in 0..KILL_ROUNDS {
             let threads = self.numbers(&sql).await?;
             if threads.is_empty() {
-                break;
+                return Ok(true);
             }
             for thread in threads {
                 self.kill(&thread).await?;
             }
             tokio::time::sleep(KILL_PAUSE).await;
         }
-        Ok(())
+        Ok(false)
     }
 
-    /// Kills the current connections of all proxy accounts. New connections are not prevented.
-    pub async fn kill_proxy_sessions(&mut self) -> Result<(), ShardError> {
+    /// Kills the current connections of all proxy accounts. New connections are not prevented. Returns false
+    /// if one has not ended yet.
+    pub async fn kill_proxy_sessions(&mut self) -> Result<bool, ShardError> {
         let names = self.list().await?;
         if names.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();
         kill_matching(&mut self.conn, &format!("USER IN ({})", list.join(", "))).await
@@ -108,14 +112,15 @@ impl ManagementConn {
     }
 }
 
-/// Kills the other connections of this connection's account, for proxies that use a single account.
-pub async fn kill_other_sessions(conn: &mut ServerConn) -> Result<(), ShardError> {
+/// Kills the other connections of this connection's account, for proxies with a single account. Returns
+/// false if one has not ended yet.
+pub async fn kill_other_sessions(conn: &mut ServerConn) -> Result<bool, ShardError> {
     let same = "USER = SUBSTRING_INDEX(USER(), '@', 1) AND ID <> CONNECTION_ID()";
     kill_matching(conn, same).await
 }
 
-/// Kills the connections that match the PROCESSLIST condition `which`, and waits until they are gone.
-async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<(), ShardError> {
+/// Kills the connections that match the PROCESSLIST condition `which`, and returns whether they ended.
+async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<bool, ShardError> {
     let list = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE {which}");
     let found = conn.run(&list).await?;
     let found = found.text_rows().map_err(|e| conn.broken(e))?;
@@ -124,7 +129,7 @@ async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<(), ShardEr
         kill(conn, thread).await?;
     }
     if threads.is_empty() {
-        return Ok(());
+        return Ok(true);
     }
     let left = format!(
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID IN ({})",
@@ -132,11 +137,11 @@ async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<(), ShardEr
     );
     for _ in 0..KILL_ROUNDS {
         if conn.run(&left).await?.number() == Some(0) {
-            break;
+            return Ok(true);
         }
         tokio::time::sleep(KILL_PAUSE).await;
     }
-    Ok(())
+    Ok(false)
 }
 
 async fn kill(conn: &mut ServerConn, thread: &str) -> Result<(), ShardError> {

@@ -7,49 +7,49 @@ use crate::error::ShardError;
 use crate::login::Login;
 use sql::ident::quote_string;
 
-/// Schema migrations, one per version. All are idempotent, because two proxies may start at once.
-const VERSIONS: [&[&str]; 5] = [
-    &[
-        // The coordinator's decision on a distributed transaction; the first insert wins.
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.branch (
+/// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
+const VERSION: u32 = 1;
+/// The system tables. Creating them is idempotent, because two proxies may start at once.
+const TABLES: [&str; 8] = [
+    // The coordinator's decision on a distributed transaction; the first insert wins.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.branch (
         gid BINARY(16) NOT NULL PRIMARY KEY,
         state ENUM('committed', 'aborted') NOT NULL,
         decided TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
      ) ENGINE=InnoDB",
-        // Always empty; reading it starts a snapshot.
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.snapshot (n INT NOT NULL PRIMARY KEY) ENGINE=InnoDB",
-    ],
+    // Always empty; reading it starts a snapshot.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.snapshot (n INT NOT NULL PRIMARY KEY) ENGINE=InnoDB",
     // Checkpoints of resharding jobs that read rows from this shard.
-    &["CREATE TABLE IF NOT EXISTS shardwright_sys.reshard (
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.reshard (
         job BIGINT UNSIGNED NOT NULL,
         direction ENUM('there', 'back') NOT NULL,
         table_id BIGINT UNSIGNED NOT NULL,
         place MEDIUMTEXT NOT NULL,
         copied_rows BIGINT UNSIGNED NOT NULL,
         PRIMARY KEY (job, direction, table_id)
-     ) ENGINE=InnoDB"],
-    &[
-        // Provisional commits: branches that are compensated if the coordinator did not commit.
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.provisional (
+     ) ENGINE=InnoDB",
+    // Provisional commits: branches that are compensated if the coordinator did not commit.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.provisional (
         gid BINARY(16) NOT NULL PRIMARY KEY,
         obstacle VARCHAR(500) NULL
      ) ENGINE=InnoDB",
-        // Undo tables, and the time until which each is needed.
-        "CREATE TABLE IF NOT EXISTS shardwright_sys.imaged (
+    // Undo tables, and the time until which each is needed.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.imaged (
         images VARCHAR(64) NOT NULL PRIMARY KEY,
         needed_until TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP
      ) ENGINE=InnoDB",
-    ],
     // The cluster that owns the server.
-    &["CREATE TABLE IF NOT EXISTS shardwright_sys.owner (
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.owner (
         one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
         cluster VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL
-     ) ENGINE=InnoDB"],
+     ) ENGINE=InnoDB",
     // The server's shard number in that cluster; replicas and clones carry the same value.
-    &["CREATE TABLE IF NOT EXISTS shardwright_sys.place (
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.place (
         one TINYINT NOT NULL PRIMARY KEY DEFAULT 1,
         shard INT UNSIGNED NOT NULL
-     ) ENGINE=InnoDB"],
+     ) ENGINE=InnoDB",
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.version (version INT UNSIGNED NOT NULL PRIMARY KEY) \
+     ENGINE=InnoDB",
 ];
 /// ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR.
 const MISSING: [u16; 2] = [1146, 1049];
@@ -68,8 +68,7 @@ pub async fn prepare_system(login: &Login) -> Result<(), ShardError> {
 }
 
 impl ManagementConn {
-    /// Creates the system tables or upgrades them to this version. Tables of a newer version are left
-    /// unchanged.
+    /// Creates the system tables unless they exist. Tables of a newer version are left unchanged.
     pub async fn prepare_system(&mut self) -> Result<(), ShardError> {
         let sql = "SELECT COALESCE(MAX(version), 0) FROM shardwright_sys.version";
         let version = match self.column(sql).await {
@@ -77,25 +76,16 @@ impl ManagementConn {
             Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => 0,
             Err(e) => return Err(e),
         };
-        if version >= VERSIONS.len() {
+        if version >= VERSION {
             return Ok(());
         }
         let database = "CREATE DATABASE IF NOT EXISTS shardwright_sys CHARACTER SET utf8mb4";
         self.conn.run(database).await?;
-        let versions = "CREATE TABLE IF NOT EXISTS shardwright_sys.version \
-                        (version INT UNSIGNED NOT NULL PRIMARY KEY) ENGINE=InnoDB";
-        self.conn.run(versions).await?;
-        for (n, statements) in VERSIONS.iter().enumerate().skip(version) {
-            for sql in *statements {
-                self.conn.run(sql).await?;
-            }
-            let sql = format!(
-                "INSERT IGNORE INTO shardwright_sys.version VALUES ({})",
-                n + 1
-            );
-            self.conn.run(&sql).await?;
+        for sql in TABLES {
+            self.conn.run(sql).await?;
         }
-        Ok(())
+        let sql = format!("INSERT IGNORE INTO shardwright_sys.version VALUES ({VERSION})");
+        self.conn.run(&sql).await.map(drop)
     }
 
     /// Returns the name of the cluster that owns the server, or `None` if it is unclaimed.

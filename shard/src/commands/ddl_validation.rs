@@ -9,7 +9,7 @@ use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
 use std::rc::Rc;
 
 /// Initial name of the temporary copy, before it is renamed to shadow the table on its connection.
-const COPY: &str = "shardwright rehearsal";
+const COPY: &str = "shardwright validation";
 
 /// A column as reported by SHOW FULL COLUMNS.
 #[derive(Debug, Clone, PartialEq, Eq)]

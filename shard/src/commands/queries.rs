@@ -5,7 +5,7 @@ use crate::error::ShardError;
 use sql::insert::InsertVerb;
 
 impl ServerConn {
-    /// Fails with the server's error if `table`, a FROM item, names a missing table or partition.
+    /// Fails with the server's error if `table`, a FROM item, names a missing table.
     pub async fn check_readable(&mut self, table: &str) -> Result<(), ShardError> {
         self.run(&format!("SELECT 1 FROM {table} WHERE 1 = 0"))
             .await

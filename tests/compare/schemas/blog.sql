@@ -31,7 +31,7 @@ INSERT INTO terms SELECT seq, CONCAT('Term ', seq), CONCAT('term-', seq), 0 FROM
 INSERT INTO users SELECT seq, 1 + seq MOD 7, CONCAT('user', seq), CONCAT('User ', seq), '2025-01-01' + INTERVAL seq DAY FROM seq_1_to_40;
 INSERT INTO posts SELECT seq, 1 + seq MOD 7, 1 + seq MOD 40, CONCAT(ELT(1 + seq MOD 4, 'Hello ', 'News of ', 'About ', 'Re: '), seq), REPEAT(CONCAT('word', seq MOD 9, ' '), 5),
   ELT(1 + seq MOD 5, 'publish', 'publish', 'draft', 'publish', 'private'), IF(seq MOD 6 = 0, 'page', 'post'), '2026-01-01' + INTERVAL CRC32(CONCAT('p', seq)) MOD 9000000 SECOND, 0 FROM seq_1_to_150;
-INSERT INTO comments SELECT c.seq, 1 + p.seq MOD 7, p.seq, CONCAT('guest ', c.seq MOD 5), CONCAT('a comment ', c.seq), IF(c.seq MOD 8 = 0, 'spam', '1'), 0
+INSERT INTO comments SELECT c.seq, 1 + p.seq MOD 7, p.seq, CONCAT('visitor ', c.seq MOD 5), CONCAT('a comment ', c.seq), IF(c.seq MOD 8 = 0, 'spam', '1'), 0
   FROM seq_1_to_300 c JOIN seq_1_to_150 p ON p.seq = 1 + c.seq * 7 MOD 150;
 INSERT INTO post_terms SELECT 1 + p.seq MOD 7, p.seq, t.seq FROM seq_1_to_150 p, seq_1_to_8 t WHERE CRC32(CONCAT(p.seq, 't', t.seq)) MOD 4 = 0;
 INSERT INTO options SELECT s.seq, CONCAT('option', o.seq), o.seq * s.seq FROM seq_1_to_7 s, seq_1_to_5 o;
@@ -86,7 +86,7 @@ SELECT SQL_CALC_FOUND_ROWS id, title FROM posts WHERE state = 'publish' ORDER BY
 SELECT FOUND_ROWS();
 -- Readers come.
 UPDATE post_meta SET value = value + 1 WHERE post = @post AND name = 'views';
-INSERT INTO comments (site, post, who, text, approved) VALUES ($n, @post, 'guest', 'well said', '0');
+INSERT INTO comments (site, post, who, text, approved) VALUES ($n, @post, 'visitor', 'well said', '0');
 UPDATE comments SET approved = '1' WHERE id = LAST_INSERT_ID();
 UPDATE posts p SET comments = (SELECT COUNT(*) FROM comments c WHERE c.site = p.site AND c.post = p.id AND c.approved = '1') WHERE p.site IN ($n, $m);
 INSERT IGNORE INTO subscribers (email, site) VALUES ('reader$n@example.org', 1), ('READER$m@example.org', $m), ('fresh@example.org', $n);

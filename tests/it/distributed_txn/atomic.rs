@@ -22,7 +22,6 @@ mod steps;
 pub mod testbed;
 mod tpcc;
 mod transfers;
-mod upgrade;
 mod xa_and_replicas;
 
 use crate::harness::cluster::{connect_as, error_of};

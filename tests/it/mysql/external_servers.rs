@@ -370,9 +370,9 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn external_mysql_server_with_a_mariadb_cluster() {
-    let dir = TestDir::new("mysql-guest");
+    let dir = TestDir::new("mysql-external");
     let external = MySql::start(&dir, &[]).await;
-    let cluster = Cluster::start("has-a-guest", 2, &[]);
+    let cluster = Cluster::start("has-external", 2, &[]);
     let mut setup = Fixture {
         admin: cluster.admin,
         token: Vec::new(),
@@ -419,7 +419,7 @@ async fn external_mariadb_server_with_a_mysql_cluster() {
     let dir = TestDir::new("mysql-host");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards: Vec<Server> = servers.iter().map(shard).collect();
-    let outside = Cluster::start("is-a-guest", 1, &[]);
+    let outside = Cluster::start("is-external", 1, &[]);
     let token = dir.join("token");
     meta_client::token::read_or_create(&token).unwrap();
     let token = token.to_str().unwrap().to_string();

@@ -32,7 +32,7 @@ const VALUES: [&str; 38] = [
     "CAST(4294967296 AS UNSIGNED)",
     "18446744073709551615",
     "DATE '2024-01-02'",
-    "TIME '-100:00:00.5'",
+    "TIME '-31:59:59.5'",
     "TIMESTAMP '2024-01-02 03:04:05.678'",
     "JSON_ARRAY('2024-01-02', 'base64:type15:AA==', '];\\\\\"é🙂', TRUE, NULL, JSON_OBJECT())",
     "CAST('null' AS JSON)",
@@ -107,13 +107,17 @@ async fn mysql_json_hints_and_variables_match_a_single_server() {
     json_values_keep_their_types(pair("documents").await).await;
     let mut c = ours().await;
     c.query_drop("USE documents").await.unwrap();
-    let early = "UPDATE typed SET ts = FROM_UNIXTIME(1); \
-                 UPDATE js SET j = JSON_ARRAY((SELECT ts FROM typed)) WHERE id = 1";
+    let early = "UPDATE typed SET ts = FROM_UNIXTIME(1)";
     c.query_drop(early).await.unwrap();
-    let added = "INSERT INTO js SELECT 900, JSON_ARRAY(ts), 1 FROM typed";
-    for sql in [WRITES[0], added] {
-        let (code, text) = error_of(&mut c, sql).await;
-        assert!(code == 1235 && text.contains("JSON document"), "{text}");
+    // Values that cannot be copied exactly.
+    for value in ["ts", "TIME '-100:00:00.5'"] {
+        let set = format!("UPDATE js SET j = (SELECT JSON_ARRAY({value}) FROM typed) WHERE id = 1");
+        c.query_drop(set).await.unwrap();
+        let added = format!("INSERT INTO js SELECT 900, JSON_ARRAY({value}), 1 FROM typed");
+        for sql in [WRITES[0], &added] {
+            let (code, text) = error_of(&mut c, sql).await;
+            assert!(code == 1235 && text.contains("JSON document"), "{text}");
+        }
     }
     let changed = c.query_first("SELECT SUM(n) FROM js").await.unwrap();
     assert_eq!(changed, Some(0));

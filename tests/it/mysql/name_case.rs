@@ -35,9 +35,9 @@ async fn table_names_are_case_insensitive_on_mysql() {
 
 #[tokio::test]
 async fn external_server_must_match_the_shards_lower_case_table_names() {
-    let dir = crate::harness::temp_dir::TestDir::new("mysql-name-case-guest");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-name-case-external");
     let external = MySql::start(&dir, &["--lower-case-table-names=1"]).await;
-    let cluster = Cluster::start("name-case-guest", 1, &[]);
+    let cluster = Cluster::start("name-case-external", 1, &[]);
     let port = external.port.to_string();
     let add = ["shard", "add", "old", "127.0.0.1", "--port", &port];
     let add = [&add[..], &["--external", "--yes"]].concat();

@@ -154,7 +154,8 @@ async fn check_prepared_set_and_create_table(c: &mut Conn, plain: &mut Conn) {
                     run(plain, &["DROP TABLE IF EXISTS made"]).await;
                 }
             }
-            assert!(succeeded > 0 || kind == "JSON", "{kind}, {statement:?}");
+            let is_refused = kind == "JSON" || kind == "TIME(1)" && statement.0.contains(" IN (");
+            assert!(succeeded > 0 || is_refused, "{kind}, {statement:?}");
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");

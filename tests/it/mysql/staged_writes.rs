@@ -9,13 +9,13 @@ use mysql_async::prelude::Queryable;
 
 #[tokio::test]
 async fn mysql_agrees_on_views_subqueries_and_triggers() {
-    let dir = crate::harness::temp_dir::TestDir::new("mysql-on-copies");
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-staged");
     let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &[]).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
-    let proxy = ProxyProcess::start("mysql-on-copies-proxy", &shards, &users());
+    let proxy = ProxyProcess::start("mysql-staged-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
     corpora_agree(&mut c, &mut connect(servers[2].port).await, false).await;
     let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;

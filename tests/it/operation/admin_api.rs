@@ -1,7 +1,7 @@
 //! The admin port as used by plain HTTP clients, without `shardctl`.
 
 use crate::harness::cluster::shared;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -139,53 +139,61 @@ fn api_matches_openapi_and_refuses_cross_site_requests() {
         assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
         let body: Value = serde_json::from_str(response.split("\r\n\r\n").nth(1).unwrap()).unwrap();
         let schema = &methods["get"]["responses"]["200"]["content"]["application/json"]["schema"];
-        validate(&document, schema, &body, path);
+        validate(&document, schema, &body, path).unwrap();
     }
 }
 
 /// Validates a value against an OpenAPI schema: types match, required fields are present, and no others are.
-fn validate(document: &Value, schema: &Value, value: &Value, at: &str) {
-    if let Some(name) = schema["$ref"].as_str() {
-        let name = name.rsplit('/').next().unwrap();
-        return validate(
-            document,
-            &document["components"]["schemas"][name],
-            value,
-            at,
-        );
+fn validate(document: &Value, schema: &Value, value: &Value, at: &str) -> Result<(), String> {
+    let schema = resolve(document, schema);
+    let check = |holds: bool| {
+        holds
+            .then_some(())
+            .ok_or_else(|| format!("{at}: {value} is not {schema}"))
+    };
+    if let Some(alternatives) = schema["oneOf"].as_array() {
+        let matching = alternatives
+            .iter()
+            .filter(|a| validate(document, a, value, at).is_ok());
+        return check(matching.count() == 1);
     }
-    if let Some(any) = schema["anyOf"].as_array() {
-        if !value.is_null() {
-            validate(document, &any[0], value, at);
-        }
-        return;
+    let kind = json!(match value {
+        Value::Null => "null",
+        Value::Bool(_) => "boolean",
+        Value::Number(n) if n.is_f64() => "number",
+        Value::Number(_) => "integer",
+        Value::String(_) => "string",
+        Value::Array(_) => "array",
+        Value::Object(_) => "object",
+    });
+    // A struct with a flattened field is an `allOf` of objects.
+    let parts: Vec<_> = match schema["allOf"].as_array() {
+        Some(parts) => parts.iter().map(|p| resolve(document, p)).collect(),
+        None => vec![schema],
+    };
+    for part in &parts {
+        let kinds = &part["type"];
+        check(*kinds == kind || kinds.as_array().is_some_and(|k| k.contains(&kind)))?;
+        check(part["enum"].as_array().is_none_or(|e| e.contains(value)))?;
+        let mut required = part["required"].as_array().into_iter().flatten();
+        check(required.all(|name| value.get(name.as_str().unwrap()).is_some()))?;
     }
-    match schema["type"].as_str() {
-        Some("array") => {
-            let list = value.as_array().unwrap_or_else(|| panic!("{at}: {value}"));
-            list.iter()
-                .for_each(|v| validate(document, &schema["items"], v, at));
-        }
-        Some("object") => {
-            let fields = value.as_object().unwrap_or_else(|| panic!("{at}: {value}"));
-            let known = schema["properties"].as_object().unwrap();
-            fields
-                .keys()
-                .for_each(|k| assert!(known.contains_key(k), "{at}: {k}"));
-            for (name, kind) in known {
-                validate(
-                    document,
-                    kind,
-                    fields.get(name).unwrap_or(&Value::Null),
-                    &format!("{at}.{name}"),
-                );
-            }
-        }
-        Some("string") => assert!(value.is_string(), "{at}: {value}"),
-        Some("integer") => assert!(value.is_u64(), "{at}: {value}"),
-        Some("boolean") => assert!(value.is_boolean(), "{at}: {value}"),
-        // An empty schema allows any value.
-        None => assert_eq!(*schema, serde_json::json!({}), "{at}"),
-        Some(other) => panic!("{at}: {other}"),
+    for (i, item) in value.as_array().into_iter().flatten().enumerate() {
+        let described = schema["prefixItems"].get(i).unwrap_or(&schema["items"]);
+        validate(document, described, item, &format!("{at}[{i}]"))?;
+    }
+    for (name, field) in value.as_object().into_iter().flatten() {
+        let named = parts.iter().find_map(|p| p["properties"].get(name));
+        let described = named.unwrap_or(&schema["additionalProperties"]);
+        validate(document, described, field, &format!("{at}.{name}"))?;
+    }
+    Ok(())
+}
+
+/// Returns the schema that a `$ref` points to, or else `schema` itself.
+fn resolve<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
+    match schema["$ref"].as_str() {
+        Some(target) => document.pointer(&target[1..]).unwrap(),
+        None => schema,
     }
 }

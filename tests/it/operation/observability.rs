@@ -206,7 +206,7 @@ async fn full_disk_drops_slow_log_entries_without_failing_statements() {
     c.query_drop("SELECT SLEEP(0.15)").await.unwrap();
     until("the dropped entry is counted", || {
         let page = get(proxy.admin, "/metrics");
-        page.contains("shardwright_slow_statements_left_out_total 1")
+        page.contains("shardwright_slow_statements_dropped_total 1")
             && page.contains("shardwright_slow_statements_total 1")
     });
     let one: Option<i32> = c.query_first("SELECT 1").await.unwrap();

@@ -2,7 +2,7 @@
 
 use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
-use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
+use crate::harness::configured::{Netns, ProxyProcess, servers_of, verifiers};
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::{
     DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline,
@@ -71,7 +71,15 @@ impl MultiProxy {
         let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
         let mut servers = servers_of(&self.first, self.shards);
         servers.iter_mut().for_each(|s| s.manages = manages);
-        ProxyProcess::start_with_meta(name, &servers, &format!("{users}{settings}"), &meta)
+        let token = self.admin_token_file();
+        let env = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", &*token)];
+        let settings = format!("{users}{settings}");
+        ProxyProcess::start_at(&Netns::LOCAL, name, &servers, &settings, &meta, &env)
+    }
+
+    /// Returns the path of the token for the admin ports of the additional proxies.
+    pub fn admin_token_file(&self) -> String {
+        self.first.dir.join("token").display().to_string()
     }
 }
 

@@ -364,3 +364,52 @@ fn closed_stdout_is_not_an_error() {
     let stderr = String::from_utf8(out.stderr).unwrap();
     assert_eq!(stderr, "");
 }
+
+#[tokio::test]
+async fn server_whose_owner_cannot_be_read_is_not_added() {
+    let [cluster, other] = ["unverified", "unverified-other"].map(|n| Cluster::start(n, 1, &[]));
+    let mut server = connect(other.shard_port).await;
+    let damage = "ALTER TABLE shardwright_sys.owner RENAME COLUMN cluster TO damaged";
+    server.query_drop(damage).await.unwrap();
+    let port = other.shard_port.to_string();
+    let add = ["shard", "add", "s2", "127.0.0.1", "--port", &port];
+    refused(&cluster, &add, "cannot verify the server's owner");
+    cluster.stop();
+    other.stop();
+}
+
+#[tokio::test]
+async fn proxy_is_not_fenced_while_a_killed_connection_still_commits() {
+    let cluster = Cluster::start("unkillable", 1, &[]);
+    let port = cluster.shard_port;
+    let (user, password) = ("root", "");
+    let root = crate::distributed_txn::undo::fixture::Account {
+        port,
+        user,
+        password,
+    };
+    let mut server = root.connect().await;
+    let manager = shard::account::ManagementConn::connect(&root.login()).await;
+    let (mut manager, name) = (manager.unwrap(), shard::account::AccountName::own(9999));
+    manager.create(name, "p").await.unwrap();
+    let setup = format!("CREATE DATABASE d; CREATE TABLE d.t (a INT); GRANT ALL ON d.* TO {name}");
+    server.query_drop(setup).await.unwrap();
+    let mut writer = crate::harness::cluster::connect_as(port, &name.to_string(), "p").await;
+    // KILL does not interrupt the wait for a group commit.
+    let stall = "SET GLOBAL binlog_commit_wait_count = 1000, binlog_commit_wait_usec = 60000000";
+    server.query_drop(stall).await.unwrap();
+    let writing =
+        tokio::spawn(async move { writer.query_drop("INSERT INTO d.t VALUES (1)").await });
+    let commits = format!(
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = '{name}' AND STATE = 'Commit'"
+    );
+    let stalled = async { while server.query::<u8, _>(&commits).await.unwrap().is_empty() {} };
+    let waited = tokio::time::timeout(crate::harness::wait::DEADLINE, stalled).await;
+    waited.unwrap();
+    assert!(!manager.end(name.incarnation).await.unwrap());
+    assert!(manager.list().await.unwrap().contains(&name));
+    let release = "SET GLOBAL binlog_commit_wait_count = 1; INSERT INTO d.t VALUES (2)";
+    server.query_drop(release).await.unwrap();
+    let _ = writing.await.unwrap();
+    cluster.stop();
+}

@@ -332,10 +332,10 @@ impl Pair {
 }
 
 /// Statements on a hash-sharded, a range-sharded, a reference and an unsharded table.
-const CORPUS: &str = include_str!("../../compare/one_shard.sql");
+const CORPUS: &str = include_str!("../../compare/single_shard.sql");
 
 /// Cross-shard queries that are gathered on one shard.
-pub const GATHER: &str = include_str!("../../compare/several_shards.sql");
+pub const GATHER: &str = include_str!("../../compare/cross_shard.sql");
 
 /// Cross-shard queries whose partial results are merged.
 pub const MERGE: &str = include_str!("../../compare/merge.sql");

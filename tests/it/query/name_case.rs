@@ -284,7 +284,7 @@ async fn shards_must_agree(lower_case: &Cluster) {
 
 #[tokio::test]
 async fn privileges_refusals_and_admin_commands_ignore_case() {
-    let cluster = Cluster::start("name-case-rights", 2, &LOWER_CASE);
+    let cluster = Cluster::start("name-case-grants", 2, &LOWER_CASE);
     let mut root = connect(cluster.port).await;
     privileges_ignore_case(&mut root, cluster.port).await;
     refusals_ignore_case(&mut root).await;

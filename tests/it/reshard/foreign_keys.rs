@@ -124,7 +124,7 @@ async fn tables_linked_by_foreign_keys_move_together() {
     });
     assert_foreign_keys(&mut c).await;
     run(&mut blocker, &["COMMIT"]).await;
-    wait(&cluster, "the way back", |jobs| jobs.is_empty());
+    wait(&cluster, "the rollback", |jobs| jobs.is_empty());
     assert_foreign_keys(&mut c).await;
     start(&cluster, &["--drain", "s2"]);
     finish(&cluster);

@@ -177,3 +177,26 @@ async fn steps_of_one_statement_do_not_wait_for_each_other() {
     run(&mut c, &all).await;
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
+
+#[tokio::test]
+async fn rename_locks_all_shards_first_even_if_a_name_contains_nowait() {
+    let (mut c, db) = database().await;
+    let mut holder = connect(shared().port).await;
+    run(&mut holder, &[&format!("USE {db}")]).await;
+    let create = "CREATE TABLE nowait_jobs (id INT PRIMARY KEY) SHARD BY RANGE (id) \
+                  (PARTITION a VALUES LESS THAN (5) ON s1, PARTITION b VALUES LESS THAN (MAXVALUE) ON s2)";
+    run(&mut c, &[create, "SET lock_wait_timeout = 1"]).await;
+    run(
+        &mut holder,
+        &["BEGIN", "INSERT INTO nowait_jobs VALUES (7)"],
+    )
+    .await;
+    let (code, text) = error_of(&mut c, "RENAME TABLE nowait_jobs TO jobs").await;
+    assert_eq!(code, 1205, "{text}");
+    // The shard without the transaction has not renamed the table either.
+    run(
+        &mut holder,
+        &["INSERT INTO nowait_jobs VALUES (1)", "COMMIT"],
+    )
+    .await;
+}

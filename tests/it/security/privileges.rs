@@ -286,6 +286,23 @@ async fn shard_enforces_privileges_that_the_proxy_cannot_check() {
     assert_eq!(c.query_first("SELECT f()").await.unwrap(), Some(42));
     ctl_ok(ctl, &["user", "revoke", "twin", "l_bank", "read"]);
     assert_eq!(error_of(&mut c, "SELECT f()").await.0, 1142);
+    check_change_user_with_a_bad_database(ctl.port);
+}
+
+/// COM_CHANGE_USER switches the shard account even if the database cannot be selected.
+fn check_change_user_with_a_bad_database(port: u16) {
+    let mut raw = Raw::log_in_at(port);
+    raw.send(0, b"\x11twin\0\0l_nowhere\0");
+    let switch = raw.read().unwrap();
+    let nonce = switch.strip_prefix(b"\xfemysql_native_password\0").unwrap();
+    raw.send(2, &wire::auth::native_scramble(b"p", &nonce[..20]));
+    assert_eq!(raw.error(), 1044);
+    raw.send(0, b"\x02l_mine");
+    assert_eq!(raw.read().unwrap()[0], 0);
+    raw.send(0, b"\x03SELECT f()");
+    let response = raw.read_response(wire::framer::Expect::Result, 0);
+    let (_, last) = response.last().unwrap();
+    assert_eq!(wire::reply::ErrPacket::decode(last).unwrap().code, 1142);
 }
 
 #[tokio::test]

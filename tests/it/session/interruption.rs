@@ -335,8 +335,8 @@ async fn killed_statements_stop_running_on_the_shards() {
     assert_eq!(error_of(&mut c, "SELECT * FROM made").await.0, 1146);
 
     let kill = format!("KILL {}", c.id());
-    let gather = "SELECT SUM(SLEEP(1)) OVER (), 'on copies' FROM t";
-    let running = "INFO LIKE '%on copies%'";
+    let gather = "SELECT SUM(SLEEP(1)) OVER (), 'in a gather' FROM t";
+    let running = "INFO LIKE '%in a gather%'";
     let (result, ()) = tokio::join!(c.query_drop(gather), async {
         until_statements(shared(), &db, &format!("{running} AND {IN_SLEEP}"), 1).await;
         other.query_drop(&kill).await.unwrap();

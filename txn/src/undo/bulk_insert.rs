@@ -1,4 +1,4 @@
-//! Prevents InnoDB bulk inserts where the undo triggers run (decision 41).
+//! Prevents InnoDB bulk inserts where the undo triggers run (docs/decisions/global-row-locks.md).
 //!
 //! With `unique_checks` and `foreign_key_checks` off, as when a dump is restored, MariaDB locks an empty
 //! table and fills it without row-level undo. Any error then rolls back everything since, even a duplicate

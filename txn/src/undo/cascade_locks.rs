@@ -1,4 +1,4 @@
-//! Global row locks along multi-level foreign key cascades (decision 41).
+//! Global row locks along multi-level foreign key cascades (docs/decisions/global-row-locks.md).
 //!
 //! No trigger sees the rows that a cascade deletes or updates. So a BEFORE trigger *walks* the path that the
 //! cascade will take, locks the same rows, and checks the lock records of each row that is a parent of the

@@ -1,5 +1,5 @@
-//! Reverts a change without the constraint checks that reject it (decision 53). Sessions can disable these
-//! checks, so rows may have violated them before the transaction or between its statements.
+//! Reverts a change without the constraint checks that reject it (docs/decisions/undo-log.md). Sessions can
+//! disable these checks, so rows may have violated them before the transaction or between its statements.
 
 use super::column;
 use super::table::{UndoTable, literal};

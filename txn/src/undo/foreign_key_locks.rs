@@ -1,5 +1,5 @@
-//! Global row locks along foreign keys (decision 37). An undo-logged table has triggers on its parent and
-//! child tables, and all of them use that table's lock table.
+//! Global row locks along foreign keys (docs/decisions/global-row-locks.md). An undo-logged table has
+//! triggers on its parent and child tables, and all of them use that table's lock table.
 //!
 //! Many transactions may refer to one parent row at once, and none may block another, so these lock records
 //! are read with shared locks. Such a read also locks gaps. The reader therefore first inserts two *fence*

@@ -1,6 +1,7 @@
-//! Finds generated columns that an undo cannot restore (decision 53). No statement can assign them, so the
-//! server recomputes them with the settings of the undo connection; the original writer's settings are
-//! unknown. MariaDB itself refuses to store most session-dependent expressions. This module detects the rest.
+//! Finds generated columns that an undo cannot restore (docs/decisions/undo-log.md). No statement can assign
+//! them, so the server recomputes them with the settings of the undo connection; the original writer's
+//! settings are unknown. MariaDB itself refuses to store most session-dependent expressions. This module
+//! detects the rest.
 
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::name_of;

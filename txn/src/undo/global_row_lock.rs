@@ -1,4 +1,5 @@
-//! Global row locks: no session may change a row whose last change can still be undone (decision 31).
+//! Global row locks: no session may change a row whose last change can still be undone
+//! (docs/decisions/global-row-locks.md).
 //!
 //! Each undo table has a *lock table* (`shardwright_sys.guard_*`). A participant inserts a *lock record*
 //! (column `lock_key`) there for each row and unique value that it changes. Every other writer checks for
@@ -31,8 +32,8 @@ pub(super) const NOT_ISOLATED: &str = "SET STATEMENT innodb_snapshot_isolation =
 const NO_NAME_CHARS: u32 = 1_000;
 /// ER_TOO_LONG_IDENT, the error for such a name.
 const NAME_TOO_LONG: u16 = 1059;
-/// Triggers created by earlier versions lack this statement.
-pub(super) const KILL: &str = "KILL QUERY";
+/// The statement with which a trigger aborts the writing statement.
+const KILL: &str = "KILL QUERY";
 
 /// A key whose values get lock records: its columns, each with its prefix length.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -195,7 +196,7 @@ pub(super) fn wait_for_signal() -> String {
 ///
 /// A handler in a function or trigger could swallow a SIGNAL, and the write would remain. So on proxy
 /// connections, recognized by session state tracking, and in events, the statement kills itself with an error
-/// that the proxy recognizes (decision 41).
+/// that the proxy recognizes (docs/decisions/global-row-locks.md).
 pub(super) fn wait_while(condition: &str, abort_if: &str, pause: &str) -> String {
     let error = ClientError::from(TransactionError::RowInDoubt);
     let (code, text) = (error.code(), quote_string(&error.to_string(), false));

@@ -1,5 +1,6 @@
 //! The *lock-check bypass* of a table: a named lock which promises that the table has no lock records and
-//! that none will be committed while it is held. Writers then skip the global row lock check (decision 44).
+//! that none will be committed while it is held. Writers then skip the global row lock check
+//! (docs/decisions/global-row-locks.md).
 //!
 //! A single statement on the shard checks for lock records, takes the named lock and releases it, so a frozen
 //! proxy holds nothing. A participant inserts its lock record first and then asks for the bypass to end. The
@@ -13,7 +14,7 @@ use super::name::GID;
 use std::time::Duration;
 
 /// Prefix of a lock table's comment.
-const COMMENT: &str = "all-clear ";
+const COMMENT: &str = "lock-bypass ";
 /// Length of the secret in hexadecimal digits.
 const DIGITS: usize = 32;
 /// Holding this named lock requests the end of all bypasses on the server.
@@ -42,7 +43,7 @@ impl LockBypass {
         Some(LockBypass { secret })
     }
 
-    /// Parses the secret from a lock table's comment. Tables created by earlier versions have none.
+    /// Parses the secret from a lock table's comment.
     pub(super) fn from_comment(comment: &str) -> Option<LockBypass> {
         let secret = comment.strip_prefix(COMMENT)?.to_string();
         let is_one = secret.len() == DIGITS && secret.bytes().all(|b| b.is_ascii_hexdigit());
@@ -135,7 +136,7 @@ mod tests {
         assert_ne!(LockBypass::new().unwrap(), new);
         assert_eq!(LockBypass::from_comment(&new.comment()), Some(new));
         let quotes = format!("{COMMENT}{}", "'".repeat(DIGITS));
-        for other in ["", COMMENT, "all-clear 12", &quotes] {
+        for other in ["", COMMENT, "lock-bypass 12", &quotes] {
             assert_eq!(LockBypass::from_comment(other), None, "{other}");
         }
     }

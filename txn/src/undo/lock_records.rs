@@ -13,7 +13,7 @@ use std::time::Duration;
 pub(super) const COMMITTED: &str = "stays";
 /// The signal that the transaction is being undone, and that the undo needs its row locks.
 pub(super) const UNDONE: &str = "undone";
-/// ER_NO_SUCH_TABLE: the lock table was dropped with its table, or an earlier version created none.
+/// ER_NO_SUCH_TABLE: the lock table was dropped with its table.
 pub(super) const NO_SUCH_TABLE: u16 = 1146;
 const LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// Maximum number of lock records deleted by one statement, and of transactions that one sweep finds per

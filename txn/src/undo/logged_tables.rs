@@ -80,7 +80,7 @@ async fn used_by(
     let sql = format!("SELECT {}", is_used.collect::<Vec<_>>().join(", "));
     let results = match texts(conn, &sql).await {
         Ok(rows) => rows.concat(),
-        // An undo table was just dropped with its table, or an earlier version created no lock table.
+        // An undo table was just dropped with its table.
         Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Vec::new(),
         Err(e) => return Err(e),
     };

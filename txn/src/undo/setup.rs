@@ -1,13 +1,11 @@
 //! Creates and drops undo tables and their triggers on a shard. Every operation is safe to interrupt at any
 //! point and to start from several proxies at once.
 
-use super::global_row_lock::KILL;
 use super::lock_bypass::LockBypass;
 use super::name::{
     EVENTS, PROVISIONAL, SCHEMA, lock_table_of, revoke_on_system_tables, table_hash, trigger,
     undo_table,
 };
-use super::update_ignore::AS_STORED;
 use super::user_triggers::WRAPPER_KINDS;
 use super::{IsStable, NotUndoable, UndoTable, foreign_key_triggers, retention, table_metadata};
 use catalog::TableName;
@@ -112,7 +110,7 @@ async fn create(
         Some(Ok(undo)) => undo,
     };
     let fits = comment(conn, table).await? == Some(undo.comment());
-    // A lock table from an earlier version has no bypass until it expires.
+    // Existing triggers contain the stored secret, so a new one is generated only with new triggers.
     let stored = stored_bypass(conn, &undo).await?;
     undo.bypass = stored.or_else(|| LockBypass::new().filter(|_| !fits));
     let existing = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
@@ -122,9 +120,7 @@ async fn create(
         Ok(triggers) => triggers,
         Err(why) => return Ok(UndoSetup::Unsupported(why)),
     };
-    // Earlier versions' triggers had no lock check, had an evadable one, or logged skipped rows.
-    let is_current = |name: &String| existing.iter().any(|t| t.name == *name && t.is_current);
-    if fits && wanted.iter().all(|(name, _)| is_current(name)) {
+    if fits && wanted.iter().all(|(name, _)| existing.contains(name)) {
         foreign_key_triggers::create(conn, &undo, for_keys, is_stable).await?;
         return Ok(UndoSetup::Ready);
     }
@@ -142,12 +138,12 @@ async fn create(
         conn.run_write(&sql).await?;
     }
     for (name, sql) in wanted {
-        if fits && is_current(&name) {
+        if fits && existing.contains(&name) {
             continue;
         }
         // A trigger with this name may be on a table that previously had this table's name. A trigger on this
         // table is replaced atomically instead, because others rely on it.
-        if !existing.iter().any(|t| t.name == name) {
+        if !existing.contains(&name) {
             let name = quote_qualified(&table.database, &name);
             conn.run_write(&format!("DROP TRIGGER IF EXISTS {name}"))
                 .await?;
@@ -194,7 +190,7 @@ pub(super) async fn remove(
 ) -> Result<Option<String>, ShardError> {
     let log_table = undo_table(table);
     if comment(conn, table).await?.is_none() {
-        // Earlier versions left these triggers behind.
+        // Triggers outlive an undo table that was dropped directly on the server.
         drop_triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
         return Ok(None);
     }
@@ -232,7 +228,7 @@ async fn drop_triggers(
     kinds: &[&str],
 ) -> Result<(), ShardError> {
     for trigger in triggers(conn, table, kinds).await? {
-        let name = quote_qualified(&table.database, &trigger.name);
+        let name = quote_qualified(&table.database, &trigger);
         conn.run_write(&format!("DROP TRIGGER IF EXISTS {name}"))
             .await?;
     }
@@ -268,39 +264,24 @@ pub(super) async fn texts(
     result.text_rows().map_err(|e| conn.broken(e))
 }
 
-/// An undo trigger that exists on a server.
-struct FoundTrigger {
-    name: String,
-    /// True if the trigger does everything that this version requires.
-    is_current: bool,
-}
-
-/// Returns the table's undo triggers of these kinds.
+/// Returns the names of the table's undo triggers of these kinds.
 async fn triggers(
     conn: &mut ServerConn,
     table: &TableName,
     kinds: &[&str],
-) -> Result<Vec<FoundTrigger>, ShardError> {
+) -> Result<Vec<String>, ShardError> {
     let names = kinds
         .iter()
         .map(|kind| format!("'{}'", trigger(table, kind)));
     let names: Vec<String> = names.collect();
     let sql = format!(
-        "SELECT TRIGGER_NAME, ACTION_TIMING = 'BEFORE' OR LOCATE('{KILL}', ACTION_STATEMENT) > 0 \
-         AND (EVENT_MANIPULATION <> 'UPDATE' OR LOCATE('{AS_STORED}', ACTION_STATEMENT) > 0) \
-         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
+        "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({})",
         quote_string(&table.database, false),
         quote_string(&table.table, false),
         names.join(", ")
     );
-    let found = |row: Vec<String>| {
-        let [name, is_current] = <[String; 2]>::try_from(row).ok()?;
-        let is_current = is_current == "1";
-        Some(FoundTrigger { name, is_current })
-    };
-    let rows = texts(conn, &sql).await?;
-    Ok(rows.into_iter().filter_map(found).collect())
+    Ok(texts(conn, &sql).await?.concat())
 }
 
 /// Returns the names of the triggers that a table lacks although it has an undo table.
@@ -313,9 +294,7 @@ pub(super) async fn absent(
     };
     let present = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
     let expected = undo.triggers(false).into_iter().map(|(name, _)| name);
-    Ok(expected
-        .filter(|name| present.iter().all(|t| t.name != *name))
-        .collect())
+    Ok(expected.filter(|name| !present.contains(name)).collect())
 }
 
 /// Reads a table's definition from the server and derives its undo table. Returns `None` if the table does

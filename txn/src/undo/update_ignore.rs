@@ -1,13 +1,14 @@
-//! Keeps rows that UPDATE IGNORE skips out of the undo log (decision 53). When a unique key, a foreign key or
-//! partitioning rejects a change, MariaDB still fires the AFTER triggers, with values that were never stored.
+//! Keeps rows that UPDATE IGNORE skips out of the undo log (docs/decisions/undo-log.md). When a unique key, a
+//! foreign key or partitioning rejects a change, MariaDB still fires the AFTER triggers, with values that
+//! were never stored.
 
 use super::column;
 use super::table::UndoTable;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
-/// The alias under which the trigger reads its own table. Triggers created by earlier versions lack it.
-pub(super) const AS_STORED: &str = "shardwright_as_stored";
+/// The alias under which the trigger reads its own table.
+const AS_STORED: &str = "shardwright_as_stored";
 
 /// Returns the positions in `columns` whose change can be rejected. Every key that can reject a change has an
 /// index, and an indexed generated column may depend on any column.

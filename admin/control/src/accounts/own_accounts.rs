@@ -60,7 +60,7 @@ impl OwnAccounts {
 
     /// Returns the login of the proxy's own account. Falls back to `manager` while there is no incarnation,
     /// which happens if the metadata service is unreachable at startup.
-    pub fn login(&self, manager: &Login) -> Result<Login, String> {
+    pub(crate) fn login(&self, manager: &Login) -> Result<Login, String> {
         let incarnation = self.incarnation.get();
         if incarnation == 0 {
             return Ok(manager.clone());

@@ -43,11 +43,16 @@ impl Default for AlertsConfig {
     }
 }
 
+/// A validation message that says which setting of an alert receiver is unusable.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidReceiver(String);
+
 impl AlertsConfig {
     /// Fails if a receiver's address or password file is unusable. Needs a Tokio runtime; sends nothing.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), InvalidReceiver> {
         self.receivers()
-            .try_for_each(|receivers| receivers.map(drop))
+            .try_for_each(|receivers| receivers.map(drop).map_err(InvalidReceiver))
     }
 
     pub(super) fn receivers(&self) -> impl Iterator<Item = Result<Vec<Receiver>, String>> {

@@ -4,8 +4,8 @@ use super::config::AlertsConfig;
 use super::inspections::Inspections;
 use crate::Cluster;
 use crate::alert_state::AlertCondition;
-use crate::clock::now_ms;
 use admin_types::counters::CounterList;
+use meta_client::clock::now_ms;
 use peers::call::FAILING_TASK;
 use shard::HealthStatus;
 use stats::LoadTotals;
@@ -175,8 +175,8 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
     }
     let catalog = cluster.catalog();
     for id in catalog.jobs.keys() {
-        let text = "the job has not finished: SHOW DDL JOBS shows its progress; repeat the statement to \
-            resume it";
+        let text =
+            "the job has not finished: shardctl job show reports its progress and its last error";
         out.push(AlertCondition {
             pending_ms: config.job_minutes * 60_000,
             ..condition("JobStuck", format!("job {}", id.0), false, text)
@@ -190,7 +190,7 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
         if !progress.last_error.is_empty() {
             let subject = format!("resharding job {}", id.0);
             let text = format!("the job is making no progress: {}", progress.last_error);
-            out.push(condition("RedistributionStuck", subject, false, text));
+            out.push(condition("ReshardingStuck", subject, false, text));
         }
     }
 }

@@ -76,12 +76,6 @@ fn a_shard_that_differs_from_the_others_is_reported() {
     let reported =
         "table d.t on s2: column a is bigint(20) not null, the catalog has int(11) not null";
     assert_eq!(wider, [(reported.to_string(), UNEQUAL.to_string())]);
-    // The catalog has no types yet, so neither shard is authoritative.
-    let c = catalog(Placement::Reference, TableDefinition::of_names(["a", "b"]));
-    let other = definition(&[("a", "bigint(20)"), ("b", "text")]);
-    let reported = "table d.t on s2: column a is bigint(20) not null, s1 has int(11) not null";
-    let of = found(&c, [Some(good()), Some(other)]);
-    assert_eq!(of, [(reported.to_string(), UNEQUAL.to_string())]);
 }
 
 #[test]
@@ -95,55 +89,29 @@ fn a_change_on_all_shards_can_be_refreshed_into_the_catalog() {
 }
 
 #[test]
-fn views_and_legacy_tables_are_compared_by_column_names_only() {
-    let names = TableDefinition::of_names(["a", "b"]);
-    let view = Placement::View(ShardId(1));
+fn views_are_compared_by_column_names_only() {
     let wide = definition(&[("a", "bigint"), ("b", "text")]);
     let hidden = definition(&[("a", "int"), ("hidden", "int"), ("b", "text")]);
-    for (placement, known) in [(view, good()), (Placement::Single(ShardId(1)), names)] {
-        let c = catalog(placement, known);
-        let of = |here: &TableDefinition| {
-            let reported = found(&c, [Some(here.clone()), None]).into_iter();
-            reported
-                .map(|(text, _)| text)
-                .collect::<Vec<_>>()
-                .join("; ")
-        };
-        assert_eq!(of(&wide), "");
-        assert_eq!(of(&hidden), "");
-        let swapped = of(&definition(&[("b", "text"), ("a", "int")]));
-        assert!(
-            swapped.contains("column order differs from the catalog: a, b"),
-            "{swapped}"
-        );
-        let less = of(&definition(&[("a", "int")]));
-        assert!(
-            less.contains("column b is missing, but is in the catalog"),
-            "{less}"
-        );
-    }
-}
-
-#[test]
-fn a_legacy_definition_is_completed_once_the_shards_agree() {
-    let c = catalog(Placement::Reference, TableDefinition::of_names(["a", "b"]));
-    let of = |definitions| refresh::complete_definitions(&c, &shards(definitions));
-    let (new, reported) = of([Some(good()), Some(good())]);
-    assert_eq!((new.len(), reported.len()), (1, 0));
-    assert_eq!(*new[0].definition, good());
-    let (new, reported) = of([Some(good()), None]);
-    assert_eq!((new.len(), reported.len()), (0, 0), "a shard is missing");
-    let other = definition(&[("a", "int(11)"), ("b", "blob")]);
-    let (new, reported) = of([Some(good()), Some(other)]);
-    assert_eq!((new.len(), reported.len()), (0, 1));
+    let c = catalog(Placement::View(ShardId(1)), good());
+    let of = |here: &TableDefinition| {
+        let reported = found(&c, [Some(here.clone()), None]).into_iter();
+        reported
+            .map(|(text, _)| text)
+            .collect::<Vec<_>>()
+            .join("; ")
+    };
+    assert_eq!(of(&wide), "");
+    assert_eq!(of(&hidden), "");
+    let swapped = of(&definition(&[("b", "text"), ("a", "int")]));
     assert!(
-        reported[0].text.contains("on s2: column b is blob"),
-        "{}",
-        reported[0].text
+        swapped.contains("column order differs from the catalog: a, b"),
+        "{swapped}"
     );
-    let whole = catalog(Placement::Reference, good());
-    let (new, _) = refresh::complete_definitions(&whole, &shards([Some(good()), Some(good())]));
-    assert!(new.is_empty(), "the definition is already complete");
+    let less = of(&definition(&[("a", "int")]));
+    assert!(
+        less.contains("column b is missing, but is in the catalog"),
+        "{less}"
+    );
 }
 
 #[test]

@@ -6,14 +6,15 @@ use crate::Cluster;
 use crate::connection::connect;
 use crate::refusal::refused;
 use catalog::{
-    Catalog, Change, ChangeResult, Command, JobId, NewJob, NewJobKind, Placement, Rejected,
-    ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
+    Catalog, Change, ChangeResult, Command, JobLease, JobOrigin, JobState, NewJob, NewJobKind,
+    Placement, Rejected, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
 };
 use meta_client::MetaError;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
 use schema::{difference, key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
 use sql::shard_by::{Rule, ShardBy};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long to wait for statements and locks on the table, in seconds.
@@ -56,22 +57,57 @@ pub(crate) async fn import(
         let notes = verified.notes();
         return Ok(ImportResult { answer, notes });
     }
-    let job = start_job(cluster, &request, &targets).await?;
-    let verified = match verify(&cluster.catalog(), &request, &targets).await {
-        Ok(verified) => verified,
-        Err(e) => {
-            propose(cluster, &request, Command::AbandonJob { job }).await?;
-            return Err(e);
-        }
+    let lease = start_job(cluster, &request, &targets).await?;
+    let mut catalogs = cluster.meta.watch();
+    let is_cancelled = |catalog: &Arc<Catalog>| {
+        let state = catalog.jobs.get(&lease.id).map(|job| job.state);
+        matches!(state, Some(JobState::Cancelling { .. }))
+            || state.is_none() && !catalog.tables.contains_key(&request.name)
     };
-    for p in &targets {
-        let (shard, progress) = (p.id, ShardProgress::Done);
+    let done = tokio::select! {
+        done = run_job(cluster, &request, lease) => done,
+        _ = catalogs.wait_for(is_cancelled) => return Err(cancelled()),
+    };
+    if let Err(error) = &done {
+        end_failed_job(cluster, lease, error).await?;
+    }
+    done
+}
+
+fn cancelled() -> MetaError {
+    refused("the import was cancelled by another user")
+}
+
+/// Verifies the table and adds it to the catalog. An interrupted attempt can be repeated from the start.
+pub(super) async fn run_job(
+    cluster: &Cluster,
+    request: &ImportParams,
+    lease: JobLease,
+) -> Result<ImportResult, MetaError> {
+    let (job, catalog) = (lease.id, cluster.catalog());
+    let (objects, statements) = (
+        vec![request.name.clone()],
+        Duration::from_secs(LOCK_WAIT_S.into()),
+    );
+    if let Err(why) = cluster
+        .wait_for_epoch(catalog.epoch, objects, statements)
+        .await
+    {
+        return Err(refused(format!(
+            "{why}; nothing was changed. Retry when that has finished, or after the proxy is fenced \
+             (shardctl proxy list, fence)"
+        )));
+    }
+    let targets = target_shards(cluster, &catalog, request)?;
+    let verified = verify(&cluster.catalog(), request, &targets).await?;
+    for target in &targets {
         let done = Command::Progress {
             job,
-            shard,
-            progress,
+            shard: target.id,
+            progress: ShardProgress::Done,
         };
-        propose(cluster, &request, done).await?;
+        let done = done.as_job_owner(job, lease.owner);
+        cluster.meta.propose_as(&request.who, done, None).await?;
     }
     let notes = verified.notes();
     let change = Change::FinishImport {
@@ -82,6 +118,27 @@ pub(crate) async fn import(
     let answer = cluster.meta.submit(&request.who, change, None).await?;
     drop(verified);
     Ok(ImportResult { answer, notes })
+}
+
+/// Records the error and removes the job. An import changes nothing until it finishes.
+pub(super) async fn end_failed_job(
+    cluster: &Cluster,
+    lease: JobLease,
+    error: &MetaError,
+) -> Result<(), MetaError> {
+    let (job, error) = (lease.id, error.to_string());
+    let report = Change::ReportJobError { job, error };
+    cluster.meta.submit("", report, None).await?;
+    abandon(cluster, lease).await
+}
+
+/// Removes the job, unless it has ended or has another owner.
+pub(super) async fn abandon(cluster: &Cluster, lease: JobLease) -> Result<(), MetaError> {
+    let abandon = Command::AbandonJob { job: lease.id }.as_job_owner(lease.id, lease.owner);
+    match cluster.meta.propose(abandon, None).await {
+        Ok(_) | Err(MetaError::Rejected(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 fn check_names(catalog: &Catalog, request: &ImportParams) -> Result<(), MetaError> {
@@ -131,53 +188,35 @@ fn target_shards(
     ids.into_iter().map(target).collect()
 }
 
-async fn propose(
-    cluster: &Cluster,
-    request: &ImportParams,
-    command: Command,
-) -> Result<u64, MetaError> {
-    let change = Change::Catalog(command);
-    match cluster.meta.submit(&request.who, change, None).await? {
-        ChangeResult::Done { epoch } => Ok(epoch),
-        _ => Ok(0),
-    }
-}
-
 /// Starts the import job, which blocks access to the table: statements treat the names of a running job as
 /// unknown.
 async fn start_job(
     cluster: &Cluster,
     request: &ImportParams,
     targets: &[TargetShard],
-) -> Result<JobId, MetaError> {
+) -> Result<JobLease, MetaError> {
     let objects = vec![request.name.clone()];
     let command = Command::StartJob(NewJob {
         database: Some(request.name.database.clone()),
         objects: objects.clone(),
         shards: targets.iter().map(|p| p.id).collect(),
         kind: NewJobKind::Import(request.clause.clone()),
+        owner: (cluster.incarnation)(),
+        origin: Arc::new(JobOrigin {
+            user: request.who.clone(),
+            is_automatic: true,
+            ..JobOrigin::default()
+        }),
     });
-    let epoch = propose(cluster, request, command).await?;
-    let ours = || {
-        let catalog = cluster.catalog();
-        let found = catalog.jobs.values().find(|j| j.objects == objects);
-        found.map(|j| j.id)
+    let catalog = cluster.meta.propose_as(&request.who, command, None).await?;
+    let is_ours = |lease: &JobLease| {
+        catalog
+            .jobs
+            .get(&lease.id)
+            .is_some_and(|j| j.objects == objects)
     };
-    let statements = Duration::from_secs(LOCK_WAIT_S.into());
-    let settled = cluster
-        .wait_for_epoch(epoch, objects.clone(), statements)
-        .await;
-    let Some(job) = ours() else {
-        return Err(refused("the import was cancelled by another user"));
-    };
-    if let Err(why) = settled {
-        propose(cluster, request, Command::AbandonJob { job }).await?;
-        return Err(refused(format!(
-            "{why}; nothing was changed. Retry when that has finished, or after the proxy is fenced \
-             (shardctl proxy list, fence)"
-        )));
-    }
-    Ok(job)
+    let ours = catalog.job_leases().find(is_ours);
+    ours.ok_or_else(cancelled)
 }
 
 /// The result of verifying a table.

@@ -34,7 +34,7 @@ impl CrossEngineTables {
                 "--collation applies only to tables that move from or to an external server".into(),
             );
         }
-        let collations = CollationMap::new(&choices.collations)?;
+        let collations = CollationMap::new(&choices.collations).map_err(|e| e.to_string())?;
         let mut out = CrossEngineTables {
             catalog: catalog.clone(),
             translations: BTreeMap::new(),

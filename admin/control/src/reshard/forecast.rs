@@ -1,6 +1,6 @@
 //! Estimates the disk space and time that the jobs of one resharding request need in total.
 
-use catalog::job_history::ReshardRecord;
+use catalog::job_history::JobRecord;
 use catalog::reshard::ReshardLimits;
 use rebalance::preflight::job_checks::PreflightReport;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(super) fn disk_space(found: &[PreflightReport]) -> (Vec<String>, Vec<String>
 pub(super) fn duration<'r>(
     found: &[PreflightReport],
     limits: &ReshardLimits,
-    past: impl IntoIterator<Item = &'r ReshardRecord>,
+    past: impl IntoIterator<Item = &'r JobRecord>,
 ) -> (Option<String>, Vec<String>) {
     let Some((seconds, by)) = seconds(found, limits, past) else {
         return (None, Vec::new());
@@ -67,7 +67,7 @@ pub(super) fn duration<'r>(
 fn seconds<'r>(
     found: &[PreflightReport],
     limits: &ReshardLimits,
-    past: impl IntoIterator<Item = &'r ReshardRecord>,
+    past: impl IntoIterator<Item = &'r JobRecord>,
 ) -> Option<(u64, &'static str)> {
     let copied = found
         .iter()
@@ -76,9 +76,8 @@ fn seconds<'r>(
     let (rows, bytes) = copied
         .map(|e| (e.rows, e.bytes))
         .reduce(|a, b| (a.0 + b.0, a.1 + b.1))?;
-    let rate = |r: &ReshardRecord| {
-        (r.rows * 1000).checked_div(r.cutover_at_ms?.checked_sub(r.started_at_ms)?)
-    };
+    let rate =
+        |r: &JobRecord| (r.rows * 1000).checked_div(r.cutover_at_ms?.checked_sub(r.started_at_ms)?);
     // Use the fastest job: slower ones may have waited for an operator.
     let fastest = past
         .into_iter()

@@ -67,7 +67,9 @@ pub(super) fn plan_spread(
 ) -> Result<Vec<(String, Vec<TableMove>)>, String> {
     let all = enabled_shards(catalog, &[]);
     let plan = |group: &WeightedGroup| {
-        let moved = moves_for_function(&group.tables, |f| spread(f, &all, &group.weights))?;
+        let moved = moves_for_function(&group.tables, |f| {
+            spread(f, &all, &group.weights).map_err(|e| e.to_string())
+        })?;
         Ok((format!("spread {}", names(&group.tables)), moved))
     };
     groups.iter().map(plan).collect()

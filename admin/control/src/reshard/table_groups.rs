@@ -79,7 +79,8 @@ pub(super) fn moves_for_function(
         if after == before {
             continue;
         }
-        let sharding = Sharding::new(sharding.key.clone(), after, GroupId(0))?;
+        let sharding =
+            Sharding::new(sharding.key.clone(), after, GroupId(0)).map_err(|e| e.to_string())?;
         let placement = Placement::Sharded(Box::new(sharding));
         out.push(TableMove::new(
             table,

@@ -22,7 +22,7 @@ pub(super) fn with_views(
         if names.contains(&name) || matches!(view.placement, Placement::View(_)) {
             continue;
         }
-        let afterwards = catalog.after_moves(&moved)?;
+        let afterwards = catalog.after_moves(&moved).map_err(|e| e.to_string())?;
         let placement = placement(&afterwards, flavor, view)?;
         if placement != view.placement {
             moved.push(TableMove::new(view, placement, None));

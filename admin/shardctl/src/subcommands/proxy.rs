@@ -141,7 +141,7 @@ const TABLE_COUNTERS: [&str; 5] = [
     "commands",
     "statements_pipelined",
     "statements_exclusive",
-    "statements_several_shards",
+    "statements_cross_shard",
     "statements_refused",
 ];
 

@@ -16,7 +16,7 @@ use admin_types::reshard::{
     ExternalServerOptions, LimitChange, ReshardOperation, ReshardView, TableRule,
 };
 use catalog::DayWindow;
-use catalog::job_history::ReshardRecord;
+use catalog::job_history::JobRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
 use start::{start, submit};
@@ -390,7 +390,7 @@ async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::CliError> {
     client.get("/v1/reshards").await
 }
 
-async fn fetch_history(client: &Client) -> Result<Vec<ReshardRecord>, crate::CliError> {
+async fn fetch_history(client: &Client) -> Result<Vec<JobRecord>, crate::CliError> {
     client.get("/v1/reshards/history").await
 }
 

@@ -14,69 +14,89 @@ impl Catalog {
     pub fn apply(&self, command: &Command) -> Result<Catalog, Rejected> {
         let mut next = self.clone();
         next.epoch += 1;
+        next.change(command)?;
+        Ok(next)
+    }
+
+    fn change(&mut self, command: &Command) -> Result<(), Rejected> {
         match command {
-            Command::PutShard { name, host, port } => next.put_shard(name, host, *port)?,
+            Command::PutShard { name, host, port } => self.put_shard(name, host, *port)?,
             Command::PutExternalServer { name, host, port } => {
-                next.put_external_server(name, host, *port)?
+                self.put_external_server(name, host, *port)?
             }
-            Command::RemoveExternalServer { name } => next.remove_external_server(name)?,
-            Command::DisableShard { name, disabled } => {
-                let found = next.shards.values_mut().find(|s| s.name == *name);
-                let shard = found.ok_or_else(|| Rejected::Missing(format!("shard {name}")))?;
-                shard.disabled = *disabled;
-            }
-            Command::PutRule { table, rule } => next.put_rule(table, rule)?,
-            Command::DropRule { table } => next.drop_rule(table)?,
-            Command::StartJob(new) => next.start_job(new)?,
+            Command::RemoveExternalServer { name } => self.remove_external_server(name)?,
+            Command::DisableShard { name, disabled } => self.disable_shard(name, *disabled)?,
+            Command::PutRule { table, rule } => self.put_rule(table, rule)?,
+            Command::DropRule { table } => self.drop_rule(table)?,
+            Command::StartJob(new) => self.start_job(new)?,
             Command::Progress {
                 job,
                 shard,
                 progress,
             } => {
-                next.job_mut(*job)?.record_progress(*shard, progress);
+                self.job_mut(*job)?.record_progress(*shard, progress);
             }
-            Command::FinishJob { job, effect } => next.finish_job(*job, effect)?,
-            Command::AbandonJob { job } => next.abandon_job(*job)?,
-            Command::StartReshard(new) => next.start_reshard(new)?,
-            Command::Reshard { job, driver, step } => next.step_reshard(*job, *driver, step)?,
+            Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
+            Command::AbandonJob { job } => self.abandon_job(*job)?,
+            Command::Job { job, transition } => self.transition_job(*job, *transition)?,
+            Command::AsJobOwner {
+                job,
+                owner,
+                command,
+            } => {
+                self.check_job_owner(*job, *owner)?;
+                self.change(command)?;
+            }
+            Command::StartReshard(new) => self.start_reshard(new)?,
+            Command::Reshard { job, driver, step } => self.step_reshard(*job, *driver, step)?,
             Command::SetDefinitions { tables } => {
                 for t in tables {
-                    next.set_definition(t)?;
+                    self.set_definition(t)?;
                 }
             }
-            Command::CreateUser { name, password } => next.create_user(name, password)?,
+            Command::CreateUser { name, password } => self.create_user(name, password)?,
             Command::SetPassword { name, password } => {
-                password.check().map_err(Rejected::Invalid)?;
-                next.user_mut(name)?.password = password.clone();
+                password.check()?;
+                self.user_mut(name)?.password = password.clone();
             }
             Command::DropUser { name } => {
-                next.user_mut(name)?;
-                next.users_mut().remove(name);
+                self.user_mut(name)?;
+                self.users_mut().remove(name);
             }
             Command::Grant {
                 name,
                 database,
                 privileges,
-            } => next.grant(name, database, *privileges)?,
+            } => self.grant(name, database, *privileges)?,
             Command::Revoke {
                 name,
                 database,
                 privileges,
-            } => next.user_mut(name)?.revoke(database, *privileges)?,
-            Command::PutTrafficRule(rule) => next.put_traffic_rule(rule)?,
-            Command::DropTrafficRule { number } => next.drop_traffic_rule(*number)?,
-            Command::NameCluster { name } => {
-                if !next.cluster.is_empty() {
-                    return Err(Rejected::Exists("the cluster name".to_string()));
-                }
-                next.cluster.clone_from(name);
-            }
-            Command::SetNameCase { lower_case } => next.set_name_case(*lower_case)?,
-            Command::SetGlobals { values } => next.set_globals(values)?,
-            Command::PutSilence(silence) => next.put_silence(silence)?,
-            Command::DropSilence { number } => next.drop_silence(*number)?,
+            } => self.user_mut(name)?.revoke(database, *privileges)?,
+            Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,
+            Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
+            Command::NameCluster { name } => self.name_cluster(name)?,
+            Command::SetNameCase { lower_case } => self.set_name_case(*lower_case)?,
+            Command::SetGlobals { values } => self.set_globals(values)?,
+            Command::PutSilence(silence) => self.put_silence(silence)?,
+            Command::DropSilence { number } => self.drop_silence(*number)?,
         }
-        Ok(next)
+        Ok(())
+    }
+
+    fn disable_shard(&mut self, name: &str, disabled: bool) -> Result<(), Rejected> {
+        let found = self.shards.values_mut().find(|s| s.name == name);
+        let shard = found.ok_or_else(|| Rejected::Missing(format!("shard {name}")))?;
+        shard.disabled = disabled;
+        Ok(())
+    }
+
+    fn name_cluster(&mut self, name: &str) -> Result<(), Rejected> {
+        if !self.cluster.is_empty() {
+            return Err(Rejected::Exists("the cluster name".to_string()));
+        }
+        self.cluster = name.to_string();
+        Ok(())
     }
 
     fn drop_rule(&mut self, table: &TableName) -> Result<(), Rejected> {
@@ -96,8 +116,8 @@ impl Catalog {
     }
 
     fn create_user(&mut self, name: &str, password: &Verifiers) -> Result<(), Rejected> {
-        crate::user::check_name(name).map_err(Rejected::Invalid)?;
-        password.check().map_err(Rejected::Invalid)?;
+        crate::user::check_name(name)?;
+        password.check()?;
         if self.users.contains_key(name) {
             return Err(Rejected::Exists(format!("user {name}")));
         }
@@ -145,7 +165,7 @@ impl Catalog {
             .ok_or_else(|| Rejected::Missing(format!("user {name}")))
     }
 
-    fn job_mut(&mut self, id: JobId) -> Result<&mut Job, Rejected> {
+    pub(crate) fn job_mut(&mut self, id: JobId) -> Result<&mut Job, Rejected> {
         self.jobs
             .get_mut(&id)
             .ok_or_else(|| Rejected::Missing(format!("DDL job {}", id.0)))
@@ -210,8 +230,7 @@ impl Catalog {
         match effect {
             Effect::PutTable(table) => {
                 // The table's sharding rule is retained, and becomes pending again when the table is dropped.
-                let put = self.put_record(TableRecord::clone(table));
-                put.map_err(Rejected::Invalid)?;
+                self.put_record(TableRecord::clone(table))?;
             }
             Effect::DropTables(names) => names.iter().for_each(|n| {
                 self.tables_mut().remove(n);

@@ -42,6 +42,8 @@ fn start_job(statement: &str, object: TableName, shards: Vec<ShardId>) -> Comman
         objects: vec![object],
         shards,
         kind: NewJobKind::Ddl(statement.to_string()),
+        owner: 0,
+        origin: Default::default(),
     })
 }
 

@@ -1,5 +1,6 @@
 //! Sharding functions with their bounds converted to comparable key values, once per table group.
 
+use super::InvalidSharding;
 use super::{Bounds, Partition};
 use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};
 use crate::key::{HashText, KeyType, KeyUsage, KeyValue};
@@ -61,15 +62,17 @@ impl CompiledFunction {
     }
 
     /// Converts the literals of a sharding rule to a key. The error names the invalid value.
-    pub fn key(&self, values: &[BoundLiteral]) -> Result<Vec<KeyValue>, String> {
+    pub fn key(&self, values: &[BoundLiteral]) -> Result<Vec<KeyValue>, InvalidSharding> {
         if values.len() != self.types.len() {
             let (given, width) = (values.len(), self.types.len());
-            return Err(format!(
+            return Err(InvalidSharding(format!(
                 "the sharding key has {width} columns, but {given} values were given"
-            ));
+            )));
         }
         let values = values.iter().zip(&self.types);
-        values.map(|(v, kind)| value_of(kind, v)).collect()
+        values
+            .map(|(v, kind)| value_of(kind, v).map_err(InvalidSharding))
+            .collect()
     }
 
     /// Returns the hash slot of a complete key.

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn compile(f: &Function, key: &[KeyColumn]) -> Result<CompiledFunction, String> {
+fn compile(f: &Function, key: &[KeyColumn]) -> Result<CompiledFunction, InvalidSharding> {
     TableGroup::of_function(GroupId(1), f, key).map(|g| g.compiled().clone())
 }
 
@@ -91,6 +91,7 @@ fn invalid_rules_are_refused() {
     assert!(
         compile(&twice, &int_key())
             .unwrap_err()
+            .to_string()
             .contains("partition a and again in b")
     );
 }
@@ -157,7 +158,7 @@ fn slots(id: u32, ranges: &[(u16, u16)], shard: u32) -> Partition {
     }
 }
 
-fn of_slots(partitions: Vec<Partition>) -> Result<TableGroup, String> {
+fn of_slots(partitions: Vec<Partition>) -> Result<TableGroup, InvalidSharding> {
     let key = vec![int_key()[0].kind.widest()];
     TableGroup::new(GroupId(1), FunctionKind::Hash, key, partitions)
 }
@@ -203,13 +204,14 @@ fn every_slot_is_in_one_partition() {
         vec![slots(1, &[(0, 5)], 1), slots(2, &[(6, 16_384)], 1)],
         vec![slots(1, &[(0, 16_384), (9, 9)], 1)],
     ] {
-        assert!(of_slots(bad).unwrap_err().contains("slot"));
+        assert!(of_slots(bad).unwrap_err().0.contains("slot"));
     }
     let mut other = slots(1, &[(0, 16_384)], 1);
     other.bounds = Bounds::Default;
     assert!(
         of_slots(vec![other])
             .unwrap_err()
+            .to_string()
             .contains("different kind of sharding function")
     );
 }

@@ -23,14 +23,11 @@ pub struct Counters {
     pub sessions: u64,
     /// The epoch that every worker plans against.
     pub epoch: u64,
-    /// Transaction branches prepared on any shard; not reported by earlier versions.
-    #[serde(default)]
+    /// Transaction branches prepared on any shard.
     pub prepared: u64,
     /// Age in milliseconds of the oldest prepared branch that is not blocked.
-    #[serde(default)]
     pub prepared_oldest_ms: u64,
     /// Prepared branches that cannot be undone without an operator's decision.
-    #[serde(default)]
     pub blocked: u64,
     /// Counts since startup, named as in /metrics without prefix and suffix.
     pub counts: BTreeMap<String, u64>,

@@ -10,5 +10,10 @@ pub struct LogFilterRequest {
     pub filter: Option<String>,
 }
 
+/// A validation message that says why a log filter was not applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidLogFilter(pub String);
+
 /// The filter in effect, or why the requested one is invalid.
-pub type LogFilterResult = Result<String, String>;
+pub type LogFilterResult = Result<String, InvalidLogFilter>;

@@ -33,11 +33,9 @@ pub struct SessionView {
     pub in_transaction: bool,
     /// Why server connections are pinned to the session.
     pub pins: String,
-    /// Progress of a long statement; not reported by earlier versions.
-    #[serde(default)]
+    /// Progress of a long statement.
     pub progress: String,
     /// The resharding job whose cutover this session's transaction blocks.
-    #[serde(default)]
     pub blocks: Option<BlockedReshard>,
 }
 

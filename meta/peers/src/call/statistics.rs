@@ -18,18 +18,12 @@ pub struct DigestsRequest {
 /// Requests slow statements, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowLogRequest {
-    /// The statements that the caller may see. Earlier versions omit this, since only administrators could
-    /// call.
-    #[serde(default = "all_sessions")]
+    /// The statements that the caller may see.
     pub visible_to: SessionScope,
     /// Report only statements with this digest.
     pub digest: Option<DigestId>,
     /// Maximum number of statements.
     pub limit: usize,
-}
-
-fn all_sessions() -> SessionScope {
-    SessionScope::All
 }
 
 /// Requests the recent load history.

@@ -118,7 +118,8 @@ impl DdlExecutor<'_> {
         };
         let read = self.read_definition(name, shard).await;
         let found = read.map_err(|_| "its shard does not respond".to_string())?;
-        let new = definition_update(catalog, table, &[(catalog.shard_name(shard), &found)])?;
+        let new = definition_update(catalog, table, &[(catalog.shard_name(shard), &found)])
+            .map_err(|e| e.to_string())?;
         Ok((new.definition != table.definition).then_some(new))
     }
 }

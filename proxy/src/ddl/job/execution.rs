@@ -1,6 +1,6 @@
 //! Runs a DDL job: executes the statement on each shard, and records progress before and after.
 
-use super::progress::{ActiveJob, progress_of};
+use super::progress::{ActiveJob, is_final_rejection, progress_of};
 use super::shard_execution::{CancelOn, ShardResponse};
 use crate::ddl::DdlExecutor;
 use crate::exec::backend::row_numbers;
@@ -72,15 +72,26 @@ impl DdlExecutor<'_> {
             JobKind::Ddl(d) if d.statement == statement && j.objects == objects => Some((j.id, d)),
             _ => None,
         });
+        self.check_background_job(same.map(|(id, _)| id))?;
+        let owner = (self.worker.shared.incarnation)();
         let (id, progress) = match same {
-            Some((id, job)) => (id, job.shards.clone()),
+            Some((id, job)) => {
+                self.attach(id, owner).await?;
+                // A former owner may have recorded more before it was locked out.
+                let now = self.worker.catalog();
+                match now.jobs.get(&id).map(|job| &job.kind) {
+                    Some(JobKind::Ddl(now)) => (id, now.shards.clone()),
+                    _ => (id, job.shards.clone()),
+                }
+            }
             None => {
-                let id = self.new_job(statement, &objects, shards).await?;
+                let id = self.new_job(statement, (&objects, shards), owner).await?;
                 let pending = shards.iter().map(|s| (*s, ShardProgress::Pending));
                 (id, pending.collect())
             }
         };
-        let mut job = ActiveJob::new(id, progress, objects, ddl_lock);
+        let mut job = ActiveJob::new((id, owner), progress, objects, ddl_lock);
+        job.cancel_watch = Some(self.watch_job(id, owner));
         if let Some(shard) =
             referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed)
         {
@@ -113,14 +124,16 @@ impl DdlExecutor<'_> {
     async fn new_job(
         &mut self,
         statement: &str,
-        objects: &[TableName],
-        shards: &[ShardId],
+        (objects, shards): (&[TableName], &[ShardId]),
+        owner: u64,
     ) -> Result<JobId, ExecError> {
         let command = Command::StartJob(NewJob {
             database: self.client.database.name().map(str::to_string),
             objects: objects.to_vec(),
             shards: shards.to_vec(),
             kind: NewJobKind::Ddl(statement.to_string()),
+            owner,
+            origin: self.job_origin(statement),
         });
         let catalog = self.propose_job(command, (objects, shards.first())).await?;
         // The catalog may have advanced since, so identify the job by its objects, not by its id.
@@ -250,7 +263,7 @@ impl DdlExecutor<'_> {
             shard: job.shards[i].0,
             progress: job.sent(i, "no response yet"),
         };
-        self.propose(note).await.map(drop)
+        self.propose(job.as_owner(note)).await.map(drop)
     }
 
     /// Records a shard's response.
@@ -273,6 +286,7 @@ impl DdlExecutor<'_> {
         }
         let progress = progress_of(job, i, &response);
         if progress != ShardProgress::Done {
+            self.client.ddl.was_rejected |= response.as_ref().is_err_and(is_final_rejection);
             job.failures.extend(response.err());
         }
         self.record_progress(job, i, progress).await
@@ -370,14 +384,12 @@ impl DdlExecutor<'_> {
         progress: ShardProgress,
     ) -> Result<(), ExecError> {
         job.shards[i].1 = progress.clone();
-        let (job, shard) = (job.id, job.shards[i].0);
-        self.propose(Command::Progress {
-            job,
-            shard,
+        let note = Command::Progress {
+            job: job.id,
+            shard: job.shards[i].0,
             progress,
-        })
-        .await
-        .map(drop)
+        };
+        self.propose(job.as_owner(note)).await.map(drop)
     }
 
     /// Finishes a job that all shards have applied, and applies `effect` to the catalog.
@@ -386,12 +398,12 @@ impl DdlExecutor<'_> {
         job: &ActiveJob,
         effect: Effect,
     ) -> Result<(), ExecError> {
-        let catalog = self
-            .propose(Command::FinishJob {
-                job: job.id,
-                effect,
-            })
-            .await?;
+        let finish = Command::FinishJob {
+            job: job.id,
+            effect,
+        };
+        let catalog = self.propose(job.as_owner(finish)).await?;
+        self.client.ddl.lease = None;
         self.await_propagation(catalog.epoch).await;
         self.client.ddl.changed.extend(job.objects.iter().cloned());
         job.ddl_lock.release().await;
@@ -407,7 +419,7 @@ impl DdlExecutor<'_> {
             timeout: self.ddl_timeout(),
         };
         let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
-        let abandon = Command::AbandonJob { job: job.id };
+        let abandon = job.as_owner(Command::AbandonJob { job: job.id });
         let catalog = precondition.propose(&**meta, user, abandon).await?;
         self.worker.set_catalog(catalog.clone());
         // The next session must not mistake the job for an interrupted one.

@@ -3,8 +3,9 @@
 //! A shard is recorded as [`ShardProgress::Sent`] before it receives the statement, so a pending shard has
 //! certainly not applied it. On a shard marked as sent, an error such as "already exists" means that it has.
 
+use super::ownership::CancelWatch;
 use crate::ddl::lock::ddl_lock::DdlLock;
-use catalog::{JobId, ShardId, ShardProgress, TableName};
+use catalog::{Command, JobId, ShardId, ShardProgress, TableName};
 use errors::AvailabilityError;
 use shard::ShardError;
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ const ALREADY_APPLIED_CODES: [u16; 12] = [
 /// A DDL job that this session has started or resumed.
 pub(crate) struct ActiveJob {
     pub id: JobId,
+    /// The incarnation under which this proxy owns the job.
+    owner: u64,
     pub shards: Vec<(ShardId, ShardProgress)>,
     /// The shard errors of this attempt.
     pub failures: Vec<ShardError>,
@@ -29,11 +32,13 @@ pub(crate) struct ActiveJob {
     pub objects: Vec<TableName>,
     /// Keeps other sessions from running DDL on `objects`.
     pub ddl_lock: DdlLock,
+    /// Interrupts the statement if an operator cancels the job.
+    pub cancel_watch: Option<CancelWatch>,
 }
 
 impl ActiveJob {
     pub(crate) fn new(
-        id: JobId,
+        (id, owner): (JobId, u64),
         shards: Vec<(ShardId, ShardProgress)>,
         objects: Vec<TableName>,
         ddl_lock: DdlLock,
@@ -46,15 +51,22 @@ impl ActiveJob {
             });
         let mut job = ActiveJob {
             id,
+            owner,
             before: before.collect(),
             shards,
             failures: Vec::new(),
             resumed: false,
             objects,
             ddl_lock,
+            cancel_watch: None,
         };
         job.resumed = job.may_have_begun();
         job
+    }
+
+    /// Fences a command: it is rejected if another proxy has taken the job over.
+    pub(crate) fn as_owner(&self, command: Command) -> Command {
+        command.as_job_owner(self.id, self.owner)
     }
 
     /// Returns all shards in execution order, or none if the job was resumed.
@@ -102,6 +114,17 @@ pub(crate) fn is_data_error(err: &ErrPacket) -> bool {
     /// Such errors without a specific SQLSTATE class.
     const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
+}
+
+/// Returns true for a server error that a later attempt may avoid: a lock wait timeout, a deadlock, a
+/// shutdown, a killed connection or a read-only server.
+pub(crate) fn is_transient(err: &ErrPacket) -> bool {
+    [1205, 1213, 1053, 1927, 1290].contains(&err.code)
+}
+
+/// Returns true if a shard has rejected a statement for good.
+pub(crate) fn is_final_rejection(error: &ShardError) -> bool {
+    matches!(error, ShardError::Server { err, .. } if !is_transient(err))
 }
 
 /// Derives the progress of the shard at index `n` from its response and its previous progress.

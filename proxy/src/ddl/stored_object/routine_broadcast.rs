@@ -11,7 +11,7 @@ use router::statement_flags::is_word;
 use shard::ShardError;
 use sql::ObjectName;
 
-/// ER_SP_DOES_NOT_EXIST: an earlier version created the routine on one shard only.
+/// ER_SP_DOES_NOT_EXIST: the routine exists on one shard only.
 const ER_SP_DOES_NOT_EXIST: u16 = 1305;
 
 /// The operation that a statement performs on a routine.

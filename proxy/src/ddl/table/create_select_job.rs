@@ -119,10 +119,11 @@ impl DdlExecutor<'_> {
     pub(crate) async fn cancel_create_select(&mut self, id: JobId) -> bool {
         let catalog = self.worker.catalog();
         let found = catalog.jobs.get(&id).filter(|job| is_filling(job));
-        let Some((JobKind::Ddl(d), objects)) = found.map(|job| (&job.kind, &job.objects)) else {
+        let Some((JobKind::Ddl(d), found)) = found.map(|job| (&job.kind, job)) else {
             return false;
         };
-        let mut job = ActiveJob::new(id, d.shards.clone(), objects.clone(), DdlLock::default());
+        let (shards, objects) = (d.shards.clone(), found.objects.clone());
+        let mut job = ActiveJob::new((id, found.owner), shards, objects, DdlLock::default());
         let dropped =
             tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
         let is_gone = matches!(dropped, Ok(Ok(())));

@@ -4,15 +4,31 @@ use crate::exec::Run;
 use crate::session::Session;
 use crate::statistics::recorder::micros;
 use router::plan::explain::explain;
-use sql::Lexed;
 use sql::digest::digest_text;
+use sql::{Flavor, LexMode, Lexed};
 use stats::{DISPLAY_BYTES_MAX, truncate_for_display};
 use std::time::Instant;
 
 /// The slow log has no plan for longer statements, which would have to be routed again.
 const EXPLAIN_BYTES_MAX: usize = 64 << 10;
-/// Name prefixes of the EXPLAIN SHARD items that contain statement text.
-const ITEMS_WITH_LITERALS: [&str; 2] = ["sql", "fetch"];
+/// The EXPLAIN SHARD items that hold only fixed text, names and row counts. All others are masked.
+const ITEMS_WITHOUT_LITERALS: [&str; 13] = [
+    "kind",
+    "access",
+    "table",
+    "shards",
+    "gather shard",
+    "rows",
+    "sizes",
+    "merge",
+    "materialize",
+    "effect",
+    "locks",
+    "then",
+    "connection",
+];
+/// The EXPLAIN SHARD items that hold SQL, whose literals the lexer can find.
+const SQL_ITEMS: [&str; 5] = ["sql", "final sql", "metadata sql", "fetch", "must exist"];
 /// The item that says why a statement has no plan. The text after its error number may contain values.
 const ERROR_ITEM: &str = "error";
 /// Maximum number of plan lines recorded; an INSERT can have two per shard.
@@ -56,28 +72,65 @@ impl Session {
 
     /// Returns the plan as EXPLAIN SHARD shows it, with literals masked.
     fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
-        let mode = self.client.settings.mode;
+        let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
         let lines = explain(run.plan, &run.route_context(self));
         let lines = lines.into_iter().take(PLAN_LINES_MAX);
         let masked = |(item, value): (String, String)| {
-            if item == ERROR_ITEM {
-                let number = value.split(':').next().unwrap_or_default();
-                return (item, number.to_string());
-            }
-            if !ITEMS_WITH_LITERALS.iter().any(|w| item.starts_with(w)) {
-                return (item, value);
-            }
-            // Only a prefix is displayed anyway.
-            let mut end = value.len().min(DISPLAY_BYTES_MAX * 2);
-            while !value.is_char_boundary(end) {
-                end -= 1;
-            }
-            let text = &value.as_bytes()[..end];
-            let mut lexed = Lexed::default();
-            // Truncation may cut a literal, which then yields no token.
-            let _ = lexed.read(text, mode, self.worker.flavor.get());
-            (item, truncate_for_display(digest_text(text, &lexed.tokens)))
+            let value = mask(&item, &value, mode, flavor);
+            (item, value)
         };
         lines.map(masked).collect()
+    }
+}
+
+/// Returns the value of an EXPLAIN SHARD item without the statement's literals.
+fn mask(item: &str, value: &str, mode: LexMode, flavor: Flavor) -> String {
+    // Per-shard items are named like `sql on s1`.
+    let item = item.split_once(" on ").map_or(item, |(name, _)| name);
+    if ITEMS_WITHOUT_LITERALS.contains(&item) {
+        return value.to_string();
+    }
+    if item == ERROR_ITEM {
+        return value.split(':').next().unwrap_or_default().to_string();
+    }
+    if !SQL_ITEMS.contains(&item) {
+        // Prose cannot be lexed: an apostrophe would turn a quoted value into words.
+        return match value.split_once(|c: char| c.is_ascii_digit() || c == '\'' || c == '"') {
+            Some((before, _)) => format!("{before}..."),
+            None => value.to_string(),
+        };
+    }
+    // Only a prefix is displayed anyway.
+    let mut end = value.len().min(DISPLAY_BYTES_MAX * 2);
+    while !value.is_char_boundary(end) {
+        end -= 1;
+    }
+    let text = &value.as_bytes()[..end];
+    let mut lexed = Lexed::default();
+    // Truncation may cut a literal, which then yields no token.
+    let _ = lexed.read(text, mode, flavor);
+    truncate_for_display(digest_text(text, &lexed.tokens))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plan_items_are_masked_by_default() {
+        let flavor = Flavor::from_version("10.11.6-MariaDB");
+        let masked = |item, value| mask(item, value, LexMode::default(), flavor);
+        for item in [
+            "sql on s1",
+            "final sql",
+            "must exist on s1",
+            "reason",
+            "new",
+        ] {
+            let text = masked(item, "SELECT a FROM t WHERE b = 'secret' OR c = 4711");
+            assert!(text.starts_with("SELECT"), "{item}: {text}");
+            assert!(!text.contains("secret") && !text.contains("4711"), "{text}");
+        }
+        assert_eq!(masked("shards", "s1, s2"), "s1, s2");
     }
 }

@@ -1,5 +1,6 @@
-//! Protects cross-shard writes and locking reads from concurrent sharding key updates (decision 51). Without
-//! gap locks, a row can move from a shard that has not been read yet to one that has.
+//! Protects cross-shard writes and locking reads from concurrent sharding key updates
+//! (docs/decisions/cross-shard-writes.md). Without gap locks, a row can move from a shard that has not been
+//! read yet to one that has.
 
 mod barrier;
 

@@ -8,6 +8,8 @@ const DECIMAL_DIGITS_MAX: usize = 65;
 const TABLE_COST: usize = 16 << 10;
 /// The range of TIMESTAMP values that is valid in every time zone.
 const SAFE_TIMESTAMPS: std::ops::Range<&str> = "1970-01-02".."2038-01-18";
+/// MySQL changes larger hours when it converts a TIME to JSON: 100 is stored as 76, and 76 as 60.
+const EXACT_HOURS_MAX: u32 = 31;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -55,6 +57,10 @@ fn has_digits_and(extra: &str, text: &str) -> bool {
 
 fn digits(text: &str) -> usize {
     text.bytes().filter(u8::is_ascii_digit).count()
+}
+
+fn hours(time: &str) -> Option<u32> {
+    time.trim_start_matches('-').split_once(':')?.0.parse().ok()
 }
 
 impl Kind {
@@ -105,6 +111,7 @@ impl Kind {
             }
             Self::Decimal if text.contains('.') => text.to_string(),
             Self::Decimal => format!("{text}."),
+            Self::Temporal("TIME") if hours(inner)? > EXACT_HOURS_MAX => return None,
             Self::Temporal(word) => format!("{word}'{inner}'"),
             Self::Timestamp => return SAFE_TIMESTAMPS.contains(&inner).then(|| timestamp(inner)),
             Self::Opaque => return opaque(inner),

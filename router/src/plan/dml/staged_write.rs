@@ -27,7 +27,7 @@ use crate::analyze::instance::TableInstance;
 use crate::plan::dml::insert::source_column_rewrites;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::select::gather::reopen::subquery_reads_target;
-use crate::plan::select::gather::{GatherRoute, ResultUse};
+use crate::plan::select::gather::{GatherRoute, ResultUse, partition_refusal};
 use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::table_references::{ReferencedTables, referenced_tables};
@@ -478,11 +478,8 @@ impl Planner<'_> {
             let block = "staged writes require MySQL 8.0.23 or later".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        if self.partition_clauses() > source.partition_clauses() {
-            let block =
-                "temporary tables have no partitions, and its target table has a PARTITION clause";
-            let block = block.to_string();
-            return Err(ReadError::CannotGather { why, block }.into());
+        if self.has_call(b"PARTITION") {
+            return Err(partition_refusal(why));
         }
         self.check_triggers(source, &staged)?;
         // The analysis refers to the tokens of the whole statement.

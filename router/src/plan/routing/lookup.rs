@@ -1,5 +1,6 @@
 //! Lookup by id, for single-table writes and locking reads as ORMs issue them: they select rows by an id that
-//! is not the sharding key, and assign every column, including that key (decision 55).
+//! is not the sharding key, and assign every column, including that key
+//! (docs/decisions/cross-shard-writes.md).
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Block, BlockKind};

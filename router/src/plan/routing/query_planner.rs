@@ -162,8 +162,8 @@ impl Planner<'_> {
                 CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..),
             ) if !self.flags.analyzes_dml => Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at)))),
             (Statement::Do, _) => {
-                let plan = self.do_statement();
-                plan.ok_or_else(|| other_statement(statement, common))
+                let refusal = other_statement(statement, common);
+                self.do_statement(refusal.clone()).ok_or(refusal)
             }
             _ => Err(other_statement(statement, common)),
         }

@@ -1,18 +1,15 @@
-//! Plans DO with subqueries on sharded tables. It runs on one shard if the keys allow, and otherwise as a
-//! gather.
+//! Plans DO with subqueries on sharded tables, which is supported if their keys select a single shard.
 
-use super::gather::{Gather, ResultUse};
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::plan::query_plan::CrossShardPlan;
-use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
-use crate::statement_flags::StatementFlags;
-use errors::{Obstacle, ReadError};
+use crate::plan::{Access, Plan, Planner, QueryPlan, Target};
+use errors::Obstacle;
 use sql::{Lexed, Statement};
 
 impl Planner<'_> {
-    /// Plans a DO statement; `None` if it is not supported.
-    pub(crate) fn do_statement(self) -> Option<Plan> {
+    /// Plans a DO statement; `None` if it is not supported. An execution on several shards gets `refusal`.
+    pub(crate) fn do_statement(self, refusal: Refusal) -> Option<Plan> {
         if self.flags.named_locks {
             return None;
         }
@@ -31,8 +28,8 @@ impl Planner<'_> {
         if a.refusal.is_some() {
             return None;
         }
-        let (target, keyed) = match self.analyzed(&Statement::Do, &mut a) {
-            Ok(Plan::Query(QueryPlan {
+        let target = match self.analyzed(&Statement::Do, &mut a).ok()? {
+            Plan::Query(QueryPlan {
                 target:
                     Target::Keyed {
                         tables,
@@ -40,21 +37,16 @@ impl Planner<'_> {
                         ..
                     },
                 ..
-            })) => {
-                let target = Target::Keyed {
-                    tables: tables.clone(),
-                    unsharded_on,
-                    obstacle: Some(Obstacle::Clause {
-                        clause: "subqueries",
-                    }),
-                    impossible: None,
-                };
-                (target, tables)
-            }
-            Ok(plan) => return Some(plan),
-            Err(_) => (Target::Gathered, Vec::new()),
+            }) => Target::Keyed {
+                tables,
+                unsharded_on,
+                obstacle: Some(Obstacle::Clause {
+                    clause: "subqueries",
+                }),
+                impossible: None,
+            },
+            plan => return Some(plan),
         };
-        let cross_shard = CrossShardPlan::by(self.gather_with_shared_locks(keyed, &a));
         Some(Plan::Query(QueryPlan {
             access: Access::LockingRead,
             target,
@@ -62,32 +54,7 @@ impl Planner<'_> {
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
             lookup: None,
-            cross_shard: Some(Box::new(cross_shard)),
+            cross_shard: Some(Box::new(CrossShardPlan::refused(refusal))),
         }))
-    }
-
-    /// Builds a gather with shared locks: as in every statement except SELECT, a server reads the latest rows
-    /// and locks them.
-    fn gather_with_shared_locks(
-        self,
-        keyed: Vec<KeyedTable>,
-        a: &Analysis<'_>,
-    ) -> Result<Gather, Refusal> {
-        let why = "its subqueries read several shards".to_string();
-        if self.flags.locking {
-            let block = "it is a DO with a locking clause; use SELECT".to_string();
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
-        self.check_views(Some(a), &[], &why)?;
-        self.check_view_values(Some(a), ResultUse::Stored, &why)?;
-        self.check_reopen(None, &why)?;
-        // Assigned user variables are read back from the connection that runs the statement.
-        let flags = StatementFlags {
-            writes_user_variables: false,
-            ..self.flags
-        };
-        let mut gather = Planner { flags, ..self }.plan_gather(keyed, Some(a), why)?;
-        gather.lock_all_shared();
-        Ok(gather)
     }
 }

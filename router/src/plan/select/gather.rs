@@ -10,7 +10,6 @@ pub mod key_set;
 pub mod leading_table;
 mod locking;
 pub mod locking_limit;
-mod partition_clause;
 pub mod reference_row_locks;
 pub mod reopen;
 mod route;
@@ -43,7 +42,7 @@ use full_text::FullTextPredicates;
 use leading_table::LeadingPlan;
 use reopen::avoid_reopen;
 use sql::ident::name_of;
-use sql::{Lexed, Op, Token, TokenKind, TokenRange};
+use sql::{Lexed, Op, Token, TokenKind};
 use std::sync::Arc;
 use transfer_encoding::TransferEncoding;
 
@@ -85,8 +84,6 @@ pub struct GatherTable {
     lock: Option<TableLock>,
     /// The rows are locked exclusively, by that clause or because they are modified.
     is_exclusive: bool,
-    /// The PARTITION clauses of the references to the table, which are all identical.
-    partitions: Vec<TokenRange>,
     /// The table is a view, so its definition does not list the columns.
     pub is_view: bool,
     /// The table is a view whose rows are locked on the shards, which requires the MERGE algorithm.
@@ -168,9 +165,6 @@ impl Eq for GatherTable {}
 impl Gather {
     /// The gather that remains if the instances in `removed` need no rows; `None` if it cannot be reduced.
     pub(crate) fn without(&self, a: &Analysis<'_>, removed: &[TableInstanceId]) -> Option<Self> {
-        if self.selects_partitions() {
-            return None;
-        }
         let mut tables = Vec::new();
         for mut table in self.tables.iter().cloned() {
             let left = table.uses.as_mut()?.remove(a, removed);
@@ -198,10 +192,12 @@ impl Gather {
     pub(crate) fn lock_all_shared(&mut self) {
         self.tables.iter_mut().for_each(|t| t.is_shared = true);
     }
+}
 
-    fn selects_partitions(&self) -> bool {
-        self.tables.iter().any(|t| !t.partitions.is_empty())
-    }
+/// Refuses to gather for a statement with a `PARTITION (...)` clause.
+pub(in crate::plan) fn partition_refusal(why: String) -> Refusal {
+    let block = "temporary tables do not support the PARTITION clause".to_string();
+    ReadError::CannotGather { why, block }.into()
 }
 
 /// Plans the gather for a query that fills a new table, as in CREATE TABLE ... SELECT.
@@ -300,8 +296,7 @@ impl Planner<'_> {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         if let Some(a) = analysis.filter(|_| !flags.locking && !self.flags.writes_user_variables) {
-            let is_plain =
-                |t: &&mut GatherTable| !t.has_computed_columns && t.partitions.is_empty();
+            let is_plain = |t: &&mut GatherTable| !t.has_computed_columns;
             for table in gather.tables.iter_mut().filter(is_plain) {
                 table
                     .uses
@@ -377,6 +372,11 @@ impl Planner<'_> {
         for t in &names.tables {
             self.add_view(t, &mut tables);
         }
+        // Match the format in which servers store view definitions.
+        let mut views = tables.iter().filter_map(|t| t.computed());
+        if self.has_call(b"PARTITION") || views.any(|query| query.contains("` PARTITION (")) {
+            return Err(partition_refusal(why));
+        }
         let mut gather = Gather {
             tables,
             why,
@@ -387,11 +387,7 @@ impl Planner<'_> {
             uses_sequences: false,
         };
         let understood = analysis.filter(|a| a.is_understood);
-        if let Err(block) = self.select_partitions(&mut gather, understood) {
-            let (why, block) = (gather.why, block.to_string());
-            return Err(ReadError::CannotGather { why, block }.into());
-        }
-        if !ignores && gather.searches.is_empty() && !gather.selects_partitions() {
+        if !ignores && gather.searches.is_empty() {
             gather.leading = understood.and_then(|a| self.leading(a));
         }
         Ok(gather)
@@ -459,7 +455,6 @@ impl Planner<'_> {
             is_shared: false,
             needs_no_index: false,
             encoding: TransferEncoding::in_session_zone(t),
-            partitions: Vec::new(),
             uses,
             lock: None,
             is_exclusive: false,

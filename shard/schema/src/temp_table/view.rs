@@ -1,6 +1,7 @@
 //! Defines the temporary table for a view, whose CREATE statement does not list its columns.
 
 use super::TempTableDefinition;
+use super::UnsupportedDefinition;
 use catalog::definition::Column;
 use sql::ident::{quote_name, quote_qualified};
 
@@ -21,7 +22,7 @@ pub fn temp_table_for_view(
     view: ViewColumns<'_>,
     (database, table): (&str, &str),
     keeps: impl Fn(&str) -> bool,
-) -> Result<TempTableDefinition, String> {
+) -> Result<TempTableDefinition, UnsupportedDefinition> {
     let all = view.shown.iter().filter_map(|row| match row.as_slice() {
         [name, kind, collation, null, _, default, ..] => {
             Some((name, kind, collation, (null, default)))

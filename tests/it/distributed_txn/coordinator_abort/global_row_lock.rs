@@ -253,26 +253,3 @@ async fn orphaned_lock_record_is_removed_when_a_writer_hits_it() {
     }
     panic!("the lock record was not removed");
 }
-
-#[tokio::test]
-async fn old_triggers_without_lock_check_are_replaced() {
-    let [mut a, mut b] = two_sessions("compensating").await;
-    let mut second = direct(&mut a, 1).await;
-    let locks = lock_table_of(&mut second, "t").await;
-    let end = locks.rsplit('_').next().unwrap();
-    for event in ["insert", "update", "delete"] {
-        let head = format!("CREATE OR REPLACE TRIGGER shardwright_undo_{event}_{end}");
-        let sql = format!("{head} AFTER {event} ON t FOR EACH ROW BEGIN END");
-        run(&mut second, &[&sql]).await;
-    }
-    run(&mut second, &[&format!("DROP TABLE {locks}")]).await;
-    // A catalog change makes the proxy check the triggers again.
-    run(
-        &mut a,
-        &[&["CREATE TABLE other (id INT)"], &BOTH[..]].concat(),
-    )
-    .await;
-    let write = async { assert_eq!(error_of(&mut b, BOTH[2]).await.0, 1213) };
-    assert_eq!(abort_commit(&mut a, write).await.0.0, 1213);
-    assert_eq!(values(&mut b).await, [0, 0]);
-}

@@ -43,7 +43,7 @@ impl Participant {
     async fn lock(&mut self, table: &str) -> String {
         let locks = lock_table_of(&mut self.conn, table).await;
         let sql = format!(
-            "SELECT REPLACE(TABLE_COMMENT, 'all-clear ', 'shardwright_clear_') \
+            "SELECT REPLACE(TABLE_COMMENT, 'lock-bypass ', 'shardwright_clear_') \
              FROM information_schema.TABLES WHERE CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) = '{locks}'"
         );
         self.conn.query_first(sql).await.unwrap().unwrap()
@@ -234,7 +234,7 @@ async fn read_only_server_grants_no_bypass(cluster: &Cluster) {
 
 #[tokio::test]
 async fn lock_check_is_bypassed_while_no_lock_records_exist() {
-    let cluster = Cluster::start("all-clear", 2, &[]);
+    let cluster = Cluster::start("lock-bypass", 2, &[]);
     writers_skip_lock_records_until_a_participant_writes(&cluster).await;
     uncommitted_delete_of_lock_record_blocks_bypass(&cluster).await;
     participant_cannot_write_during_bypass(&cluster).await;

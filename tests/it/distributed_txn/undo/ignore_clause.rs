@@ -90,20 +90,3 @@ async fn skipped_row_is_detected_despite_a_stale_snapshot() {
     fixture.logged.query_drop("ROLLBACK").await.unwrap();
     fixture.end().await;
 }
-
-#[tokio::test]
-async fn a_trigger_of_an_earlier_version_is_replaced() {
-    let mut fixture = UndoFixture::new(mariadb(), UNIQUE).await;
-    let find = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = DATABASE() \
-                AND EVENT_OBJECT_TABLE = 't' AND EVENT_MANIPULATION = 'UPDATE'";
-    let name: String = fixture.logged.query_first(find).await.unwrap().unwrap();
-    let earlier =
-        format!("CREATE OR REPLACE TRIGGER {name} AFTER UPDATE ON t FOR EACH ROW DO 'KILL QUERY'");
-    fixture.logged.query_drop(earlier).await.unwrap();
-    fixture.enable_undo_logs().await;
-    fixture
-        .transaction(&["UPDATE IGNORE t SET u = u + 1"])
-        .await;
-    fixture.undo_all().await;
-    fixture.end().await;
-}

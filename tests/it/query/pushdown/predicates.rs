@@ -19,7 +19,7 @@ async fn pair(database: &str) -> Pair {
 
 #[tokio::test]
 async fn pushed_down_predicates_agree() {
-    let mut p = pair("sent_ahead").await;
+    let mut p = pair("pushdown").await;
     p.corpus(&corpus()).await;
     p.check(500);
 }
@@ -75,7 +75,7 @@ async fn shards_and_gather_use_the_same_statement_time() {
 }
 
 #[tokio::test]
-async fn partition_clauses_that_a_temporary_table_cannot_represent_are_refused() {
+async fn gather_with_a_partition_clause_is_refused() {
     let (mut c, _db) = database().await;
     let create = "CREATE TABLE p (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)' \
                   PARTITION BY HASH (id) PARTITIONS 2";
@@ -83,7 +83,7 @@ async fn partition_clauses_that_a_temporary_table_cannot_represent_are_refused()
     run(&mut c, &[create, view]).await;
     for sql in [
         "SELECT 1 FROM p PARTITION (p0) a JOIN p b ON b.id = a.v",
-        "SELECT 1 FROM p PARTITION (p0) a JOIN p PARTITION (p1) b ON b.id = a.v",
+        "DELETE FROM p PARTITION (p0) ORDER BY id LIMIT 1",
         "UPDATE p PARTITION (p0) SET id = id + 1",
         "INSERT INTO p PARTITION (p0) SELECT id + 2, v FROM p",
         "REPLACE INTO p PARTITION (p0) SELECT id + 1, v FROM p PARTITION (p0)",

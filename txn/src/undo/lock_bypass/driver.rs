@@ -67,7 +67,7 @@ pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>, has_undo_log
 async fn term(login: &Login) -> Result<bool, ShardError> {
     let (mut conn, began) = (connect(login).await?, Instant::now());
     // The previous term's connection may still be closing.
-    let take_lock = format!("SELECT GET_LOCK({}, 1)", lock_name("all_clear"));
+    let take_lock = format!("SELECT GET_LOCK({}, 1)", lock_name("bypass"));
     if conn.run(&take_lock).await?.number() != Some(1) {
         return Ok(false);
     }
@@ -120,8 +120,7 @@ async fn candidates(
     Ok(found)
 }
 
-/// A query that counts the table's triggers that end the bypass. Triggers created by an earlier version may
-/// not.
+/// A query that counts the table's triggers that end the bypass.
 fn count_bypass_triggers(table: &TableName, bypass: &LockBypass) -> String {
     let names = name::EVENTS.map(|event| format!("'{}'", name::trigger(table, event)));
     format!(

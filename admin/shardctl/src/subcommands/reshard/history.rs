@@ -4,15 +4,15 @@ use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::{json, or_dash, table, time};
-use catalog::job_history::ReshardRecord;
+use catalog::job_history::JobRecord;
 
 /// Prints the history, newest first.
 pub(super) async fn show(client: &Client) -> CliResult {
-    let all: Vec<ReshardRecord> = client.get("/v1/reshards/history").await?;
+    let all: Vec<JobRecord> = client.get("/v1/reshards/history").await?;
     if client.format == Format::Json {
         return json(&all);
     }
-    let row = |r: &ReshardRecord| {
+    let row = |r: &JobRecord| {
         let (ended, outcome) = match r.ended {
             Some((at_ms, outcome)) => (time(at_ms), outcome.name()),
             None => (String::new(), "in progress"),

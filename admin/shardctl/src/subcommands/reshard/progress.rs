@@ -6,7 +6,7 @@ use crate::client::Client;
 use crate::output::json;
 use crate::{CliError, CliResult};
 use admin_types::reshard::ReshardView;
-use catalog::job_history::ReshardOutcome;
+use catalog::job_history::JobOutcome;
 use catalog::reshard::Goal;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::BTreeMap;
@@ -125,7 +125,7 @@ async fn check_completed(client: &Client, finished: Vec<u64>) -> Result<(), CliE
     let failure = |job: &u64| {
         let record = history.iter().find(|r| r.job.0 == *job);
         match record.and_then(|r| r.ended) {
-            Some((_, ReshardOutcome::Completed)) => None,
+            Some((_, JobOutcome::Completed)) => None,
             Some((_, outcome)) => Some(format!(
                 "resharding job {job} was {}, and its rows remain on their old shards: see `shardctl audit`",
                 outcome.name()

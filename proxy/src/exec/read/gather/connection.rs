@@ -17,7 +17,7 @@ use schema::temp_table::TempTableDefinition;
 use shard::defaults::DEFAULT_SORT_BYTES;
 use shard::{Lease, Login, ServerConn, Settings, ShardError, ShardPool};
 use sql::ident::quote_names;
-use sql::{Flavor, LexMode, Lexed, TokenRange};
+use sql::{Flavor, LexMode, Lexed};
 use std::rc::Rc;
 
 /// Adjusts `settings` for copying rows: stored values are accepted as they are (zero dates, February 31, 0 in
@@ -82,8 +82,6 @@ pub(in crate::exec) struct GatherConn {
     closed: bool,
     /// The statement's full-text searches, which the shards have already evaluated.
     pub(super) searches: FullTextPredicates,
-    /// The statement's PARTITION clauses, which the shards have already applied.
-    pub(super) partitions: Vec<TokenRange>,
     /// The value of NOW() in the predicates that the shards have evaluated.
     pub(super) time: Option<String>,
 }
@@ -128,7 +126,6 @@ impl GatherConn {
             tables: Vec::new(),
             closed: false,
             searches: FullTextPredicates::default(),
-            partitions: Vec::new(),
             time: None,
         };
         let database = s.client.database.on_servers();

@@ -105,8 +105,7 @@ impl<'r> Fetcher<'r> {
         let (catalog, route, _) = self.statement;
         let mut resumed = self.next.take().map(FetchStep::Copy);
         if resumed.is_none() {
-            (gather.searches, gather.partitions) =
-                (route.searches.clone(), route.partition_clauses());
+            gather.searches = route.searches.clone();
             super::view_collation::check(sources, catalog, route).await?;
             self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
         }

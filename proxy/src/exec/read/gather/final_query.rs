@@ -12,7 +12,6 @@ use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use router::StatementFlags;
 use shard::ServerConn;
-use sql::Statement;
 
 /// Runs the client's statement on the gather connection and relays its response.
 pub(in crate::exec) async fn run_statement(
@@ -100,8 +99,7 @@ async fn build_outcome(
         };
         let ok = end.ok.as_ref();
         outcome.insert_id = ok.map(|ok| ok.last_insert_id).filter(|id| *id != 0);
-        let sends_no_rows = flags.into_variables || run.plan.statement == Statement::Do;
-        if sends_no_rows && !flags.calc_found_rows && ok.is_some() {
+        if flags.into_variables && !flags.calc_found_rows && ok.is_some() {
             // A server does not count the rows of an INTO variables query that needs no table.
             outcome.found_rows = conn.found_rows().await?;
         }

@@ -17,8 +17,8 @@ pub(in crate::exec) async fn build(
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<Request, ExecError> {
-    let (searches, partitions) = (&gather.searches, &gather.partitions);
-    let request = match searches.strip_pushed_down(partitions, run.text, &run.lexed.tokens) {
+    let searches = &gather.searches;
+    let request = match searches.strip_pushed_down(run.text, &run.lexed.tokens) {
         None => leased::request(s, run),
         Some(text) => {
             let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());

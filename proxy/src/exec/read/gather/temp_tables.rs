@@ -94,11 +94,6 @@ pub(super) async fn create_tables(
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
         // The scale of a division in a view depends on a session setting.
         sources.use_session_settings(table.is_view);
-        if !copied.partitions.is_empty() {
-            // An unknown partition name is an error even if no rows are needed.
-            let conn = sources.conn(*first).await?;
-            conn.check_readable(&copied.on_shards()).await?;
-        }
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
             let create = read_table_ddl(sources, *first, name).await?;
             let target = target_definition((&create, flavor), name, staged)?;
@@ -120,8 +115,8 @@ pub(super) fn lock_of<'c>(copied: &'c GatherTableRoute, staged: Option<&StagedWr
     }
 }
 
-fn temp_table_error(name: &TableName, why: String) -> ExecError {
-    let table = name.to_string();
+fn temp_table_error(name: &TableName, why: impl ToString) -> ExecError {
+    let (table, why) = (name.to_string(), why.to_string());
     Refusal::from(ReadError::GatherDefinition { table, why }).into()
 }
 

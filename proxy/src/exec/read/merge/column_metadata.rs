@@ -52,7 +52,11 @@ pub(super) fn is_compatible(
         let has_lengths =
             format == RowFormat::Text || !is_unprefixed(a.kind) && !is_unprefixed(b.kind);
         let are_integers = width(a.kind).and(width(b.kind)).is_some();
-        a.collation == b.collation && (a.kind == b.kind || has_lengths || are_integers)
+        // MySQL reports a date or time as binary only if it went through an internal temporary table.
+        let are_temporal =
+            a.kind == b.kind && matches!(a.kind, t::DATE | t::TIME | t::DATETIME | t::TIMESTAMP);
+        let has_same_encoding = a.collation == b.collation || are_temporal;
+        has_same_encoding && (a.kind == b.kind || has_lengths || are_integers)
     };
     described.len() == sent.len() && described.iter().zip(sent).all(is_alike)
 }

@@ -1,195 +1,89 @@
 //! Exact decimal arithmetic that matches the server's DECIMAL rules.
 
+use bigdecimal::num_bigint::{BigInt, Sign};
+use bigdecimal::{BigDecimal, RoundingMode};
+use smallvec::SmallVec;
 use std::cmp::Ordering;
 
 /// Digits per word in the server's internal decimal format.
 const WORD_DIGITS: usize = 9;
 
-/// An arbitrary-precision decimal number: sign, digits and scale.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::exec) struct Decimal {
-    negative: bool,
-    /// Digit values 0 to 9, without leading zeros.
-    digits: Vec<u8>,
-    scale: usize,
+/// An arbitrary-precision decimal number with a scale, which is never negative.
+#[derive(Debug, Clone)]
+pub(in crate::exec) struct Decimal(BigDecimal);
+
+/// Equal numbers print alike: 1.5 differs from 1.50. [`Decimal::compare`] ignores the scale.
+impl PartialEq for Decimal {
+    fn eq(&self, other: &Self) -> bool {
+        self.scale() == other.scale() && self.compare(other).is_eq()
+    }
 }
 
 impl Decimal {
     /// Parses a number as a server prints it. Returns `None` for any other text.
     pub(in crate::exec) fn parse(text: &[u8]) -> Option<Self> {
-        let (negative, rest) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            rest => (false, rest),
+        // `BigDecimal::from_str` would also accept exponents, underscores and a plus sign.
+        let (sign, rest) = match text {
+            [b'-', rest @ ..] => (Sign::Minus, rest),
+            rest => (Sign::Plus, rest),
         };
-        let mut out = Self {
-            negative,
-            digits: Vec::with_capacity(rest.len()),
-            scale: 0,
-        };
-        let mut after_point = false;
-        for b in rest {
-            match b {
-                b'0'..=b'9' => {
-                    out.digits.push(b - b'0');
-                    out.scale += usize::from(after_point);
-                }
-                b'.' if !after_point => after_point = true,
-                _ => return None,
-            }
+        let mut parts = rest.splitn(2, |b| *b == b'.');
+        let (whole, fraction) = (parts.next()?, parts.next().unwrap_or_default());
+        let digits = whole.iter().chain(fraction).map(|b| b.wrapping_sub(b'0'));
+        let digits: SmallVec<[u8; 96]> = digits.collect();
+        if digits.is_empty() || digits.iter().any(|d| *d > 9) {
+            return None;
         }
-        (!out.digits.is_empty()).then_some(())?;
-        out.trim();
-        Some(out)
+        let unscaled = BigInt::from_radix_be(sign, &digits, 10)?;
+        Some(Self(BigDecimal::new(unscaled, fraction.len() as i64)))
     }
 
-    fn trim(&mut self) {
-        let zeros = self.digits.iter().take_while(|d| **d == 0).count();
-        self.digits.drain(..zeros);
-        self.negative &= !self.digits.is_empty();
+    fn scale(&self) -> usize {
+        self.0.fractional_digit_count() as usize
     }
 
-    fn scaled(&self, scale: usize) -> Vec<u8> {
-        let mut out = self.digits.clone();
-        if !out.is_empty() {
-            out.resize(out.len() + scale - self.scale, 0);
-        }
-        out
+    /// Returns the number times ten to the power of `scale`, which is at least the number's own scale.
+    fn unscaled(&self, scale: usize) -> BigInt {
+        self.0.with_scale(scale as i64).into_bigint_and_scale().0
     }
 
-    /// Returns the sum of two numbers.
+    /// Returns the sum of two numbers, with the larger of their scales.
     pub(in crate::exec) fn plus(&self, other: &Self) -> Self {
-        let scale = self.scale.max(other.scale);
-        let (a, b) = (self.scaled(scale), other.scaled(scale));
-        let (negative, digits) = match self.negative == other.negative {
-            true => (self.negative, add(&a, &b)),
-            false if is_less(&a, &b) => (other.negative, subtract(&b, &a)),
-            false => (self.negative, subtract(&a, &b)),
-        };
-        let mut out = Self {
-            negative,
-            digits,
-            scale,
-        };
-        out.trim();
-        out
+        // The `+` of `BigDecimal` may drop the scale of an operand that is zero.
+        let scale = self.scale().max(other.scale());
+        let sum = self.unscaled(scale) + other.unscaled(scale);
+        Self(BigDecimal::new(sum, scale as i64))
     }
 
-    /// Divides by a row count, giving `scale` fractional digits. Truncates where a server does, then rounds.
+    /// Divides by a row count, giving `scale` fractional digits. Truncates where a server does, then rounds
+    /// half away from zero.
     pub(super) fn average(&self, count: u64, scale: usize) -> Self {
         let up = |n: usize| n.div_ceil(WORD_DIGITS) * WORD_DIGITS;
-        let own = up(self.scale);
-        let more = scale.saturating_sub(self.scale);
-        let cut = up(own + more.saturating_sub(own - self.scale));
-        let (mut quotient, mut rest) = (Vec::new(), 0u128);
-        for digit in self.scaled(cut.max(self.scale)) {
-            rest = rest * 10 + u128::from(digit);
-            quotient.push((rest / u128::from(count.max(1))) as u8);
-            rest %= u128::from(count.max(1));
-        }
-        let mut out = Self {
-            negative: self.negative,
-            digits: quotient,
-            scale: cut.max(self.scale),
-        };
-        out.round(scale);
-        out.trim();
-        out
-    }
-
-    /// Rounds to `scale` fractional digits, half away from zero.
-    fn round(&mut self, scale: usize) {
-        if scale >= self.scale {
-            let more = scale - self.scale;
-            self.digits.resize(self.digits.len() + more, 0);
-        } else {
-            let dropped = self.scale - scale;
-            // All digits may be dropped, and then a leading zero decides the rounding.
-            if self.digits.len() < dropped {
-                let missing = dropped - self.digits.len();
-                self.digits.splice(0..0, std::iter::repeat_n(0, missing));
-            }
-            let rest = self.digits.split_off(self.digits.len() - dropped);
-            if rest.first().is_some_and(|d| *d >= 5) {
-                self.digits = add(&self.digits, &[1]);
-            }
-        }
-        self.scale = scale;
+        let own = up(self.scale());
+        let more = scale.saturating_sub(self.scale());
+        let cut = up(own + more.saturating_sub(own - self.scale()));
+        // Integer division truncates; the `/` of `BigDecimal` would round.
+        let quotient = BigDecimal::new(self.unscaled(cut) / count.max(1), cut as i64);
+        Self(quotient.with_scale_round(scale as i64, RoundingMode::HalfUp))
     }
 
     /// Compares two numbers by value, ignoring trailing fractional zeros.
     pub(in crate::exec) fn compare(&self, other: &Self) -> Ordering {
-        let scale = self.scale.max(other.scale);
-        let (a, b) = (self.scaled(scale), other.scaled(scale));
-        let by_size = a.len().cmp(&b.len()).then_with(|| a.cmp(&b));
-        match (self.negative, other.negative) {
-            (false, false) => by_size,
-            (true, true) => by_size.reverse(),
-            (false, true) => Ordering::Greater,
-            (true, false) => Ordering::Less,
-        }
+        self.0.cmp(&other.0)
     }
 
-    /// Returns the number of digits before the decimal point.
-    pub(super) fn integer_digits(&self) -> usize {
-        self.digits.len().saturating_sub(self.scale)
-    }
-
-    /// Returns the total number of digits.
+    /// Returns the total number of digits, without leading zeros before the decimal point.
     pub(in crate::exec) fn precision(&self) -> usize {
-        self.integer_digits() + self.scale
+        match self.0.sign() {
+            Sign::NoSign => self.scale(),
+            _ => self.scale().max(self.0.digits() as usize),
+        }
     }
 
     /// Formats the number as a server prints it.
     pub(in crate::exec) fn text(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.digits.len() + 3);
-        if self.negative {
-            out.push(b'-');
-        }
-        let whole = self.integer_digits();
-        if whole == 0 {
-            out.push(b'0');
-        }
-        out.extend(self.digits[..whole].iter().map(|d| d + b'0'));
-        if self.scale > 0 {
-            out.push(b'.');
-            let zeros = self.scale - (self.digits.len() - whole);
-            out.extend(std::iter::repeat_n(b'0', zeros));
-            out.extend(self.digits[whole..].iter().map(|d| d + b'0'));
-        }
-        out
+        self.0.to_plain_string().into_bytes()
     }
-}
-
-fn is_less(a: &[u8], b: &[u8]) -> bool {
-    a.len().cmp(&b.len()).then_with(|| a.cmp(b)).is_lt()
-}
-
-fn add(a: &[u8], b: &[u8]) -> Vec<u8> {
-    let (mut out, mut carry) = (Vec::new(), 0);
-    for i in 0..a.len().max(b.len()) {
-        let digit = |d: &[u8]| d.len().checked_sub(i + 1).map_or(0, |at| d[at]);
-        let sum = digit(a) + digit(b) + carry;
-        out.push(sum % 10);
-        carry = sum / 10;
-    }
-    if carry > 0 {
-        out.push(carry);
-    }
-    out.reverse();
-    out
-}
-
-/// Computes `a - b`, where `a` is not less than `b`.
-fn subtract(a: &[u8], b: &[u8]) -> Vec<u8> {
-    let (mut out, mut borrow) = (Vec::new(), 0);
-    for i in 0..a.len() {
-        let digit = |d: &[u8]| d.len().checked_sub(i + 1).map_or(0, |at| d[at]);
-        let (from, less) = (digit(a), digit(b) + borrow);
-        borrow = u8::from(from < less);
-        out.push(from + 10 * borrow - less);
-    }
-    out.reverse();
-    out
 }
 
 #[cfg(test)]
@@ -213,6 +107,8 @@ mod tests {
             ("999", "1", "1000"),
             ("-10", "3", "-7"),
             ("10", "-30.5", "-20.5"),
+            ("0.00000000000000000000", "1", "1.00000000000000000000"),
+            ("0", "-0.00000000000000000001", "-0.00000000000000000001"),
             (
                 "99999999999999999999999999999999999999999999999999",
                 "1",
@@ -226,6 +122,26 @@ mod tests {
     }
 
     #[test]
+    fn parsing_keeps_the_scale() {
+        for (text, printed, precision) in [
+            ("0", "0", 0),
+            ("-0.00", "0.00", 2),
+            ("007.50", "7.50", 3),
+            (".05", "0.05", 2),
+            ("-1000.", "-1000", 4),
+        ] {
+            assert_eq!(shown(&d(text)), printed);
+            assert_eq!(d(text).precision(), precision, "{text}");
+        }
+        assert_eq!(d(&"9".repeat(65)).precision(), 65);
+        assert_eq!(d(&"9".repeat(65)).plus(&d("1")).precision(), 66);
+        assert_ne!(d("1.50"), d("1.5"));
+        for text in ["-", ".", "+1", "--1", "1_0", "1.2.3", " 1"] {
+            assert!(Decimal::parse(text.as_bytes()).is_none(), "{text}");
+        }
+    }
+
+    #[test]
     fn averages_are_truncated_then_rounded() {
         for (sum, count, scale, average) in [
             ("10", 3, 4, "3.3333"),
@@ -234,6 +150,11 @@ mod tests {
             ("1.00", 8, 6, "0.125000"),
             ("0.00", 5, 6, "0.000000"),
             ("0.01", 3, 6, "0.003333"),
+            ("1", 20_000, 4, "0.0001"),
+            ("-1", 20_000, 4, "-0.0001"),
+            ("-1", 20_001, 4, "0.0000"),
+            ("-1", u64::MAX, 4, "0.0000"),
+            ("199999", 20_000, 4, "10.0000"),
             // Nine digits fill one word, so no digit is left to round by.
             ("2.00000", 3, 9, "0.666666666"),
             ("2.0000", 3, 8, "0.66666667"),

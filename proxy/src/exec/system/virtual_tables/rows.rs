@@ -38,7 +38,7 @@ pub(super) async fn of(
                 digest: None,
                 limit: ROWS_MAX,
             };
-            statements::slow_log(s.cancellable(peers.call_all(request)).await?, visibility)
+            statements::slow_log(s.cancellable(peers.call_all(request)).await?)
         }
         VirtualTable::Sessions => {
             let visible_to = visibility.clone();

@@ -1,4 +1,5 @@
-//! Announces a commit that moves rows between shards to every proxy before it starts (decision 51).
+//! Announces a commit that moves rows between shards to every proxy before it starts
+//! (docs/decisions/cross-shard-writes.md).
 
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;

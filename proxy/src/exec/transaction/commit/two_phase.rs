@@ -278,7 +278,7 @@ async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchR
     };
     match done {
         Ok(()) => BranchResponse::Done,
-        // A statement sent ahead of the request failed, so the request did not run.
+        // A statement that precedes the request failed, so the request did not run.
         Err(ShardError::Server { err, .. }) => BranchResponse::Refused(err.message),
         Err(e) => BranchResponse::Lost(e.to_string()),
     }

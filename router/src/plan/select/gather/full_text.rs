@@ -8,7 +8,7 @@ use crate::args::Args;
 use crate::plan::Planner;
 use crate::plan::select::filter::FilterText;
 use sql::splice::Splices;
-use sql::{Token, TokenKind, TokenRange};
+use sql::{Token, TokenKind};
 
 /// The reason for refusing a full-text search that cannot be pushed down.
 pub(super) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN \
@@ -29,22 +29,12 @@ impl FullTextPredicates {
         self.0.is_empty()
     }
 
-    /// The statement without these predicates and the given PARTITION clauses, keeping all its parameters;
-    /// `None` if there is nothing to remove.
-    pub fn strip_pushed_down(
-        &self,
-        partitions: &[TokenRange],
-        text: &[u8],
-        tokens: &[Token],
-    ) -> Option<Vec<u8>> {
-        if self.is_empty() && partitions.is_empty() {
+    /// The statement without these predicates, keeping all its parameters; `None` if there are none.
+    pub fn strip_pushed_down(&self, text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
+        if self.is_empty() {
             return None;
         }
         let mut splices = Splices::default();
-        for at in partitions.iter().flat_map(|c| c.start..c.end) {
-            // Token by token: the delimiters of a versioned comment may lie between them.
-            splices.replace(tokens.get(at as usize)?.range(), " ");
-        }
         for search in &self.0 {
             let inside = tokens.get(search.tokens.start as usize..search.tokens.end as usize)?;
             let params = inside.iter().filter(|t| t.kind == TokenKind::Param).count();

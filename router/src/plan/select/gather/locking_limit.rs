@@ -36,7 +36,7 @@ impl TableRead<'_> {
             true => String::new(),
             false => format!(", {}.*", quote_name(&name.table)),
         };
-        let table = self.copied.on_shards();
+        let table = self.copied.table.name.quoted();
         let mut text = format!("SELECT {}{others} FROM {table} ", literals.expression).into_bytes();
         if let Some(filter) = &self.filter {
             text.extend([b"WHERE ", &filter.text[..], b"\n"].concat());

@@ -51,7 +51,7 @@ impl<'r> ReferenceRowLocker<'r> {
 
     /// The statement that locks `rows` by primary key on the other shards.
     pub fn by_key(&self, rows: &[String]) -> Vec<u8> {
-        let (list, table) = (self.list(), self.read.copied.on_shards());
+        let (list, table) = (self.list(), self.read.copied.table.name.quoted());
         let (keys, count) = (self.literals.any_of(rows), rows.len());
         let select =
             format!("SELECT {list} FROM {table} FORCE INDEX (PRIMARY) WHERE {keys} LIMIT {count} ");

@@ -11,9 +11,7 @@ use crate::analyze::semi_join::SemiJoin;
 use crate::plan::query_plan::{RouteContext, Shards};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
-use sql::TokenRange;
 use sql::ident::{quote_name, quote_qualified};
-use sql::splice::excerpt;
 use std::collections::BTreeSet;
 
 // Another connection would block on the session's lock, or miss a temporary sequence that shadows this one.
@@ -33,8 +31,6 @@ pub struct GatherTableRoute {
     pub lock: Vec<u8>,
     /// The other shards to lock on, for exclusive locks on a reference table.
     pub also_locked_on: Shards,
-    /// The PARTITION clause of the fetches; empty for none.
-    pub partitions: String,
     /// Fallback fetches without the session-dependent predicates, if there are any.
     fallback_fetches: Option<Vec<TableFetch>>,
     /// A fetch of this table raised a warning or an error on a shard.
@@ -42,15 +38,6 @@ pub struct GatherTableRoute {
 }
 
 impl GatherTableRoute {
-    /// The table reference for a FROM clause on a shard, including its PARTITION clause.
-    pub fn on_shards(&self) -> String {
-        let name = &self.table.name;
-        let table = quote_qualified(&name.database, &name.table);
-        format!("{table} {}", self.partitions)
-            .trim_end()
-            .to_string()
-    }
-
     /// True if the rows are read with SKIP LOCKED.
     pub fn skips_locked(&self) -> bool {
         self.table.lock.is_some_and(|lock| lock.skips)
@@ -149,12 +136,6 @@ impl GatherRoute {
     /// True if a query's rows are locked as they are fetched.
     pub fn locks_rows(&self) -> bool {
         self.tables.iter().any(|t| !t.lock.is_empty())
-    }
-
-    /// The token ranges of the PARTITION clauses that are pushed down.
-    pub fn partition_clauses(&self) -> Vec<TokenRange> {
-        let tables = self.tables.iter();
-        tables.flat_map(|t| t.table.partitions.clone()).collect()
     }
 
     /// All reads from the shards, before any semi-join reduction.
@@ -271,9 +252,6 @@ impl GatherTable {
             Some(uses) => uses.fetches(args, with_session),
             None => vec![TableFetch::default()],
         };
-        let words = |at: Option<&TokenRange>| {
-            at.map_or_else(Vec::new, |at| excerpt(args.text, args.tokens, *at).to_vec())
-        };
         let is_everywhere = self.is_exclusive && matches!(self.rows, RowLocation::Anywhere);
         let others = cx.catalog.shards.keys().copied();
         let others = others.filter(|s| is_everywhere && !shards.contains(s));
@@ -287,7 +265,6 @@ impl GatherTable {
                 true => b"LOCK IN SHARE MODE".to_vec(),
                 false => lock.unwrap_or_default(),
             },
-            partitions: String::from_utf8_lossy(&words(self.partitions.first())).into_owned(),
             fallback_fetches: None,
             pushdown_failed: false,
         };

@@ -132,7 +132,7 @@ impl<'r> TableRead<'r> {
     }
 
     pub(super) fn select_list(&self, columns: &str, order: &[usize], index: &str) -> Vec<u8> {
-        let table = self.copied.on_shards();
+        let table = self.copied.table.name.quoted();
         let mut out = format!("SELECT {columns} FROM {table} {index}").into_bytes();
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");

@@ -2,7 +2,7 @@
 
 use crate::exec::system::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use peers::call::SessionView;
-use peers::{PeerOutcome, PeerReplies, SessionScope};
+use peers::{PeerOutcome, PeerReplies};
 use stats::{DigestOrder, DigestReport, DigestView, ShardTime, SlowStatement};
 use std::cmp::Reverse;
 
@@ -53,10 +53,7 @@ fn waits(s: &SlowStatement) -> String {
     s.waits.iter().map(wait).collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn slow_log(
-    replies: PeerReplies<Vec<SlowStatement>>,
-    visibility: &SessionScope,
-) -> Rows {
+pub(super) fn slow_log(replies: PeerReplies<Vec<SlowStatement>>) -> Rows {
     let row = |proxy: &str, s: &SlowStatement| {
         vec![
             Cell::Timestamp(s.at_ms),
@@ -82,11 +79,6 @@ pub(super) fn slow_log(
     };
     // Keep the newest entries across all proxies.
     let mut all = by_proxy(&replies);
-    // An older proxy version returns all users' entries.
-    all.retain(|(_, s)| match visibility {
-        SessionScope::All => true,
-        SessionScope::User(name) => *name == s.user,
-    });
     all.sort_by_key(|(_, s)| Reverse(s.at_ms));
     let rows = all.iter().take(ROWS_MAX).map(|(proxy, s)| row(proxy, s));
     rows.collect()

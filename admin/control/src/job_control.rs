@@ -1,0 +1,70 @@
+//! Translates `shardctl job pause`, `resume` and `cancel` into the catalog command for the job's type.
+
+use admin_types::job::JobRequest;
+use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
+use catalog::{Catalog, Command, Job, JobId, JobTransition, Rejected, Reshard};
+use router::plan::ddl::create_select::is_filling;
+
+/// Returns the command that applies `request` to an unfinished job of any type.
+pub(crate) fn command(
+    catalog: &Catalog,
+    id: JobId,
+    request: JobRequest,
+) -> Result<Command, Rejected> {
+    if let Some(job) = catalog.jobs.get(&id) {
+        let transition = transition(catalog, job, request)?;
+        return Ok(Command::Job {
+            job: id,
+            transition,
+        });
+    }
+    let missing = || Rejected::Missing(format!("an unfinished job {}", id.0));
+    let step = reshard_step(catalog.reshards.get(&id).ok_or_else(missing)?, id, request)?;
+    Ok(Command::Reshard {
+        job: id,
+        driver: 0,
+        step,
+    })
+}
+
+fn transition(
+    catalog: &Catalog,
+    job: &Job,
+    request: JobRequest,
+) -> Result<JobTransition, Rejected> {
+    let applied = job.changed_shards(false);
+    Ok(match request {
+        JobRequest::Pause => JobTransition::Pause,
+        JobRequest::Resume => JobTransition::Resume,
+        JobRequest::Cancel if !applied.is_empty() && !is_filling(job) => {
+            let names: Vec<_> = applied.iter().map(|s| catalog.shard_name(*s)).collect();
+            return Err(Rejected::Invalid(format!(
+                "job {} is already applied on {}, so cancelling it would leave the shards with different \
+                 schemas: let it finish, or pass --force",
+                job.id.0,
+                names.join(", ")
+            )));
+        }
+        JobRequest::Cancel => JobTransition::Cancel { force: false },
+        JobRequest::ForceCancel => JobTransition::Cancel { force: true },
+    })
+}
+
+fn reshard_step(
+    reshard: &Reshard,
+    id: JobId,
+    request: JobRequest,
+) -> Result<ReshardStep, Rejected> {
+    match request {
+        JobRequest::Pause | JobRequest::Resume => Ok(ReshardStep::SetLimits(ReshardLimits {
+            paused: request == JobRequest::Pause,
+            ..reshard.spec.limits.clone()
+        })),
+        _ if reshard.phase.is_cut_over() => Err(Rejected::Invalid(format!(
+            "resharding job {0} has already cut over: revert it with shardctl reshard rollback {0}, or \
+             complete it with shardctl reshard finish {0}",
+            id.0
+        ))),
+        JobRequest::Cancel | JobRequest::ForceCancel => Ok(ReshardStep::SetGoal(Goal::Finished)),
+    }
+}

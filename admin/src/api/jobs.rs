@@ -1,0 +1,81 @@
+//! `/v1/jobs`: resharding, DDL and import jobs, with their history.
+
+use super::{ApiResult, App, api_error};
+use admin_types::job::{JobPart, JobView};
+use axum::Json;
+use axum::extract::State;
+use catalog::job_history::JobRecord;
+use catalog::reshard::{Goal, TableProgress};
+use catalog::{Job, JobId, JobState, Reshard, State as MetaState};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new().routes(routes!(list_jobs))
+}
+
+/// List unfinished and recent jobs of all types, newest first.
+#[utoipa::path(get, path = "/v1/jobs", responses((status = 200, body = Vec<JobView>)))]
+async fn list_jobs(State(app): State<App>) -> ApiResult<Vec<JobView>> {
+    let state = app.controller.meta().state().await.map_err(api_error)?;
+    let records = state.job_history.iter().rev();
+    Ok(Json(records.map(|record| view(&state, record)).collect()))
+}
+
+fn view(state: &MetaState, record: &JobRecord) -> JobView {
+    let outcome = record.ended.map(|(_, outcome)| outcome.name());
+    let mut view = JobView {
+        job: record.job.0,
+        job_type: record.job_type.name().to_string(),
+        state: outcome.unwrap_or("running").to_string(),
+        description: record.text.clone(),
+        user: record.who.clone(),
+        owner: None,
+        started_at_ms: record.started_at_ms,
+        ended_at_ms: record.ended.map(|(at_ms, _)| at_ms),
+        progress: String::new(),
+        parts: Vec::new(),
+        last_error: record.error.clone(),
+    };
+    if let Some(job) = state.catalog.jobs.get(&record.job) {
+        add_shard_progress(&mut view, state, job);
+    } else if let Some(reshard) = state.catalog.reshards.get(&record.job) {
+        add_reshard_progress(&mut view, state, (record.job, reshard));
+    }
+    view
+}
+
+fn owner_name(state: &MetaState, incarnation: u64) -> Option<String> {
+    Some(state.incarnations.get(&incarnation)?.name.clone())
+}
+
+fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
+    view.owner = owner_name(state, job.owner);
+    match job.state {
+        JobState::Foreground | JobState::Background => {}
+        JobState::Paused => view.state = "paused".to_string(),
+        JobState::Cancelling { .. } => view.state = "cancelling".to_string(),
+    }
+    let part = |(shard, progress)| JobPart {
+        name: state.catalog.shard_name(shard).to_string(),
+        progress,
+    };
+    view.parts = job.progress().into_iter().map(part).collect();
+    let (done, all) = (job.changed_shards(false).len(), view.parts.len());
+    view.progress = format!("{done} of {all} shards");
+}
+
+fn add_reshard_progress(view: &mut JobView, state: &MetaState, (id, reshard): (JobId, &Reshard)) {
+    view.owner = owner_name(state, reshard.driver);
+    if reshard.spec.goal == Goal::Finished && !reshard.phase.is_cut_over() {
+        view.state = "cancelling".to_string();
+    } else if reshard.spec.limits.paused {
+        view.state = "paused".to_string();
+    }
+    let progress = state.reshards.get(&id).cloned().unwrap_or_default();
+    let part = |table: TableProgress| JobPart {
+        progress: format!("{} of about {} rows copied", table.copied, table.total),
+        name: table.name,
+    };
+    view.parts = progress.tables.into_iter().map(part).collect();
+    (view.progress, view.last_error) = (progress.stage, progress.last_error);
+}

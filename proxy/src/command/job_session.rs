@@ -1,0 +1,115 @@
+//! A session without a client, in which the job runner resumes or cancels a DDL job.
+//!
+//! A job is resumed exactly as a client would do it: by repeating its statement, here with the user, database
+//! and settings that the job has recorded. The session is listed in SHOW PROCESSLIST and can be killed.
+
+use super::query::run_statement;
+use crate::buffers::BufferShare;
+use crate::ddl::job::ownership::{self, CancelWatch, message};
+use crate::ddl::job::progress::is_transient;
+use crate::registry::SessionInfo;
+use crate::session::client_io::ClientIo;
+use crate::session::{ExecError, LoggedIn, Session};
+use crate::users::LoginUser;
+use crate::worker::Worker;
+use crate::worker_request::JobAttempt;
+use catalog::{Job, JobLease, JobState};
+use errors::{Cause, DdlError, ErrorClass};
+use jobs::JobError;
+use shard::{NetStream, Settings};
+use sql::Lexed;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// utf8mb4_general_ci. The job's recorded settings replace it.
+const LOGIN_COLLATION: u16 = 45;
+
+/// Makes one attempt in the background. The attempt continues if the runner stops waiting for it.
+pub(crate) fn spawn(worker: Rc<Worker>, request: JobAttempt) {
+    tokio::task::spawn_local(async move {
+        let JobAttempt { lease, job, reply } = request;
+        let _ = reply.send(Box::pin(attempt(worker, lease, &job)).await);
+    });
+}
+
+async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), JobError> {
+    let shared = worker.shared.clone();
+    let Some(entry) = shared
+        .registry
+        .enter(format!("job {}", job.id.0), worker.index)
+    else {
+        return Err(JobError::Transient(
+            "the proxy has too many connections".into(),
+        ));
+    };
+    worker.set_catalog(shared.catalog());
+    let name = &job.origin.user;
+    if lease.state != JobState::Background {
+        // Cancelling needs no privileges of the job's user, who may have been dropped.
+        let mut user = LoginUser::default();
+        user.name.clone_from(name);
+        let mut s = open(worker, entry.info.clone(), Arc::new(user), None).await;
+        return ownership::cancel(&mut s, lease).await;
+    }
+    let Some(user) = shared.users.find(name, &worker.catalog()) else {
+        let why = format!("user {name} does not exist; run the statement again as another user");
+        return Err(JobError::Permanent(why));
+    };
+    let mut s = open(worker, entry.info.clone(), user, job.database.clone()).await;
+    resume(&mut s, job).await
+}
+
+async fn open(
+    worker: Rc<Worker>,
+    info: Arc<SessionInfo>,
+    user: Arc<LoginUser>,
+    database: Option<String>,
+) -> Session {
+    let share = BufferShare::of(worker.shared.buffers.clone());
+    let no_wait = Duration::from_secs(1);
+    let mut io = ClientIo::new(NetStream::Detached, share, (no_wait, no_wait));
+    io.capabilities = wire::caps::CLIENT_PROTOCOL_41;
+    let login = LoggedIn {
+        user,
+        database,
+        collation: LOGIN_COLLATION,
+        trace: None,
+    };
+    let mut s = Session::new(worker, io, info, login);
+    s.client.refresh_account(&s.worker).await;
+    s
+}
+
+async fn resume(s: &mut Session, job: &Job) -> Result<(), JobError> {
+    let Some(text) = job.origin.statement.as_deref().map(str::as_bytes) else {
+        let why = "the statement depends on its session; run it again, or cancel the job";
+        return Err(JobError::Permanent(why.to_string()));
+    };
+    let settings = Settings::from_values(job.origin.settings.clone());
+    s.client.settings.put(&s.worker, settings);
+    s.client.ddl.background_job = Some(job.id);
+    // Also covers the wait for the DDL lock.
+    let _cancel = CancelWatch::start(&s.worker, job.id, s.client.info.clone());
+    let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
+    let mut lexed = lexed.map_err(|e| JobError::Permanent(e.to_string()))?;
+    let done = run_statement(s, text, &mut lexed, 0).await;
+    let result = match &done {
+        Ok(_) => Ok(()),
+        Err(error) if may_succeed_later(s, error) => Err(JobError::Transient(message(error))),
+        Err(error) => Err(JobError::Permanent(message(error))),
+    };
+    let _ = s.end_statement(done).await;
+    result
+}
+
+fn may_succeed_later(s: &Session, error: &ExecError) -> bool {
+    match error {
+        ExecError::Error(error) => {
+            let is_exchange = matches!(error.cause(), Cause::Ddl(DdlError::ExchangeInDoubt { .. }));
+            error.class() == ErrorClass::Unavailable && !is_exchange && !s.client.ddl.was_rejected
+        }
+        ExecError::Server(err) => is_transient(err),
+        ExecError::Gone => s.worker.shared.registry.is_draining(),
+    }
+}

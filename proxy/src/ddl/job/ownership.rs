@@ -1,0 +1,181 @@
+//! Ownership of DDL jobs: what a job records so that another proxy can continue it, how a session claims a
+//! job, and how a job is cancelled.
+
+use crate::ddl::DdlExecutor;
+use crate::ddl::lock::ddl_lock;
+use crate::exec::Run;
+use crate::exec::transaction::cross_shard_write::common_time;
+use crate::registry::{Kill, SessionInfo};
+use crate::session::{ExecError, Session};
+use crate::worker::Worker;
+use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransition, JobType};
+use errors::DdlError;
+use jobs::JobError;
+use router::plan::ddl::create_select::is_filling;
+use router::statement_flags::is_word;
+use sql::ddl::Ddl;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::task::JoinHandle;
+
+/// Keywords of changes that discard rows. After a takeover, they would also discard the rows that
+/// applications have written since the client lost its connection.
+const ROW_DISCARDING_KEYWORDS: [&[u8]; 3] = [b"TRUNCATE", b"DISCARD", b"EXCHANGE"];
+
+/// Describes a statement and its session for the jobs that it starts.
+pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>) -> JobOrigin {
+    let mut settings = s.client.settings.plain.values().clone();
+    // ADD COLUMN ... DEFAULT NOW() must write the same time on the remaining shards.
+    settings.extend(common_time(s).map(|time| ("timestamp".to_string(), time)));
+    // A query may depend on user variables and temporary tables, and its sources keep changing.
+    let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
+    let is_stored_program = matches!(ddl, Ddl::Routine(_));
+    let needs_session = has_query || (run.plan.flags.reads_user_variables && !is_stored_program);
+    let has = |word: &[u8]| run.lexed.tokens.iter().any(|t| is_word(run.text, *t, word));
+    let discards_rows = !is_stored_program && ROW_DISCARDING_KEYWORDS.into_iter().any(has);
+    JobOrigin {
+        user: s.client.user.name.clone(),
+        statement: (!needs_session).then(|| String::from_utf8_lossy(run.text).into_owned()),
+        settings,
+        is_automatic: !needs_session && !discards_rows,
+    }
+}
+
+/// Returns the message of a statement's error.
+pub(crate) fn message(error: &ExecError) -> String {
+    match error {
+        ExecError::Error(error) => error.to_string(),
+        ExecError::Server(err) => err.message.clone(),
+        ExecError::Gone => "the session was closed".to_string(),
+    }
+}
+
+/// Records that a client's statement has failed, and pauses the job that it leaves behind: the client knows
+/// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead.
+pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
+    let (ddl, shared) = (&s.client.ddl, &s.worker.shared);
+    let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
+    let Some(lease) = ddl
+        .lease
+        .filter(|_| ddl.background_job.is_none() && !is_shutdown)
+    else {
+        return;
+    };
+    let (meta, error) = (shared.meta.clone(), JobError::Permanent(message(error)));
+    // The client's error must not wait for the metadata service, whose outage may be its cause.
+    tokio::task::spawn_local(async move { jobs::record_failure(&*meta, lease, &error).await });
+}
+
+/// Interrupts a session's statement, like KILL QUERY, when an operator cancels its job.
+pub(crate) struct CancelWatch(JoinHandle<()>);
+
+impl CancelWatch {
+    /// Watches the job until the value is dropped.
+    pub(crate) fn start(worker: &Worker, job: JobId, session: Arc<SessionInfo>) -> Self {
+        let mut catalogs = worker.shared.meta.watch();
+        Self(tokio::task::spawn_local(async move {
+            let is_cancelled = |catalog: &Arc<Catalog>| {
+                let state = catalog.jobs.get(&job).map(|job| job.state);
+                matches!(state, Some(JobState::Cancelling { .. }))
+            };
+            if catalogs.wait_for(is_cancelled).await.is_ok() {
+                session.kill(Kill::Query);
+            }
+        }))
+    }
+}
+
+impl Drop for CancelWatch {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl DdlExecutor<'_> {
+    /// Returns what a new job with this statement records about its origin.
+    pub(super) fn job_origin(&self, statement: &str) -> Arc<JobOrigin> {
+        let mut origin = self
+            .client
+            .ddl
+            .origin
+            .as_deref()
+            .cloned()
+            .unwrap_or_default();
+        // Each object of a DROP has its own job. The earlier ones may have been created again since.
+        if statement.starts_with("DROP ") {
+            origin.statement = origin.statement.map(|_| statement.to_string());
+        }
+        Arc::new(origin)
+    }
+
+    /// Fails if this is a session of the job runner, and its job is not `found`, the job that the statement
+    /// would resume. That job has ended then, and the statement must not be applied a second time.
+    pub(super) fn check_background_job(&self, found: Option<JobId>) -> Result<(), ExecError> {
+        let ddl = &self.client.ddl;
+        if ddl
+            .background_job
+            .is_some_and(|job| found != Some(job) && ddl.changed.is_empty())
+        {
+            return Err(DdlError::JobCancelled.into());
+        }
+        Ok(())
+    }
+
+    /// Makes this session the one that runs an existing job, as the incarnation `owner`.
+    pub(super) async fn attach(&mut self, job: JobId, owner: u64) -> Result<(), ExecError> {
+        // The job runner has taken the job over already.
+        if self.client.ddl.background_job != Some(job) {
+            let transition = JobTransition::Attach { owner };
+            self.propose(Command::Job { job, transition }).await?;
+        }
+        Ok(())
+    }
+
+    /// Notes in the session that its statement runs the job, and starts to watch for a cancellation.
+    pub(super) fn watch_job(&mut self, id: JobId, owner: u64) -> CancelWatch {
+        self.client.ddl.lease = Some(JobLease {
+            id,
+            job_type: JobType::Ddl,
+            owner,
+            state: JobState::Foreground,
+        });
+        CancelWatch::start(&self.worker, id, self.client.info.clone())
+    }
+}
+
+/// Ends a job that is being cancelled, once no session runs it any more.
+pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobError> {
+    let transient = |error: ExecError| JobError::Transient(message(&error));
+    let is_idle = ddl_lock::check_not_running(s, lease.id).await;
+    is_idle.map_err(transient)?;
+    let state = s.worker.shared.meta.state().await;
+    let catalog = Arc::new(state.map_err(|e| transient(e.into()))?.catalog);
+    let Some(job) = catalog.jobs.get(&lease.id) else {
+        return Ok(());
+    };
+    let force = lease.state == JobState::Cancelling { force: true };
+    let changed = job.changed_shards(true);
+    let mut executor = DdlExecutor::of(s);
+    if is_filling(job) {
+        if Box::pin(executor.cancel_create_select(job.id)).await {
+            return Ok(());
+        }
+        if !force {
+            let why = "cannot drop the incomplete table on all shards yet";
+            return Err(JobError::Transient(why.to_string()));
+        }
+    } else if !force && !changed.is_empty() {
+        let names: Vec<_> = changed.iter().map(|s| catalog.shard_name(*s)).collect();
+        return Err(JobError::Permanent(format!(
+            "the statement was or may have been applied on {}: complete it with shardctl job resume {id}, \
+             or leave the shards as they are with shardctl job cancel {id} --force",
+            names.join(", "),
+            id = job.id.0,
+        )));
+    }
+    // Rejected if anything has changed since the job was read, so that no late progress is overlooked.
+    let abandon = Command::AbandonJob { job: job.id }.as_job_owner(job.id, lease.owner);
+    let meta = &executor.worker.shared.meta;
+    let abandoned = meta.propose(abandon, Some(catalog.epoch)).await;
+    abandoned.map(drop).map_err(|e| transient(e.into()))
+}
