@@ -269,9 +269,10 @@ impl MetaNode {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
-        Err(match maybe_done {
-            true => MetaError::Unknown(why),
-            false => MetaError::Unavailable(why),
+        Err(if maybe_done {
+            MetaError::Unknown(why)
+        } else {
+            MetaError::Unavailable(why)
         })
     }
 
@@ -441,10 +442,12 @@ impl MetaNode {
         let member = |(id, node): (&u64, &BasicNode)| MemberView {
             id: *id,
             address: node.addr.clone(),
-            role: match voters.contains(id) {
-                _ if m.current_leader == Some(*id) => MemberRole::Leader,
-                true => MemberRole::Follower,
-                false => MemberRole::Learner,
+            role: if m.current_leader == Some(*id) {
+                MemberRole::Leader
+            } else if voters.contains(id) {
+                MemberRole::Follower
+            } else {
+                MemberRole::Learner
             },
             log_index: match replication.get(id) {
                 Some(matched) => matched.map(|l| l.index),

@@ -120,10 +120,13 @@ impl DdlExecutor<'_> {
                 replace,
                 query,
                 if_not_exists,
-            } => match *if_not_exists && self.already_exists(view)? {
-                true => Ok(()),
-                false => self.create_view(view, *replace, *query, run).await,
-            },
+            } => {
+                if *if_not_exists && self.already_exists(view)? {
+                    Ok(())
+                } else {
+                    self.create_view(view, *replace, *query, run).await
+                }
+            }
             Ddl::DropView { views, if_exists } => self.drop_views(views, *if_exists).await,
             // These kinds are dispatched earlier and never get here.
             Ddl::Routine(_) | Ddl::Maintain(_) => Ok(()),

@@ -104,9 +104,10 @@ impl Detector {
             let number = proxies.get(&victim.proxy).map(|(number, _)| *number);
             self.kill_victim(victim, number, own).await;
         }
-        let pause = match snapshot.victims().is_empty() {
-            true => interval,
-            false => CONFIRM_DELAY,
+        let pause = if snapshot.victims().is_empty() {
+            interval
+        } else {
+            CONFIRM_DELAY
         };
         self.before = snapshot;
         Next::PollAfter(pause)

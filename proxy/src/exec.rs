@@ -147,9 +147,10 @@ fn new_plan(
     calls: StoredCalls,
 ) -> Rc<CachedPlan> {
     let known = worker.resharding();
-    let moving = match known.epoch == catalog.epoch {
-        true => known,
-        false => known.next(catalog).into(),
+    let moving = if known.epoch == catalog.epoch {
+        known
+    } else {
+        known.next(catalog).into()
     };
     let ctx = client.plan_context(worker, catalog);
     CachedPlan::make((ctx, calls), worker.text_keys.clone(), &moving, text, lexed)

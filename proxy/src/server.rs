@@ -74,11 +74,14 @@ fn workers(config: &ProxyConfig) -> usize {
 
 /// Refuses a non-loopback listener that has no TLS or allows a login without a password.
 pub fn check_exposure(listen: SocketAddr, has_tls: bool, users: &Users) -> Result<(), StartError> {
-    match listen.ip().is_loopback() {
-        true => Ok(()),
-        false if !has_tls => Err(StartError::NoTls(listen)),
-        false if users.any_without_password() => Err(StartError::NoPassword(listen)),
-        false => Ok(()),
+    if listen.ip().is_loopback() {
+        Ok(())
+    } else if !has_tls {
+        Err(StartError::NoTls(listen))
+    } else if users.any_without_password() {
+        Err(StartError::NoPassword(listen))
+    } else {
+        Ok(())
     }
 }
 

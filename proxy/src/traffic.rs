@@ -37,9 +37,12 @@ pub(crate) struct RuleState {
 impl RuleState {
     /// Counts a statement that starts in `second`. Returns that second's count, including this one.
     fn begins(&self, second: u64) -> u32 {
-        let count = |old: u64| match old >> COUNT_BITS == second {
-            true => old + 1,
-            false => second << COUNT_BITS | 1,
+        let count = |old: u64| {
+            if old >> COUNT_BITS == second {
+                old + 1
+            } else {
+                second << COUNT_BITS | 1
+            }
         };
         let update = |old| Some(count(old));
         let order = Ordering::Relaxed;
@@ -175,9 +178,10 @@ impl CompiledRule {
     fn error(&self, limit: Limit) -> ClientError {
         let (rule, reason) = (
             self.number,
-            match self.rule.reason.is_empty() {
-                true => NO_REASON.to_string(),
-                false => self.rule.reason.clone(),
+            if self.rule.reason.is_empty() {
+                NO_REASON.to_string()
+            } else {
+                self.rule.reason.clone()
             },
         );
         match limit {

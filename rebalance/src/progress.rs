@@ -87,12 +87,11 @@ impl ProgressReporter {
     /// Clears the error when work starts, or resumes after an error or a cutover.
     pub(crate) async fn begin(&self, has_cut_over: bool) {
         self.now.borrow_mut().last_error.clear();
-        match has_cut_over {
-            true => {
-                self.publish_stage("done; opening the rollback window")
-                    .await
-            }
-            false => self.publish_stage("preparing").await,
+        if has_cut_over {
+            self.publish_stage("done; opening the rollback window")
+                .await
+        } else {
+            self.publish_stage("preparing").await
         }
     }
 

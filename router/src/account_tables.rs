@@ -126,10 +126,12 @@ pub(crate) fn find_names<T: Copy>(
             _ => continue,
         };
         let Some(table) = table else { continue };
-        let role = match is_row_source() {
-            false => NameRole::ColumnQualifier,
-            true if is_aliased(text, tokens.get(end)) => NameRole::Aliased,
-            true => NameRole::Plain,
+        let role = if !is_row_source() {
+            NameRole::ColumnQualifier
+        } else if is_aliased(text, tokens.get(end)) {
+            NameRole::Aliased
+        } else {
+            NameRole::Plain
         };
         out.push((i..end, table, role));
     }

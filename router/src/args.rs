@@ -112,9 +112,10 @@ impl Args<'_> {
             return Err(AMBIGUOUS_BYTES);
         }
         let utf8 = self.strings.preserves_text(text);
-        match utf8 || self.strings == StringEncoding::Other {
-            true => self.text(text, utf8, kind, usage),
-            false => Err(NOT_IN_CONNECTION),
+        if utf8 || self.strings == StringEncoding::Other {
+            self.text(text, utf8, kind, usage)
+        } else {
+            Err(NOT_IN_CONNECTION)
         }
     }
 

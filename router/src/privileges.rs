@@ -3,11 +3,12 @@
 //! Like [`crate::table_references`], this is conservative: it may require too much but never too little.
 //! Every identifier that could be a database or table is treated as one.
 
+mod ddl;
 mod options;
 mod targets;
 
 use crate::analyze::scope::is_system_schema;
-use crate::analyze::unknown_call::{stored_call, stored_calls};
+use crate::analyze::unknown_call::stored_calls;
 use crate::plan::PlanContext;
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::table_references::ReferencedTables;
@@ -304,9 +305,10 @@ impl PrivilegeCollector<'_> {
             let named = at
                 .checked_sub(2)
                 .and_then(|i| name_of(self.text, self.tokens[i]));
-            let database = match is_qualified {
-                true => named,
-                false => self.ctx.database.map(str::to_string),
+            let database = if is_qualified {
+                named
+            } else {
+                self.ctx.database.map(str::to_string)
             };
             if let Some(database) = database {
                 self.need(Privilege::Write, &database);
@@ -494,111 +496,6 @@ impl PrivilegeCollector<'_> {
             | Show::Grants { .. }
             | Show::Diagnostics(_)
             | Show::ServerState(_) => {}
-        }
-    }
-
-    fn ddl(&mut self, ddl: &Ddl) {
-        self.table_options();
-        match ddl {
-            Ddl::CreateTable(t) if t.temporary => {
-                self.named_in(&t.table, Privilege::Write);
-                self.rows_except(Some(&t.table), Privilege::Read);
-            }
-            Ddl::CreateTable(t) => {
-                self.named_in(&t.table, Privilege::Ddl);
-                self.rows_if_any(Privilege::Read);
-            }
-            Ddl::AlterTable { table, .. } | Ddl::DropIndex(table) | Ddl::Truncate(table) => {
-                self.named_in(table, Privilege::Ddl);
-                self.rows(Privilege::Ddl);
-            }
-            Ddl::CreateIndex { table, .. } => self.named_in(table, Privilege::Ddl),
-            Ddl::DropTable {
-                tables, temporary, ..
-            } => {
-                let privilege = if *temporary {
-                    Privilege::Write
-                } else {
-                    Privilege::Ddl
-                };
-                tables.iter().for_each(|t| self.named_in(t, privilege));
-            }
-            Ddl::RenameTable { pairs, .. } => pairs.iter().for_each(|(from, to)| {
-                self.named_in(from, Privilege::Ddl);
-                self.named_in(to, Privilege::Ddl);
-            }),
-            Ddl::CreateDatabase { name, .. } | Ddl::DropDatabase { name, .. } => {
-                self.need(Privilege::Admin, name);
-            }
-            Ddl::AlterDatabase(name) => {
-                if let Some(name) = name.as_deref().or(self.ctx.database) {
-                    self.need(Privilege::Admin, name);
-                }
-            }
-            // Views and routines run with the proxy's privileges, regardless of who calls them later.
-            Ddl::CreateView { view, query, .. } => {
-                let tokens = self.tokens.get(*query..).unwrap_or_default();
-                if stored_call(self.text, tokens, self.ctx.flavor).is_some() {
-                    // A server may call the function during CREATE VIEW, with the privileges of the creating
-                    // account.
-                    self.server("a view that calls stored functions");
-                }
-                self.definition(view);
-            }
-            Ddl::Routine(name) => {
-                if self.has("PREPARE") || self.has("IMMEDIATE") {
-                    self.server("a routine with dynamic SQL");
-                }
-                self.definition(name);
-                if let Some(new) = self.new_name() {
-                    self.named_in(&new, Privilege::Ddl);
-                }
-            }
-            Ddl::DropView { views, .. } => {
-                views.iter().for_each(|v| self.named_in(v, Privilege::Ddl));
-            }
-            Ddl::Maintain(tables) => {
-                let first = self.tokens.first();
-                let reads = first.is_some_and(|t| is_word(self.text, *t, b"CHECKSUM"));
-                let privilege = if reads {
-                    Privilege::Read
-                } else {
-                    Privilege::Write
-                };
-                tables.iter().for_each(|t| self.named_in(t, privilege));
-            }
-        }
-    }
-
-    /// The new name in ALTER EVENT ... RENAME TO.
-    fn new_name(&self) -> Option<ObjectName> {
-        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
-        if !c.eat("ALTER") {
-            return None;
-        }
-        while !c.eat_all(&["RENAME", "TO"]) {
-            c.next()?;
-        }
-        c.object_name()
-    }
-
-    fn definition(&mut self, name: &ObjectName) {
-        self.named_in(name, Privilege::Ddl);
-        self.rows_if_any(Privilege::Read);
-        self.rows_if_any(Privilege::Write);
-    }
-
-    /// Like `rows`, but for statements that may not use any table of the current database.
-    fn rows_if_any(&mut self, privilege: Privilege) {
-        let before = self.out.clone();
-        self.rows(privilege);
-        if self.names.tables.is_empty()
-            && let Some(database) = self.ctx.database
-        {
-            let guessed = RequiredPrivilege::In(privilege, database.to_string());
-            if !before.0.contains(&guessed) {
-                self.out.0.retain(|n| *n != guessed);
-            }
         }
     }
 }

@@ -134,13 +134,14 @@ impl<'t> OneTable<'t> {
         let from = tokens.iter().position(|t| is_word(text, *t, b"FROM"))?;
         let first = name_of(text, *tokens.get(from + 1)?)?;
         let dot = tokens.get(from + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
-        let (database, table, mut at) = match dot {
-            true => (
+        let (database, table, mut at) = if dot {
+            (
                 Some(first),
                 name_of(text, *tokens.get(from + 3)?)?,
                 from + 4,
-            ),
-            false => (None, first, from + 2),
+            )
+        } else {
+            (None, first, from + 2)
         };
         let clauses = [&b"WHERE"[..], b"ORDER", b"LIMIT", b"GROUP", b"HAVING"];
         let ends = |at: usize| match tokens.get(at) {

@@ -196,9 +196,12 @@ pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
     let name = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
     let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
     let calls = (0..tokens.len()).filter(|i| is_word(text, tokens[*i], b"CALL"));
-    let calls = calls.filter_map(|i| match is_dot(i + 2) {
-        true => Some((name(i + 1), name(i + 3)?)),
-        false => Some((None, name(i + 1)?)),
+    let calls = calls.filter_map(|i| {
+        if is_dot(i + 2) {
+            Some((name(i + 1), name(i + 3)?))
+        } else {
+            Some((None, name(i + 1)?))
+        }
     });
     calls.collect()
 }

@@ -118,9 +118,10 @@ impl StoredFunction {
             .count();
         (procedures.len() == named).then_some(Self {
             procedures,
-            allows: match is_aggregate || t.non_deterministic {
-                true => StoredCalls::GatherOnly,
-                false => StoredCalls::PerRow,
+            allows: if is_aggregate || t.non_deterministic {
+                StoredCalls::GatherOnly
+            } else {
+                StoredCalls::PerRow
             },
             calls: calls
                 .map(|at| words.function(at, Some(database)))
@@ -161,9 +162,10 @@ impl Words<'_> {
 
     /// The qualified name of the function called at `at`.
     fn function(self, at: usize, database: Option<&str>) -> Option<TableName> {
-        let database = match self.is_op(at.wrapping_sub(1), Op::Dot) {
-            true => self.name(at.checked_sub(2)?)?,
-            false => database?.to_string(),
+        let database = if self.is_op(at.wrapping_sub(1), Op::Dot) {
+            self.name(at.checked_sub(2)?)?
+        } else {
+            database?.to_string()
         };
         Some(TableName::new(database, self.name(at)?))
     }

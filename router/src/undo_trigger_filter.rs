@@ -89,9 +89,10 @@ pub fn replaced(
     let start = Cursor::new(text, tokens, sql::LexMode::default());
     let reaches_body =
         |c: Cursor<'_>| c.is_op(Op::Star) || c.is_word("NATURAL") || is_name(c, "ACTION_STATEMENT");
-    let query = match (0..tokens.len()).any(|i| reaches_body(start.at(i))) {
-        true => format!("({VISIBLE} LIMIT {})", i64::MAX),
-        false => format!("({VISIBLE})"),
+    let query = if (0..tokens.len()).any(|i| reaches_body(start.at(i))) {
+        format!("({VISIBLE} LIMIT {})", i64::MAX)
+    } else {
+        format!("({VISIBLE})")
     };
     in_place_of((TABLE, &query), database, text, tokens)
 }

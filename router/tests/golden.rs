@@ -91,9 +91,10 @@ impl Build {
         let columns = columns.iter().map(|(name, data_type)| Column {
             name: (*name).into(),
             data_type: (*data_type).into(),
-            collation: match data_type.starts_with("varchar") {
-                true => "utf8mb4_general_ci".into(),
-                false => String::new(),
+            collation: if data_type.starts_with("varchar") {
+                "utf8mb4_general_ci".into()
+            } else {
+                String::new()
             },
             ..Column::default()
         });
@@ -272,9 +273,10 @@ fn plans_match_golden_files() {
             writeln!(now, "{line}").unwrap();
             if !line.is_empty() && !line.starts_with('#') {
                 let name = path.file_name().unwrap().to_string_lossy();
-                let text = match name.starts_with("blocks") {
-                    true => show_blocks(&catalog, line),
-                    false => show(&catalog, line),
+                let text = if name.starts_with("blocks") {
+                    show_blocks(&catalog, line)
+                } else {
+                    show(&catalog, line)
                 };
                 now.push_str(&text);
                 cases += 1;

@@ -107,9 +107,10 @@ impl ManagementConn {
 
     /// Grants the privilege to set DEFINER. Its name differs between MariaDB, MySQL and MySQL 8.2+.
     async fn grant_set_definer(&mut self, account: &str) -> Result<(), ShardError> {
-        let names: &[&str] = match self.mariadb {
-            true => &["SET USER"],
-            false => &["SET_ANY_DEFINER", "SET_USER_ID"],
+        let names: &[&str] = if self.mariadb {
+            &["SET USER"]
+        } else {
+            &["SET_ANY_DEFINER", "SET_USER_ID"]
         };
         for name in names {
             self.grant_if_supported(&format!("{name} ON *.*"), account)
@@ -142,10 +143,11 @@ impl ManagementConn {
 
     /// Grants the privilege that SHOW CREATE PROCEDURE requires to show the routine body.
     async fn grant_routine_access(&mut self, account: &str) -> Result<(), ShardError> {
-        let what = match self.mariadb {
-            true => "SELECT ON mysql.proc",
+        let what = if self.mariadb {
+            "SELECT ON mysql.proc"
+        } else {
             // MySQL before 8.0.20 lacks this privilege, so the body stays hidden.
-            false => "SHOW_ROUTINE ON *.*",
+            "SHOW_ROUTINE ON *.*"
         };
         self.grant_if_supported(what, account).await
     }

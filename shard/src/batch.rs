@@ -241,9 +241,10 @@ impl Batch {
         conn.execute(&params.execution(id, 0), &[]).await?;
         conn.flush().await?;
         self.is_sent = true;
-        match full {
-            true => self.full = Some(id),
-            false => conn.queue_close(id),
+        if full {
+            self.full = Some(id)
+        } else {
+            conn.queue_close(id)
         }
         (self.rows, self.bytes, self.values) = (0, 0, 0);
         self.expressions.clear();

@@ -58,10 +58,11 @@ impl ServerConn {
 
     /// Returns binlog file, position and filters; empty if binary logging is off.
     async fn binlog_status(&mut self) -> Result<Vec<String>, ShardError> {
-        let new_words = match self.version.contains("MariaDB") {
-            true => None,
+        let new_words = if self.version.contains("MariaDB") {
+            None
+        } else {
             // MySQL before 8.2 has only the old syntax, 8.4 only the new one.
-            false => self.run("SHOW BINARY LOG STATUS").await.ok(),
+            self.run("SHOW BINARY LOG STATUS").await.ok()
         };
         let response = match new_words {
             Some(response) => response,

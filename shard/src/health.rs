@@ -222,9 +222,10 @@ impl InstanceHealth {
             detail.error = error.clone();
             *detail.failing_since.get_or_insert(started)
         };
-        let now = match since.elapsed() >= down_after {
-            true => HealthStatus::Down,
-            false => HealthStatus::Failing,
+        let now = if since.elapsed() >= down_after {
+            HealthStatus::Down
+        } else {
+            HealthStatus::Failing
         };
         self.down
             .store(now == HealthStatus::Down, Ordering::Relaxed);

@@ -217,9 +217,12 @@ impl Settings {
         let mut changes: Vec<String> = Vec::new();
         // Check both: a server may parse the whole statement first, or apply each assignment in order.
         let widens = self.widens_strings() || wanted.widens_strings();
-        let value_of = |value: &str| match widens && value.starts_with('\'') {
-            true => format!("_latin1{value}"),
-            false => value.to_string(),
+        let value_of = |value: &str| {
+            if widens && value.starts_with('\'') {
+                format!("_latin1{value}")
+            } else {
+                value.to_string()
+            }
         };
         let differs = |n: &str| self.values.get(n) != wanted.values.get(n);
         if differs(NAMES) || CHARACTER_SETS.iter().any(|c| differs(c)) {

@@ -56,9 +56,10 @@ pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<()> {
             proxy = start(config, None) => proxy?,
             () = signals.termination() => return Ok(()),
         };
-        match is_reshard_worker {
-            true => tracing::info!("resharding worker is ready"),
-            false => tracing::info!(address = %proxy.address, "ready for clients"),
+        if is_reshard_worker {
+            tracing::info!("resharding worker is ready")
+        } else {
+            tracing::info!(address = %proxy.address, "ready for clients")
         }
         let served = proxy.serve_until(&mut signals).await;
         proxy.stop().await;
@@ -177,9 +178,10 @@ async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnA
 /// Returns the address to register with, once it is free. A registration replaces any other with the same
 /// address, so that process must have exited; a killed one may take a moment.
 async fn free_address(config: &Config) -> Result<SocketAddr> {
-    let (address, setting) = match config.is_reshard_worker {
-        true => (reshard_worker::address(config.admin.listen), "admin.listen"),
-        false => (config.proxy.listen, "proxy.listen"),
+    let (address, setting) = if config.is_reshard_worker {
+        (reshard_worker::address(config.admin.listen), "admin.listen")
+    } else {
+        (config.proxy.listen, "proxy.listen")
     };
     let until = Instant::now() + ADDRESS_RELEASE_TIMEOUT;
     loop {
@@ -417,10 +419,12 @@ fn admin_port(config: &AdminConfig) -> Result<AdminPort> {
     for (role, file) in config.token_files() {
         tokens.push((role, token::read(file)?));
     }
-    let access = match tokens.is_empty() {
-        false => ApiAccess::Tokens(Tokens::new(tokens)?),
-        true if config.open => ApiAccess::Open,
-        true => ApiAccess::Closed,
+    let access = if !tokens.is_empty() {
+        ApiAccess::Tokens(Tokens::new(tokens)?)
+    } else if config.open {
+        ApiAccess::Open
+    } else {
+        ApiAccess::Closed
     };
     let tls = match (&config.tls_cert, &config.tls_key) {
         (Some(cert), Some(key)) => Some(tls::from_files(cert, key)?),

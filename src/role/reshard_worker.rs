@@ -22,8 +22,9 @@ pub(crate) fn run(mut config: Config, args: &ProxyArgs) -> Result<()> {
 /// Returns the address that a worker registers with: its admin port, on an interface that other proxies can
 /// reach. They must be able to check its catalog epoch even if the admin port listens on loopback only.
 pub(crate) fn address(admin: SocketAddr) -> SocketAddr {
-    match admin.ip().is_loopback() {
-        true => (Ipv4Addr::UNSPECIFIED, admin.port()).into(),
-        false => admin,
+    if admin.ip().is_loopback() {
+        (Ipv4Addr::UNSPECIFIED, admin.port()).into()
+    } else {
+        admin
     }
 }

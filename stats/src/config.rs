@@ -99,13 +99,17 @@ impl SlowLogConfig {
     /// The slow threshold for a user's statement with this digest, in microseconds.
     pub fn threshold_us(&self, user: &str, digest: Option<DigestId>) -> u64 {
         // Called for every statement, and most configurations have no overrides.
-        let of_digest = match self.threshold_ms_by_digest.is_empty() {
-            true => None,
-            false => digest.and_then(|d| self.threshold_ms_by_digest.get(&d)),
+        let of_digest = if self.threshold_ms_by_digest.is_empty() {
+            None
+        } else {
+            digest.and_then(|d| self.threshold_ms_by_digest.get(&d))
         };
-        let own = of_digest.or_else(|| match self.threshold_ms_by_user.is_empty() {
-            true => None,
-            false => self.threshold_ms_by_user.get(user),
+        let own = of_digest.or_else(|| {
+            if self.threshold_ms_by_user.is_empty() {
+                None
+            } else {
+                self.threshold_ms_by_user.get(user)
+            }
         });
         own.copied()
             .unwrap_or(self.threshold_ms)

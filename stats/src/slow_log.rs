@@ -48,9 +48,10 @@ pub fn mysql(s: &SlowStatement) -> String {
         seconds(s.shards_us()),
         seconds(s.merge_us),
         seconds(s.client_us),
-        match s.shards.is_empty() {
-            true => "-".to_string(),
-            false => sanitize(&s.shards.join(",")),
+        if s.shards.is_empty() {
+            "-".to_string()
+        } else {
+            sanitize(&s.shards.join(","))
         },
     );
     if s.waits.len() > 1 {

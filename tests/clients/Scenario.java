@@ -9,7 +9,7 @@ public class Scenario {
     public static void main(String[] args) throws Exception {
         String at = "jdbc:mysql://127.0.0.1:" + System.getenv("PORT") + "/";
         String user = System.getenv("DBUSER"), password = System.getenv("PASSWORD");
-        // Without TLS the password travels encrypted with the server's key.
+        // Without TLS, the password is encrypted with the server's public key.
         String login = "?sslMode=DISABLED&allowPublicKeyRetrieval=true";
         try (Connection c = DriverManager.getConnection(at + login, user, password)) {
             c.createStatement().execute("DROP DATABASE IF EXISTS java");
@@ -51,7 +51,7 @@ public class Scenario {
         while (r.next()) check(r.getString(1).equals("v" + n++), "row " + n);
         check(n == 100, "rows " + n);
         r.close();
-        // Over several shards, where no cursor is open: all rows come at once.
+        // A cross-shard query opens no cursor: all rows are returned at once.
         for (int i = 0; i < 30; i++) {
             p.setString(1, "more");
             p.executeUpdate();

@@ -1,9 +1,9 @@
-"""What applications do through SQLAlchemy and Django, on tables with rows on several shards."""
+"""Typical SQLAlchemy and Django operations on sharded tables."""
 import os
 
 import pymysql
 
-# Django looks for mysqlclient, and takes PyMySQL for it.
+# Django expects mysqlclient; substitute PyMySQL.
 pymysql.version_info = (2, 2, 1, "final", 0)
 pymysql.install_as_MySQLdb()
 
@@ -91,7 +91,7 @@ def with_django():
     from django.db import IntegrityError, models, transaction
     from shop.models import Author, Book
 
-    # Users, groups and what they may do: tables on one shard, with foreign keys and all.
+    # Users, groups and permissions: unsharded tables with foreign keys.
     call_command("migrate", run_syncdb=True, verbosity=0)
     user = User.objects.create_user("reader", password="secret")
     user.groups.add(Group.objects.create(name="readers"))

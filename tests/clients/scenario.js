@@ -5,7 +5,7 @@ const { DBUSER: user, PASSWORD: password } = process.env;
 (async () => {
   const c = await mysql.createConnection({
     host: '127.0.0.1', port: +process.env.PORT, user, password, multipleStatements: true, compress: true });
-  // The driver asks for IGNORE_SPACE, which holds until the session is another one.
+  // The driver requests IGNORE_SPACE, which applies until the session is replaced.
   const [[counted]] = await c.query('SELECT COUNT (*) AS n');
   assert.strictEqual(counted.n, 1);
   await c.query('DROP DATABASE IF EXISTS js');
@@ -21,7 +21,7 @@ const { DBUSER: user, PASSWORD: password } = process.env;
   }
   const [all] = await c.query('SELECT * FROM t WHERE id = 1; SELECT * FROM t WHERE id = 3; SELECT 7 AS n');
   assert.deepStrictEqual([all[0][0].v, all[1][0].v, all[2][0].n], ['a', 'c', 7]);
-  // An object is one, wherever its row comes from.
+  // An object is decoded as an object, whichever shard returns its row.
   await c.query("CREATE TABLE j (id INT PRIMARY KEY, o JSON) COMMENT 'shard by hash(id)'");
   await c.query("INSERT INTO j VALUES (1, '{\"a\": 1}'), (2, '{\"a\": 2}')");
   const [objects] = await c.query('SELECT o FROM j ORDER BY id');

@@ -32,7 +32,7 @@ k.execute("CREATE TABLE s (id INT PRIMARY KEY, v TEXT)")
 assert k.execute("LOAD DATA LOCAL INFILE 'load.txt' INTO TABLE s") == 1000
 k.execute("SELECT COUNT(*) FROM s")
 assert k.fetchone() == (1000,)
-# The same into a sharded table, beside the rows that it has.
+# Repeat with a sharded table that already has rows.
 with open("load.txt", "w") as f:
     f.write("".join(f"{i}\trow {i}\n" for i in range(1000000, 1001000)))
 assert k.execute("LOAD DATA LOCAL INFILE 'load.txt' INTO TABLE t") == 1000

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The schemas and queries of the Join Order Benchmark and of TPC-DS in MySQL's dialect, taken from the tests
-# of a Go module. Their text belongs to others, so it is fetched and not kept here. Needs go and perl.
+# Extracts the schemas and queries of the Join Order Benchmark and TPC-DS (MySQL dialect) from the tests
+# of a Go module. They are third-party content, so they are downloaded, not vendored. Requires go and perl.
 #   benchmarks.sh DIR     writes {job,tpcds}.{schema,queries} there, one statement or query a line
 set -euo pipefail
 
@@ -13,15 +13,15 @@ from=$(go mod download -json "$module" | sed -n 's/^\s*"Dir": "\(.*\)",$/\1/p')/
 extract() {
   perl -0ne 'print s/\s+/ /gr, "\n" for /^ *(create (?:table|index) .*?);/gims' \
     "$from/scriptgen/setup/scripts/$2" >"$1.schema"
-  # Most are raw strings of Go; a few are sums of quoted ones.
+  # Most are Go raw strings; a few are concatenations of quoted strings.
   perl -0ne 'print s/--.*|\\n|" \+\s+"/ /gr =~ s/\s+/ /gr, "\n" for /Query: (?|`(.*?)`|"(.*?)"),\n/gs' \
     "$from/queries/$3" >"$1.queries"
 }
 
 extract job imdb imdb_plans.go
 extract tpcds tpcds tpc_ds_plans.go
-# What MariaDB wants otherwise: WITH ROLLUP, which takes no ORDER BY; names for derived tables; no space
-# behind the name of a function.
+# Adapt to MariaDB: WITH ROLLUP, which allows no ORDER BY; aliases for derived tables; no space
+# after a function name.
 perl -pi -e 's/rollup ?\((.*?)\)( order by .*?(?= limit))?/$1 with rollup/g;
   s/(by c_customer_sk\))(\), best)|(best_ss_customer\)\))( limit)/$1$3 x$2$4/g;
   s/(\+ 2\))( where i_brand_id)/$1 x$2/;

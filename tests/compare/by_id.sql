@@ -1,4 +1,4 @@
--- Rows by an id that is not their sharding key, and that key set to what it is or to something else.
+-- Access by an id that is not the sharding key, and updates that keep or change the sharding key.
 CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL, v INT, s VARCHAR(3)) COMMENT 'shard by hash(u)'
 CREATE TABLE n (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(9) COLLATE utf8mb4_general_ci, day DATE, v INT, UNIQUE (name, day)) COMMENT 'shard by hash(name, day)'
 CREATE TABLE b (k VARBINARY(9) PRIMARY KEY, v INT) COMMENT 'shard by hash(k)'
@@ -49,11 +49,11 @@ SELECT id FROM o WHERE u = 6 ORDER BY id
 SELECT id FROM o WHERE u = 1 ORDER BY id
 SELECT * FROM n WHERE name = 'b' AND day = '2026-01-03'
 SELECT * FROM n ORDER BY id
--- An id that is listed is not given.
+-- Listing the id column does not by itself supply an explicit id.
 INSERT INTO n (id, name, day, v) VALUES (NULL, 'b', '2026-01-03', 5) ON DUPLICATE KEY UPDATE name = VALUES(name), v = VALUES(v)
 INSERT INTO n VALUES (DEFAULT, 'a', '2026-01-01', 6) ON DUPLICATE KEY UPDATE day = VALUES(day), v = VALUES(v)
 SELECT * FROM n ORDER BY id
--- Ids that are there may be given, as mappers save the rows that they have read.
+-- Existing ids may be supplied, because ORMs save the rows they have read.
 INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
 INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE id = VALUES(id), v = VALUES(v)
 INSERT INTO o (id, u, v) VALUES (4, 5, 21), (5, 6, 22), (1, 1, 23), (6, 7, 24) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
@@ -67,7 +67,7 @@ UPDATE o SET s = 'too long' WHERE id = 1
 REPLACE INTO o VALUES (5, 6, 27, 'r')
 INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
 SELECT * FROM o ORDER BY id
--- Letters as the bytes of a key.
+-- Characters as the bytes of a key.
 INSERT INTO b VALUES ('Päge', 1), ('ö', 2), ('日本', 3), ('😀', 4)
 SELECT v FROM b WHERE k = x'C3B6'
 SELECT v FROM b WHERE k IN ('Päge', '日本', '😀') ORDER BY v

@@ -1,4 +1,4 @@
--- Statements that look at rows of one sharding key at a time, and some that only seem to.
+-- Statements that can be evaluated per sharding key value, and similar ones that cannot.
 -- reads: cross-shard
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, g VARCHAR(10), n INT, up INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (uid INT NOT NULL, id INT NOT NULL, v INT, w DECIMAL(10,2), t VARCHAR(8), PRIMARY KEY (uid, id)) COMMENT 'shard by hash(uid)'
@@ -11,7 +11,7 @@ INSERT INTO o VALUES (1, 1, 3, 1.10, 'x'), (1, 2, NULL, 2.25, 'y'), (1, 3, 3, 7.
 INSERT INTO two VALUES (1, 'x', 1), (1, 'X', 2), (1, 'y', 3), (2, 'x', 4), (2, NULL, 5), (NULL, NULL, 6), (NULL, NULL, 7), (NULL, 'x', 8), (3, 'z', 9)
 INSERT INTO two2 VALUES (1, 'x', 10), (1, 'z', 20), (2, 'X', 30), (2, NULL, 40), (NULL, NULL, 50), (3, 'z', 60), (4, 'x', 70)
 INSERT INTO ref VALUES (3, 'three'), (5, 'five'), (7, 'seven')
--- subqueries by key
+-- Subqueries correlated on the sharding key
 sorted: SELECT * FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id)
 SELECT * FROM u WHERE NOT EXISTS (SELECT 1 FROM o WHERE o.uid = u.id AND o.v > u.n) ORDER BY id
 sorted: SELECT * FROM u WHERE NOT EXISTS (SELECT 1 FROM o WHERE o.uid = u.id OR o.v = 3)
@@ -60,7 +60,7 @@ SELECT * FROM two WHERE EXISTS (SELECT 1 FROM two2 WHERE two2.a = two.a) ORDER B
 SELECT * FROM two WHERE NOT EXISTS (SELECT 1 FROM two2 WHERE two2.a = two.a AND two2.b = two.b) ORDER BY c
 SELECT * FROM two WHERE (a, b) IN (SELECT a, b FROM two2) ORDER BY c
 SELECT * FROM two WHERE (a, b) NOT IN (SELECT a, b FROM two2 WHERE a IS NOT NULL AND b IS NOT NULL) ORDER BY c
--- joins: outer joins compare what they look up alone
+-- Joins: outer joins compare only the looked-up rows
 SELECT COUNT(*) FROM u JOIN o ON o.v = u.n LEFT JOIN nil ON nil.uid = u.id AND nil.uid = o.uid
 SELECT u.id, o.id, nil.a FROM u LEFT JOIN nil ON nil.uid = u.id LEFT JOIN o ON o.uid = nil.uid ORDER BY u.id, o.id
 SELECT u.id, o.id FROM u LEFT JOIN o ON o.uid = u.id WHERE o.uid IS NULL ORDER BY u.id
@@ -72,7 +72,7 @@ SELECT d.uid, d.c, ref.name FROM ref LEFT JOIN (SELECT uid, COUNT(*) AS c FROM o
 SELECT u.id, d.c FROM u JOIN (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid) d ON d.uid = u.id AND d.c > 1 ORDER BY d.c DESC, u.id
 SELECT a.uid, b.uid FROM (SELECT uid FROM o GROUP BY uid) a JOIN (SELECT uid FROM o WHERE v = 3 GROUP BY uid) b USING (uid) ORDER BY a.uid
 SELECT a.uid, b.uid FROM (SELECT uid, COUNT(*) c FROM o GROUP BY uid) a JOIN (SELECT uid, COUNT(*) c FROM o GROUP BY uid) b ON a.c = b.c ORDER BY a.uid, b.uid
--- windows
+-- Window functions
 SELECT uid, id, ROW_NUMBER() OVER (PARTITION BY uid ORDER BY id) AS rn FROM o ORDER BY uid, id
 SELECT uid, id, ROW_NUMBER() OVER (PARTITION BY uid ORDER BY id) AS rn FROM o ORDER BY rn DESC, uid, id
 SELECT uid, id, SUM(w) OVER (PARTITION BY uid ORDER BY id ROWS UNBOUNDED PRECEDING) AS s FROM o ORDER BY uid, id LIMIT 5
@@ -89,7 +89,7 @@ SELECT a, b, c, COUNT(*) OVER (PARTITION BY a, b) AS n FROM two ORDER BY c
 SELECT a, b, c, COUNT(*) OVER (PARTITION BY a) AS n FROM two ORDER BY c
 SELECT uid, SUM(COUNT(*)) OVER (PARTITION BY uid) AS s FROM o GROUP BY uid, v ORDER BY uid, s
 SELECT uid, COUNT(*) AS c, RANK() OVER (ORDER BY COUNT(*) DESC) AS r FROM o GROUP BY uid ORDER BY r, uid
--- groups by key
+-- GROUP BY on the sharding key
 SELECT uid, GROUP_CONCAT(t ORDER BY id) AS c FROM o GROUP BY uid
 SELECT uid, GROUP_CONCAT(t ORDER BY id) AS c FROM o GROUP BY uid ORDER BY uid DESC
 SELECT uid, GROUP_CONCAT(t ORDER BY id) AS c FROM o GROUP BY uid LIMIT 3
@@ -107,7 +107,7 @@ SELECT a, GROUP_CONCAT(c ORDER BY c) AS n FROM two GROUP BY a ORDER BY a
 SELECT v AS uid, GROUP_CONCAT(id ORDER BY uid, id) AS c FROM o GROUP BY uid ORDER BY c
 SELECT DISTINCT uid, v FROM o ORDER BY uid, v
 SELECT DISTINCT uid, (SELECT COUNT(*) FROM u WHERE u.id = o.uid) AS c FROM o ORDER BY uid
--- derived tables and WITH
+-- Derived tables and CTEs
 SELECT AVG(c), MAX(c), COUNT(*) FROM (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid) d
 SELECT SUM(s) FROM (SELECT uid, SUM(w) AS s FROM o GROUP BY uid) d
 SELECT SUM(s) FROM (SELECT uid, AVG(w) AS s FROM o GROUP BY uid) d
@@ -140,7 +140,7 @@ SELECT * FROM (SELECT CONCAT(t, 'x') AS a, uid, id FROM o) d ORDER BY a, uid, id
 SELECT * FROM (SELECT * FROM o) d ORDER BY t, uid LIMIT 4
 SELECT n FROM (SELECT id, n FROM u) d ORDER BY n, id
 sorted: SELECT uid FROM o WHERE EXISTS (SELECT 1 FROM ref WHERE ref.id = o.v) LIMIT 100
--- names, functions and digits that only seem to belong to a key
+-- Names, functions and numbers that only appear to refer to a sharding key
 WITH o AS (SELECT uid FROM o WHERE v = 3) SELECT COALESCE(SUM(n), 0) FROM u WHERE id IN (SELECT uid FROM o)
 WITH o AS (SELECT uid FROM o WHERE v = 3) SELECT g, COUNT(*) FROM u WHERE id IN (SELECT uid FROM o) GROUP BY g HAVING g > 'a' ORDER BY g
 WITH c AS (SELECT uid FROM o WHERE v = 3) SELECT COALESCE(SUM(n), 0) FROM u WHERE id IN (SELECT uid FROM c)
@@ -155,7 +155,7 @@ SELECT u.id AS id, o.v FROM u JOIN o ON o.uid = u.id ORDER BY id, o.id /* any jo
 SELECT uid AS v, COUNT(*) AS c FROM o GROUP BY o.v, o.uid ORDER BY c, v, o.v
 SELECT v AS uid, MAX(id) FROM o GROUP BY o.uid HAVING uid > 3 ORDER BY o.uid
 SELECT n AS id, COUNT(*) OVER (PARTITION BY id) AS c FROM u ORDER BY c, u.id
--- changes
+-- DML
 UPDATE u SET n = (SELECT COUNT(*) FROM o WHERE o.uid = u.id) WHERE id < 5
 SELECT * FROM u ORDER BY id
 UPDATE u JOIN o ON o.uid = u.id SET u.g = 'j', o.v = 77 WHERE o.t = 'y'

@@ -1,4 +1,4 @@
--- INSERT with values of sequences, and with sharding keys that defaults compute.
+-- INSERT with sequence values, and with sharding keys computed by column defaults.
 CREATE SEQUENCE s
 CREATE SEQUENCE tens INCREMENT BY 10 START WITH 10 MAXVALUE 60
 CREATE TABLE t (id BIGINT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'

@@ -1,4 +1,4 @@
--- Reads that need rows of several shards together; everything a client sees must agree with one plain server.
+-- Cross-shard queries; everything the client sees must match a single server.
 -- reads: cross-shard
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, name VARCHAR(20), city INT, born DATE, KEY (city)) COMMENT 'shard by hash(id)'
 CREATE TABLE o (id INT NOT NULL, u_id INT NOT NULL, total DECIMAL(10,2), at DATETIME(3), note TEXT, PRIMARY KEY (id, u_id), KEY (u_id)) COMMENT 'shard by hash(u_id)'
@@ -23,7 +23,7 @@ SELECT * FROM i ORDER BY f, price, o_id, n
 SELECT what FROM i ORDER BY what, o_id, n
 SELECT id FROM u ORDER BY id LIMIT 0
 SELECT id FROM empty ORDER BY id
--- aggregates and groups
+-- Aggregates and GROUP BY
 SELECT COUNT(*) FROM u
 SELECT COUNT(*), COUNT(name), COUNT(DISTINCT city) FROM u
 SELECT SUM(total), AVG(total), MIN(total), MAX(total) FROM o
@@ -44,7 +44,7 @@ SELECT COUNT(*) FROM o WHERE total > (SELECT AVG(total) FROM o)
 SELECT DISTINCT city FROM u ORDER BY city
 SELECT DISTINCT name FROM u ORDER BY name
 SELECT COUNT(DISTINCT what) FROM i
--- joins off the key
+-- Joins on columns other than the sharding key
 SELECT u.name, i.what FROM u JOIN o ON o.u_id = u.id JOIN i ON i.o_id = o.id ORDER BY u.id, i.o_id, i.n
 SELECT u.id, o.id FROM u LEFT JOIN o ON o.u_id = u.id AND o.total > 1 ORDER BY 1, 2
 SELECT o.id, u.name FROM o LEFT JOIN u ON u.id = o.u_id WHERE u.id IS NULL ORDER BY o.id
@@ -67,7 +67,7 @@ SELECT id FROM o WHERE total < ANY (SELECT price FROM i) ORDER BY id
 SELECT q.city, q.n FROM (SELECT city, COUNT(*) AS n FROM u GROUP BY city) q WHERE q.n > 1 ORDER BY q.city
 SELECT (SELECT MAX(id) FROM u) AS m, (SELECT MIN(id) FROM o) AS n
 SELECT v, (SELECT COUNT(*) FROM u) FROM lone ORDER BY id
--- set operations, WITH, windows
+-- Set operations, CTEs, window functions
 SELECT id FROM u UNION SELECT id FROM o ORDER BY 1
 SELECT id FROM u UNION ALL SELECT v FROM lone ORDER BY 1 LIMIT 5
 SELECT id FROM u INTERSECT SELECT u_id FROM o ORDER BY 1
@@ -81,7 +81,7 @@ SELECT id, ROW_NUMBER() OVER (PARTITION BY city ORDER BY id) AS rn FROM u ORDER 
 SELECT id, SUM(total) OVER (ORDER BY id) AS running FROM o ORDER BY id
 SELECT id, LAG(id) OVER (ORDER BY id DESC) FROM u ORDER BY id
 SELECT id, PERCENTILE_CONT(0.5) WITHIN GROUP (ORDER BY total) OVER () FROM o ORDER BY id
--- session things and odd corners
+-- Session state and edge cases
 SELECT SQL_CALC_FOUND_ROWS id FROM u ORDER BY id LIMIT 2
 SELECT FOUND_ROWS()
 SELECT COUNT(*), DATABASE() FROM u
@@ -138,7 +138,7 @@ SELECT @k
 SELECT id FROM u WHERE id = @m - @k + 1
 SET @x = (SELECT id FROM u)
 SET @x = (SELECT nothing FROM u)
--- rows are locked, or counted by the session
+-- Locking reads and session row counts
 SELECT id FROM u ORDER BY id LIMIT 3 FOR UPDATE
 SELECT id FROM u WHERE city = 1 ORDER BY born DESC, id LIMIT 1 FOR UPDATE
 SELECT COUNT(*), MAX(id) FROM u FOR UPDATE
@@ -163,14 +163,14 @@ SET sql_select_limit = DEFAULT
 SET @a = 1
 SET @a = (SELECT COUNT(*) FROM u), @b = @a
 SELECT @a, @b
--- UUIDs have an order of the server's own
+-- UUIDs use a server-specific sort order
 CREATE TABLE uu (id UUID NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO uu VALUES ('ffffffff-0000-4000-8000-000000000001', 1), ('00000000-0000-4000-8000-000000000009', 2), ('80000000-0000-4000-8000-000000000005', 3), ('6a1f9d1c-8f53-11ee-b9d1-0242ac120002', 4)
 SELECT v FROM uu WHERE id BETWEEN 'ffffffff-0000-4000-8000-000000000001' AND '00000000-0000-4000-8000-000000000009' ORDER BY v
 SELECT v FROM uu WHERE id = '6A1F9D1C8F5311EEB9D10242AC120002'
 SELECT v FROM uu WHERE id IN ('ffffffff-0000-4000-8000-000000000001', '80000000-0000-4000-8000-000000000005') ORDER BY v
 SELECT id, v FROM uu ORDER BY id
--- temporary tables beside rows of other shards
+-- Temporary tables combined with rows from other shards
 CREATE TEMPORARY TABLE tmp1 (id INT NOT NULL PRIMARY KEY, n VARCHAR(10))
 INSERT INTO tmp1 VALUES (1, 'x'), (3, 'it''s'), (99, 'z')
 SELECT u.id, tmp1.n FROM u JOIN tmp1 ON tmp1.id = u.id ORDER BY u.id
@@ -197,11 +197,11 @@ SET sql_select_limit = 1
 SELECT COUNT(*) FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE id < 3)
 SET sql_select_limit = DEFAULT
 SELECT u.id FROM u JOIN nothing ON nothing.id = u.id
--- MySQL cannot read it twice, so nothing may depend on this.
+-- MySQL cannot reopen a temporary table in one statement, so nothing may depend on this.
 INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
 DROP TEMPORARY TABLE tmp1
 SELECT u.id FROM u JOIN tmp1 ON tmp1.id = u.id
--- JSON_TABLE beside rows of one shard and of several.
+-- JSON_TABLE in single-shard and cross-shard queries.
 CREATE TABLE doc (id INT PRIMARY KEY, body JSON, n BIGINT) COMMENT 'shard by hash(id)'
 INSERT INTO doc VALUES (1, '[1, 4]', 0), (2, '[]', 0), (4, '[2, 5, 9]', 0), (5, NULL, 0)
 SELECT d.id, j.v FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (v INT PATH '$')) j ORDER BY 1, 2
@@ -209,42 +209,42 @@ SELECT j.i, j.v FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (i FOR ORDINALITY,
 SELECT COUNT(*), COUNT(d.id) FROM JSON_TABLE('[1, 3, 4]', '$[*]' COLUMNS (id INT PATH '$')) j LEFT JOIN doc d ON d.id = j.id
 SELECT COUNT(*), SUM(j.v) FROM doc d JOIN JSON_TABLE(JSON_ARRAY(d.id, 2), '$[*]' COLUMNS (v INT PATH '$')) j
 SELECT COUNT(*) FROM doc d, JSON_TABLE(d.body, '$[*]' COLUMNS (v INT PATH '$')) j, doc e WHERE d.id = 4 AND e.id = j.v
--- Values of the session on several shards.
+-- Session values in cross-shard queries.
 UPDATE doc SET n = 1 WHERE id < 5
 UPDATE doc SET n = ROW_COUNT() + id
 sorted: SELECT id, n, CONNECTION_ID() > 0, CONNECTION_ID() IS NULL, ROW_COUNT() = 4 four FROM doc
 SELECT id FROM doc ORDER BY id, CONNECTION_ID()
--- Named locks beside rows of several shards.
+-- Named locks in cross-shard queries.
 sorted: SELECT id, GET_LOCK(CONCAT('doc', id), 0) FROM doc WHERE id > 1
 SELECT id, IS_FREE_LOCK(CONCAT('doc', id)), IS_USED_LOCK(CONCAT('doc', id)) = CONNECTION_ID() FROM doc ORDER BY id
 SELECT IS_USED_LOCK('doc1') IS NULL, CONNECTION_ID() = IS_USED_LOCK('doc4')
 sorted: SELECT RELEASE_LOCK(CONCAT('doc', id)) FROM doc WHERE id = 4
 sorted: SELECT RELEASE_ALL_LOCKS()
--- A name means an invisible column of its own query before one of the query around.
+-- A name resolves to an invisible column of its own query block before a column of the outer query.
 CREATE TABLE unseen (k INT PRIMARY KEY, n BIGINT INVISIBLE) COMMENT 'shard by hash(k)'
 INSERT INTO unseen (k, n) VALUES (70, 70), (71, 1)
 SELECT COUNT(*) FROM doc WHERE EXISTS (SELECT 1 FROM unseen WHERE k = n)
--- Rows that tie in a window follow their primary key, also where their copy has none.
+-- Window peers follow primary key order, even if the temporary table has no primary key.
 CREATE TABLE tied (a INT, id BIGINT UNSIGNED AUTO_INCREMENT, g INT, t TEXT, PRIMARY KEY (id, a)) COMMENT 'shard by hash(a)'
 INSERT INTO tied VALUES (4, 300, 1, 'a'), (-1, 2, 1, 'b'), (5, 2, 0, 'c'), (1, 2, 1, NULL), (2, 1, 0, 'e'), (7, 256, 0, 'f'), (3, 257, 1, 'g'), (6, 9, 1, 'h')
 SELECT a, id, t, ROW_NUMBER() OVER (ORDER BY g), LAG(t) OVER (ORDER BY g) FROM tied ORDER BY a
 SELECT a, id, ROW_NUMBER() OVER () FROM tied WHERE g = 1 ORDER BY a
 SELECT a, RANK() OVER (ORDER BY g) FROM tied FORCE INDEX (PRIMARY) ORDER BY a
--- Values of the session are no positions, and no parts of their neighbours.
+-- Substituted session values must not become column positions or merge with adjacent tokens.
 sorted: SELECT COUNT(*) FROM tied GROUP BY @@pseudo_thread_id
 SELECT a FROM tied WHERE@@`pseudo_thread_id` = CONNECTION_ID() ORDER BY @@pseudo_thread_id, a
 SELECT COUNT(*) FROM (SELECT USER() 'me', 1 `current_user`) q WHERE me = USER() AND q.current_user = 1
 DO 1 / 0
 UPDATE tied SET g = @@warning_count
 SELECT SUM(g) FROM tied
--- Rows that are left out of copies hide no error, and come no second time.
+-- Filtering rows out of temporary tables neither hides errors nor duplicates rows.
 CREATE TABLE dated (id INT PRIMARY KEY, x INT, d DATE NOT NULL) COMMENT 'shard by hash(id)'
 INSERT INTO dated VALUES (1, 2, '0000-00-00'), (2, 1, '0000-00-00'), (4, 70, '2026-01-01'), (5, 70, '2026-01-01')
 SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
 SELECT COUNT(*) FROM dated p JOIN dated q ON p.x = q.id WHERE p.d IS NULL
 UPDATE IGNORE dated SET id = id + 3 ORDER BY id LIMIT 1
 SELECT id, x FROM dated ORDER BY id
--- Bytes that stand for no letter stay what they are.
+-- Bytes that encode no valid character are preserved.
 CREATE TABLE unlettered (id INT, c VARCHAR(9) CHARSET cp1250, t TEXT CHARSET cp1250, PRIMARY KEY (id, c)) COMMENT 'shard by hash(id)'
 INSERT INTO unlettered VALUES (1, x'81', x'83'), (2, x'83', 'ž'), (4, x'81', NULL), (5, '?', ''), (6, 'Ž', x'88')
 SELECT COUNT(*) FROM unlettered a JOIN unlettered b ON a.c = b.c WHERE a.id < 2

@@ -13,10 +13,10 @@ INSERT INTO o VALUES (1, 1, 10), (2, 1, 20), (3, 2, 30), (4, 2, 40), (5, 3, 500)
 INSERT INTO r VALUES (1, 100), (2, 200), (3, 300)
 INSERT INTO s VALUES (1, 1)
 INSERT INTO a VALUES (1, 1), (2, 2), (3, 3)
--- in the values
+-- Subqueries in VALUES
 INSERT INTO t (id, v) VALUES (1, (SELECT SUM(w) FROM o)), (10, (SELECT MIN(w) FROM o)) ON DUPLICATE KEY UPDATE v = VALUES(v)
 INSERT INTO t (id, v) VALUES ((SELECT MAX(g) FROM o), 5) ON DUPLICATE KEY UPDATE v = v + 1
--- in the assignments
+-- Subqueries in the assignments
 INSERT INTO t (id, v) VALUES (2, 0) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o)
 INSERT INTO t (id, v) VALUES (2, 0) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o)
 INSERT INTO t SET id = 11, v = 0 ON DUPLICATE KEY UPDATE v = (SELECT w FROM o)
@@ -35,7 +35,7 @@ INSERT INTO r VALUES (3, 0), (4, 4) ON DUPLICATE KEY UPDATE x = (SELECT MAX(w) F
 COMMIT
 SELECT * FROM s ORDER BY id
 SELECT r.* FROM r JOIN o ON o.id = r.id ORDER BY r.id
--- reference tables are on every shard, so ids and IGNORE are no obstacle
+-- Reference tables exist on every shard, so ids and IGNORE are supported
 INSERT INTO a VALUES (1, 0), (2, 0), (3, 0), (4, 0) ON DUPLICATE KEY UPDATE v = (SELECT x FROM r WHERE r.id = a.id)
 INSERT IGNORE INTO t (id) VALUES (1), (2), (30) ON DUPLICATE KEY UPDATE v = (SELECT MAX(x) FROM r) + (SELECT COUNT(*) FROM (SELECT id FROM r) AS d)
 INSERT INTO a VALUES (1, 0) ON DUPLICATE KEY UPDATE v = (SELECT x FROM r)
@@ -48,7 +48,7 @@ CREATE TEMPORARY TABLE mine (x INT)
 refused: INSERT INTO a VALUES (1, 0), (2, 0), (3, 0) ON DUPLICATE KEY UPDATE v = (SELECT MAX(x) FROM mine)
 DROP TEMPORARY TABLE mine
 SELECT * FROM a ORDER BY id
--- sql_select_limit is not for the rows that are written
+-- sql_select_limit does not apply to written rows
 SET sql_select_limit = 1
 INSERT INTO t (id, v) SELECT id + 40, w FROM o LIMIT 9 ON DUPLICATE KEY UPDATE v = 0
 SET sql_select_limit = DEFAULT

@@ -1,4 +1,4 @@
--- What FOUND_ROWS() counts, expressions that are merged, searches beside copies, and settings that change values.
+-- FOUND_ROWS(), merged expressions, full-text search with temporary tables, and settings that affect values.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, t_id INT, w INT) COMMENT 'shard by hash(id)'
@@ -58,7 +58,7 @@ sorted: SELECT FOUND_ROWS()
 SELECT SQL_CALC_FOUND_ROWS g FROM t GROUP BY g
 sorted: SELECT FOUND_ROWS()
 SET sql_select_limit = DEFAULT
--- Orders that are computed.
+-- ORDER BY expressions.
 CREATE TABLE e (id INT NOT NULL PRIMARY KEY, a INT, b INT, f DOUBLE(9,2), s VARCHAR(9), d DATETIME, ts TIMESTAMP NULL) COMMENT 'shard by hash(id)'
 INSERT INTO e SELECT seq, 100000 - seq MOD 7, 300000 + seq MOD 3, (40 - seq) / 100, ELT(1 + seq MOD 4, 'new', 'Paid', 'old'), '2025-11-20' + INTERVAL seq * 200 HOUR, IF(seq MOD 9 = 0, NULL, '2025-12-30' + INTERVAL seq * 5 HOUR) FROM seq_1_to_30
 SELECT id FROM t WHERE g > 0 ORDER BY v / g, id LIMIT 5
@@ -78,7 +78,7 @@ SELECT DATE_FORMAT(d, '%c/%Y') AS m, COUNT(*), SUM(a) FROM e GROUP BY m
 SELECT COUNT(*) FROM e GROUP BY DATE_FORMAT(ts, '%d.%m.')
 SELECT COUNT(DISTINCT DATE_FORMAT(ts, '%Y%m%d')), MAX(DATE_FORMAT(d, '%m')) FROM e
 SELECT id FROM e ORDER BY DATE_FORMAT(ts, '%H:%i'), id LIMIT 7
--- Sums with more digits than a DECIMAL has.
+-- Sums that exceed the maximum DECIMAL precision.
 CREATE TABLE nines (id INT NOT NULL PRIMARY KEY, g INT, d DECIMAL(65,0), e DECIMAL(65,30)) COMMENT 'shard by hash(id)'
 INSERT INTO nines SELECT seq, 1, 99999999999999999999999999999999999999999999999999999999999999999, 44444444444444444444444444444444444.5 FROM seq_1_to_8
 SELECT SUM(d) FROM nines
@@ -94,7 +94,7 @@ SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOL
 SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
 UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
 SELECT * FROM t ORDER BY id
--- An id or a key that is set to itself.
+-- An id or key assigned to itself.
 CREATE TABLE orm (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL, v INT) COMMENT 'shard by hash(tenant)'
 INSERT INTO orm (tenant, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 UPDATE orm SET id = id, v = 5 WHERE tenant = 2

@@ -1,4 +1,4 @@
--- What sharding proxies are known to refuse or to answer wrongly. A plain server answers each line, and the proxy answers the same.
+-- Statements that sharding proxies often reject or get wrong. Each succeeds on a single server, and the proxy must return the same result.
 -- reads: cross-shard
 CREATE TABLE customer (id INT NOT NULL PRIMARY KEY, name VARCHAR(20) NOT NULL, city INT, boss INT, tags JSON) COMMENT 'shard by hash(id)'
 CREATE TABLE orders (id INT NOT NULL PRIMARY KEY, buyer INT, total DECIMAL(10,2), qty INT, state ENUM('new', 'paid', 'gone'), day DATE) COMMENT 'shard by hash(id)'
@@ -12,7 +12,7 @@ INSERT INTO lonely VALUES (1, 5)
 INSERT INTO word VALUES ('a', 1), ('B', 2), ('c', 3), ('D', 4), ('e', 5), ('_', 6)
 INSERT INTO city VALUES (1, 'Oslo'), (2, 'Lima'), (3, 'Kyiv'), (7, 'Pune')
 INSERT INTO note VALUES (1, 3, 'calls'), (2, 5, 'writes'), (3, 99, 'unknown')
--- Joins off the key.
+-- Joins on columns other than the sharding key.
 SELECT c.name, o.id FROM customer c JOIN orders o ON o.buyer = c.id ORDER BY o.id /* any join order */
 SELECT COUNT(*) FROM customer c JOIN orders o ON o.buyer = c.id
 SELECT COUNT(*), COUNT(o.id) FROM customer c LEFT JOIN orders o ON o.buyer = c.id
@@ -67,16 +67,16 @@ SELECT buyer FROM orders GROUP BY buyer HAVING COUNT(*) > 2 AND AVG(total) > 12
 SELECT MONTH(day), COUNT(*) FROM orders GROUP BY 1 ORDER BY 2 DESC, 1
 SELECT buyer, SUM(total) FROM orders GROUP BY buyer ORDER BY SUM(total) DESC, buyer LIMIT 3
 SELECT MIN(name), MAX(name) FROM customer
--- Windows.
+-- Window functions.
 SELECT id, ROW_NUMBER() OVER (ORDER BY total, id) FROM orders ORDER BY id
 SELECT id, SUM(total) OVER (PARTITION BY buyer ORDER BY id), LAG(qty) OVER (ORDER BY id) FROM orders ORDER BY id
 SELECT id, COUNT(*) OVER () FROM orders WHERE id = 3
 SELECT buyer, RANK() OVER (ORDER BY SUM(total)) FROM orders GROUP BY buyer ORDER BY buyer
--- WITH.
+-- CTEs.
 WITH big AS (SELECT buyer, SUM(total) AS s FROM orders GROUP BY buyer) SELECT COUNT(*) FROM big a JOIN big b ON a.s < b.s
 WITH RECURSIVE up AS (SELECT id, boss FROM customer WHERE id = 15 UNION ALL SELECT c.id, c.boss FROM customer c JOIN up ON c.id = up.boss) SELECT SUM(id) FROM up
 WITH orders AS (SELECT city FROM customer) SELECT COUNT(*), SUM(city) FROM orders
--- UNION and its kin.
+-- Set operations.
 SELECT buyer FROM orders UNION SELECT boss FROM customer ORDER BY 1
 SELECT id FROM orders UNION ALL SELECT id FROM customer ORDER BY id DESC LIMIT 22, 6
 SELECT qty FROM orders UNION ALL (SELECT city FROM customer UNION SELECT id FROM city) ORDER BY 1
@@ -84,7 +84,7 @@ SELECT qty FROM orders UNION ALL (SELECT city FROM customer UNION SELECT id FROM
 SELECT buyer FROM orders INTERSECT SELECT boss FROM customer ORDER BY 1
 SELECT id FROM customer EXCEPT SELECT buyer FROM orders ORDER BY 1
 SELECT COUNT(*) FROM orders UNION ALL SELECT COUNT(*) FROM note
--- Order, limits, and the rows of a key.
+-- ORDER BY, LIMIT, and rows per key.
 SELECT id FROM orders ORDER BY total * qty DESC, id
 SELECT id FROM customer ORDER BY name
 SELECT id FROM customer ORDER BY REVERSE(name) LIMIT 5
@@ -99,7 +99,7 @@ SELECT id FROM orders WHERE qty = 2 ORDER BY id FOR UPDATE
 -- Views.
 CREATE VIEW spent AS SELECT c.city, SUM(o.total) AS total FROM customer c JOIN orders o ON o.buyer = c.id GROUP BY c.city
 SELECT SUM(total), COUNT(*) FROM spent WHERE city > 1
--- Changes.
+-- DML.
 UPDATE orders SET qty = qty + 1 WHERE total * 2 > 30
 UPDATE orders SET state = 'gone' ORDER BY total DESC, id LIMIT 4
 UPDATE orders o JOIN customer c ON c.id = o.buyer SET o.qty = c.city WHERE c.boss = 2

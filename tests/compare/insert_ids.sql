@@ -1,4 +1,4 @@
--- LAST_INSERT_ID() beside writes that run on copies, or on several shards.
+-- LAST_INSERT_ID() with staged and cross-shard writes.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 10), (2, 20), (3, 30), (4, 40)
 DO LAST_INSERT_ID(7)

@@ -1,4 +1,4 @@
--- Statements on copies under LOCK TABLES.
+-- Statements that use temporary tables under LOCK TABLES.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, t_id INT, w INT) COMMENT 'shard by hash(id)'
 CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, x INT) COMMENT 'shard by reference'
@@ -34,12 +34,12 @@ ROLLBACK
 UNLOCK TABLES
 SET autocommit = 1
 SELECT * FROM t ORDER BY id
--- What is not locked cannot be read.
+-- Tables that are not locked cannot be read.
 LOCK TABLES t READ
 SELECT COUNT(*) FROM t JOIN u ON u.t_id = t.id
 SELECT id, RANK() OVER (ORDER BY v) FROM t ORDER BY id
 UNLOCK TABLES
--- A name that stands twice commits nothing.
+-- A duplicate table name causes no implicit commit.
 BEGIN
 UPDATE t SET v = v + 1000
 LOCK TABLES t READ, u AS t WRITE

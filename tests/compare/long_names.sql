@@ -1,4 +1,4 @@
--- Names that leave no room for more, and that differ in their last letter or their database alone.
+-- Maximum-length names that differ only in their last character or their database.
 CREATE DATABASE long_names_too
 CREATE TABLE ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
 INSERT INTO ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta VALUES (1, 2), (2, 3), (3, 4), (4, 1), (5, 9)

@@ -1,4 +1,4 @@
--- Reads whose parts each shard sorts, groups and limits, and that are merged; all must agree with one plain server.
+-- Queries that each shard sorts, groups and limits and the proxy merges; results must match a single server.
 -- reads: cross-shard
 CREATE TABLE m (id INT NOT NULL PRIMARY KEY, g VARCHAR(10) COLLATE utf8mb4_general_ci, b VARCHAR(10) COLLATE utf8mb4_bin, l VARCHAR(12) CHARACTER SET latin1, u CHAR(8) COLLATE utf8mb4_unicode_ci, lv VARCHAR(8) COLLATE utf8mb4_uca1400_as_cs, np VARCHAR(8) COLLATE utf8mb4_nopad_bin, vb VARBINARY(6), tx TEXT, n INT, un BIGINT UNSIGNED, d DECIMAL(12,3), dd DECIMAL(60,5), f FLOAT, db DOUBLE, dt DATE, dtt DATETIME(3), ts TIMESTAMP NULL, ti TIME(2), y YEAR, e ENUM('z','a','m'), s SET('q','b'), bi BIT(9), z INT UNSIGNED ZEROFILL) COMMENT 'shard by hash(id)'
 CREATE TABLE k (m_id INT NOT NULL, id INT NOT NULL, v INT, w DECIMAL(10,2), PRIMARY KEY (m_id, id)) COMMENT 'shard by hash(m_id)'
@@ -15,7 +15,7 @@ INSERT INTO m VALUES (8, 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 2147483
 INSERT INTO m VALUES (9, 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', -2147483648, 9223372036854775808, -8, -8, -8, -8, '2026-01-04', '2026-01-04', '2026-01-05 00:00:00', '-12:00:00', 1980, 'z', 'b', b'1000', 88)
 INSERT INTO k VALUES (1, 1, 3, 1.10), (1, 2, NULL, 2.25), (2, 1, 5, -3.50), (3, 1, 3, 100.00), (3, 2, 5, 0.01), (4, 1, NULL, NULL), (5, 1, 7, 2.25), (6, 1, 3, 3.33), (7, 1, 5, 4.44), (8, 9, 1, 5.55), (99, 1, 8, 6.66), (100, 1, 3, 7.77)
 INSERT INTO ref VALUES (3, 'three'), (5, 'five'), (7, 'seven')
--- one column of each type, both ways
+-- One column of each type, ascending and descending
 SELECT id, g FROM m ORDER BY g, id
 SELECT id, g FROM m ORDER BY g DESC, id DESC
 SELECT id FROM m ORDER BY b, id
@@ -42,7 +42,7 @@ SELECT id, e FROM m ORDER BY e, id
 SELECT id, s FROM m ORDER BY s DESC, id
 SELECT id, bi FROM m ORDER BY bi, id
 SELECT z FROM m ORDER BY z, id
--- items, positions, aliases, expressions
+-- Select items, positions, aliases, expressions
 SELECT id, n AS x FROM m ORDER BY x, id
 SELECT id, n + 1 AS x FROM m ORDER BY x DESC, 1
 SELECT n, id FROM m ORDER BY 1, 2
@@ -91,7 +91,7 @@ SELECT SUM(k.w) FROM k JOIN ref ON ref.id = k.v
 SELECT COUNT(DISTINCT n), SUM(DISTINCT n) FROM m
 SELECT STDDEV(n), GROUP_CONCAT(id ORDER BY id) FROM m
 SELECT SUM(n) / COUNT(*), SUM(n) + 1 FROM m
--- groups
+-- GROUP BY
 SELECT v, COUNT(*) FROM k GROUP BY v ORDER BY v
 SELECT v, COUNT(*) FROM k GROUP BY v
 SELECT v, COUNT(*), SUM(w), AVG(w), MIN(w), MAX(w) FROM k GROUP BY v ORDER BY v DESC
@@ -137,7 +137,7 @@ sorted: SELECT DISTINCT v FROM k
 SELECT DISTINCT w, v FROM k ORDER BY v, w DESC LIMIT 5
 SELECT DISTINCT e, s FROM m ORDER BY s, e
 SELECT DISTINCT n FROM m ORDER BY n LIMIT 2, 2
--- different values
+-- Distinct values
 SELECT COUNT(DISTINCT id) FROM m
 SELECT COUNT(DISTINCT g) FROM m
 SELECT COUNT(DISTINCT b) FROM m
@@ -240,7 +240,7 @@ INSERT INTO long_texts VALUES (1, CONCAT(REPEAT('x', 1100), 'b')), (2, CONCAT(RE
 SELECT COUNT(DISTINCT body) FROM long_texts
 SELECT COUNT(*) FROM (SELECT body FROM long_texts GROUP BY body) x
 SELECT RIGHT(body, 1) AS r, COUNT(*) FROM long_texts GROUP BY body ORDER BY r
--- conditions that go ahead to copies
+-- Predicate pushdown when filling temporary tables
 SELECT m.id, k.w FROM m JOIN k ON k.v = m.n WHERE k.w > 1 AND m.id < 9 ORDER BY m.id, k.w
 SELECT id, RANK() OVER (ORDER BY n) FROM m WHERE n > 0 AND g <> 'zz' ORDER BY id
 SELECT COUNT(*) FROM m LEFT JOIN k ON k.v = m.n AND k.w > 3 WHERE k.v IS NULL AND m.n > 0
@@ -250,7 +250,7 @@ SELECT COUNT(*), COUNT(*) OVER () FROM m WHERE g = 5
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE g LIKE 'c%' OR b IN ('b', 'ss')
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE ts > '2026-01-01' AND dt BETWEEN '2026-01-01' AND '2026-12-31'
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE dt > 'nonsense'
--- nothing to find
+-- Empty results
 SELECT id FROM m WHERE 1 = 0 ORDER BY id
 SELECT COUNT(*), SUM(n) FROM m WHERE 1 = 0
 SELECT id FROM m WHERE id IS NULL ORDER BY id
@@ -272,7 +272,7 @@ SET NAMES latin1
 SELECT id, l FROM m ORDER BY l, id
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE g = 'BC'
 SET NAMES utf8mb4
--- values that a collation calls equal: which one is the smallest depends on the order of rows
+-- Values that are equal under a collation: the minimum depends on row order
 CREATE TABLE tie (id INT NOT NULL PRIMARY KEY, s VARCHAR(5) COLLATE utf8mb4_general_ci, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO tie VALUES (1, 'A', 1), (2, 'a', 1), (3, 'a', 1), (4, 'A', 2), (5, 'a ', 2), (6, 'A', 2), (7, 'B', 2), (8, 'b', 1), (9, 'B', 1), (10, 'b ', 2)
 SELECT MIN(s), MAX(s) FROM tie
@@ -281,7 +281,7 @@ SELECT MIN(s), MAX(s) FROM tie WHERE id > 2
 SELECT MIN(s), MAX(s) FROM tie WHERE id > 3
 SELECT MIN(s), MAX(s) FROM tie WHERE id > 4
 SELECT n, MIN(s), MAX(s) FROM tie GROUP BY n ORDER BY n
--- names that servers resolve in their own way, digits that sums keep, aliases written as texts
+-- Server-specific name resolution, precision of sums, aliases written as strings
 SELECT 'n', id AS i FROM m ORDER BY n, id
 SELECT id x, -id x FROM m ORDER BY x
 SELECT SUM(1/3) FROM m WHERE id <= 6
@@ -311,27 +311,27 @@ SELECT ('un'), id FROM m ORDER BY un, id LIMIT 4
 SELECT _utf8mb4'un', id FROM m ORDER BY un, id LIMIT 4
 SELECT m.y 'n', id i FROM m ORDER BY n, id LIMIT 4
 SELECT m.y 'x', id i FROM m ORDER BY n, id LIMIT 4
--- what stands beside a star, and aggregates of aggregates
+-- Select items next to *, and nested aggregates
 SELECT COUNT(*) c, nil.* FROM nil GROUP BY id ORDER BY id
 SELECT AVG(a) c, nil.* FROM nil WHERE id = 1 GROUP BY id
 SELECT MAX(COUNT(*)) FROM nil GROUP BY a
 SELECT COALESCE(MAX(COUNT(*)), 0) FROM nil GROUP BY a
--- an average has more digits than it shows
+-- An average has more precision than it displays
 SELECT SQRT(AVG(v)), AVG(v) * 1e0, AVG(w) / '1', CAST(AVG(v) AS DOUBLE), POW(AVG(w), 2) FROM k
 SELECT COALESCE(AVG(v), 0), ROUND(AVG(w), 3), AVG(v) + 1 FROM k
--- texts that are longer than what servers sort by
+-- Strings longer than the prefix that servers sort by
 CREATE TABLE wide (id INT NOT NULL PRIMARY KEY, u VARCHAR(255) COLLATE utf8mb4_unicode_ci, b VARBINARY(1100)) COMMENT 'shard by hash(id)'
 INSERT INTO wide SELECT seq, CONCAT(REPEAT('…', 171), seq), CONCAT(REPEAT('x', 1024), 9 - seq) FROM seq_1_to_8
 SELECT COUNT(DISTINCT u) FROM wide
 SELECT COUNT(*) FROM (SELECT DISTINCT u FROM wide) d
 SELECT id FROM wide ORDER BY b, id
 SELECT id FROM wide ORDER BY b, id LIMIT 1
--- more digits than a DECIMAL has
+-- Values that exceed the maximum DECIMAL precision
 CREATE TABLE vast (id INT NOT NULL PRIMARY KEY, d DECIMAL(65,0)) COMMENT 'shard by hash(id)'
 INSERT INTO vast SELECT seq, 9e64 FROM seq_1_to_6
 SELECT SUM(d) + 0 FROM vast
 SELECT COALESCE(SUM(d), 0) FROM vast WHERE id = 1
--- Orders that are computed, and groups of formatted dates.
+-- ORDER BY expressions, and GROUP BY on formatted dates.
 CREATE TABLE near (id INT NOT NULL PRIMARY KEY, a INT, b INT, d DATETIME) COMMENT 'shard by hash(id)'
 INSERT INTO near VALUES (1, 100003, 300000, '2026-01-05'), (2, 100002, 300000, '2025-12-01'), (3, 100001, 300000, '2026-01-20'), (4, 100000, 300000, NULL), (5, 99999, 300000, '2026-10-01'), (6, 100015, 300000, '2026-02-01'), (7, 99998, 300000, '2026-02-28'), (8, 100016, 300000, '2026-10-09')
 SELECT id FROM near ORDER BY a / b, id LIMIT 7

@@ -1,4 +1,4 @@
--- Servers with lower_case_table_names=1: every spelling of a name is the same database, table or alias.
+-- Servers with lower_case_table_names=1: database, table and alias names are case-insensitive.
 SELECT DATABASE()
 CREATE DATABASE Other
 CREATE DATABASE OTHER
@@ -33,7 +33,7 @@ SELECT Ord.Buyer, SUM(oRD.Total) / COUNT(DISTINCT ORD.Total) FROM ORDERS Ord GRO
 SELECT o.Id, I.N, B.Name FROM Orders O JOIN ITEMS i ON I.Of_Order = o.Id JOIN OTHER.buyers b ON B.Id = O.Buyer ORDER BY 1
 SELECT COUNT(*) FROM Orders JOIN orders X ON x.Id = ORDERS.Id + 1
 SELECT COUNT(*) FROM Orders a, Orders A
--- The inner alias hides the outer one, so that the condition says nothing of the outer table.
+-- The inner alias shadows the outer one, so the predicate does not constrain the outer table.
 SELECT COUNT(*) FROM Orders O WHERE EXISTS (SELECT 1 FROM Items o WHERE O.N = 1 AND O.Of_Order = 2)
 SELECT COUNT(*) FROM Orders O WHERE EXISTS (SELECT 1 FROM Log o WHERE O.Id = 2)
 SELECT COUNT(*) FROM Log L WHERE EXISTS (SELECT 1 FROM Orders l JOIN Items i ON i.Of_Order = L.Id WHERE l.Id = 2)
@@ -68,7 +68,7 @@ LOCK TABLES ORDERS WRITE, Items AS I READ
 UPDATE orders SET Total = Total + 1
 SELECT COUNT(*) FROM ITEMS i
 UNLOCK TABLES
--- Structure, and what is shown of it.
+-- DDL and schema metadata.
 ALTER TABLE LOG ADD COLUMN More INT
 CREATE INDEX By_N ON lOG (N)
 RENAME TABLE LOG TO Journal

@@ -1,4 +1,4 @@
--- Statements that only seem to do with partial results: all rows matter, or a constant would mean something else.
+-- Statements that cannot use partial results: all rows are needed, or substituting a constant would change the meaning.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, f DOUBLE, y YEAR, z INT(5) ZEROFILL, d DATE, s VARCHAR(20), k ENUM('b', 'a')) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, g INT, s VARCHAR(20) COLLATE utf8mb4_bin, k ENUM('a', 'b')) COMMENT 'shard by hash(id)'
@@ -48,7 +48,7 @@ SELECT id, d FROM t UNION ALL SELECT -id, id * 5 FROM u ORDER BY d, id
 SELECT id, v FROM t UNION ALL SELECT -id, s FROM u ORDER BY 2, 1
 SELECT id, v FROM t UNION ALL SELECT -id, g FROM u ORDER BY v MOD 3, id
 SELECT id FROM t UNION ALL SELECT id FROM u ORDER BY 2
--- Beyond 2^53 a constant is compared otherwise than a subquery.
+-- Above 2^53, a constant and a subquery compare differently.
 CREATE TABLE w (id INT PRIMARY KEY, b BIGINT, u BIGINT UNSIGNED) COMMENT 'shard by hash(id)'
 INSERT INTO w VALUES (1, 9007199254740992, 1), (2, 9007199254740993, 2), (3, 9007199254741003, 18446744073709551613)
 SELECT id FROM w WHERE b >= (SELECT MAX(b) FROM w) - '0' ORDER BY id

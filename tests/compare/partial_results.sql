@@ -1,4 +1,4 @@
--- Statements that move partial results alone: they run where a fifth of t may be copied. e has no rows, few has all on one shard.
+-- Statements that transfer only partial results: they run with a gather limit of one fifth of t. Table e is empty; all rows of few are on one shard.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, p DECIMAL(10,2), u BIGINT UNSIGNED, d DATE, at DATETIME(3), s VARCHAR(20), f DOUBLE, nothing INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (a INT NOT NULL, b INT NOT NULL, g INT, w INT, s VARCHAR(20), PRIMARY KEY (a, b)) COMMENT 'shard by hash(a)'
@@ -10,7 +10,7 @@ INSERT INTO ref VALUES (0, 'zero'), (1, 'one'), (2, 'two'), (9, 'nine')
 INSERT INTO single VALUES (1, 10), (2, 900)
 INSERT INTO few VALUES (1, 2, -7)
 -- rows of t and o
--- Subqueries in conditions are resolved first.
+-- Subqueries in predicates are evaluated first.
 SELECT id, v FROM t WHERE v > (SELECT AVG(v) FROM t) ORDER BY id
 sorted: SELECT * FROM t WHERE v > (SELECT AVG(v) FROM t)
 SELECT COUNT(*), SUM(p) FROM t WHERE p < (SELECT AVG(p) FROM t WHERE g = 1)
@@ -36,20 +36,20 @@ SELECT 1 FROM DUAL WHERE 5 < (SELECT COUNT(*) FROM t)
 SELECT t.id, o.a FROM t JOIN o ON o.w = t.g WHERE t.id = (SELECT MAX(id) FROM t) AND o.a < 50 ORDER BY 2, o.b /* any join order */
 SELECT v / 0 FROM t WHERE id = (SELECT MAX(id) FROM t)
 SHOW WARNINGS
--- The average of 0, 0 and 1 has more digits than it shows.
+-- The average of 0, 0 and 1 has more precision than it displays.
 SELECT COUNT(*) FROM t WHERE p = (SELECT AVG(g DIV 3) * 3 FROM t WHERE id <= 3)
 SELECT COUNT(*) FROM t WHERE p = 3 * (SELECT AVG(g DIV 3) FROM t WHERE id <= 3)
 SELECT COUNT(*) FROM t WHERE 0.3333 = (SELECT AVG(g DIV 3) FROM t WHERE id <= 3)
 SELECT COUNT(*) FROM t WHERE f < (SELECT AVG(g DIV 3) FROM t WHERE id <= 3)
 SELECT COUNT(*) FROM t WHERE f = (SELECT AVG(g DIV 3) FROM t WHERE id <= 3)
--- No rows, and none but NULLs.
+-- Empty results, and results with only NULLs.
 SELECT id FROM t WHERE v > (SELECT AVG(v) FROM e)
 SELECT id FROM t WHERE id = (SELECT MAX(nothing) FROM t)
 SELECT COUNT(*) FROM t WHERE v <=> (SELECT SUM(nothing) FROM t)
 SELECT COUNT(*) FROM t WHERE g = (SELECT COUNT(*) FROM e)
 SELECT COUNT(*) FROM t WHERE g = (SELECT COALESCE(MAX(v), 1) FROM e)
 SELECT COUNT(*) FROM t WHERE d <=> (SELECT MAX(d) FROM e)
--- Subqueries elsewhere.
+-- Subqueries in other clauses.
 SELECT (SELECT COUNT(*) FROM t), (SELECT MAX(w) FROM o), (SELECT AVG(p) FROM t), (SELECT SUM(v) FROM e), (SELECT COUNT(*) FROM e)
 SELECT id, v - (SELECT AVG(v) FROM t) FROM t WHERE id < 9 ORDER BY id
 SELECT id, (SELECT MAX(d) FROM t) AS last FROM t ORDER BY id LIMIT 5
@@ -57,7 +57,7 @@ SELECT g, SUM(v) / (SELECT SUM(v) FROM t) AS share FROM t GROUP BY g ORDER BY g
 SELECT id FROM t WHERE id < 40 AND (s = 'x' OR v > (SELECT AVG(v) FROM t)) ORDER BY id
 SELECT id FROM t WHERE id < 20 AND v + 100 >= ALL (SELECT COUNT(*) FROM o GROUP BY g) ORDER BY id
 SELECT id FROM t WHERE id < 20 AND (g, v) < (SELECT MIN(g) + 1, MAX(w) FROM o) ORDER BY id
--- Derived tables and WITH.
+-- Derived tables and CTEs.
 SELECT * FROM (SELECT g, COUNT(*), SUM(p) AS total, AVG(v), MIN(d), MAX(u) FROM t GROUP BY g) x ORDER BY g
 SELECT MAX(n), AVG(n) FROM (SELECT g, COUNT(*) AS n FROM t GROUP BY g) x
 SELECT x.n, y.n FROM (SELECT COUNT(*) AS n FROM t) x, (SELECT COUNT(*) AS n FROM e) y
@@ -68,7 +68,7 @@ SELECT * FROM (SELECT MONTH(d) AS m, g, SUM(v) FROM t GROUP BY 1, 2) x ORDER BY 
 SELECT * FROM (SELECT g, COUNT(*)FROM e GROUP BY g) x
 WITH c AS (SELECT g, SUM(v) AS total FROM t WHERE id > 10 GROUP BY g) SELECT g, total FROM c WHERE total = (SELECT MAX(total) FROM c)
 WITH c (month, n) AS (SELECT MONTH(d), COUNT(*) FROM t WHERE id < 300 AND g = 1 GROUP BY MONTH(d)) SELECT * FROM c ORDER BY month
--- Aggregates in the parts of a UNION.
+-- Aggregates in UNION branches.
 SELECT COUNT(*) FROM t UNION ALL SELECT COUNT(*) FROM o UNION ALL SELECT COUNT(*) FROM e
 SELECT 't' AS name, SUM(p), MAX(d) FROM t UNION SELECT 'e', SUM(v), MAX(d) FROM e ORDER BY name
 SELECT g, AVG(v) FROM t GROUP BY g UNION ALL SELECT NULL, AVG(p) FROM t
@@ -83,7 +83,7 @@ SELECT s AS name, id FROM t WHERE g = 1 UNION ALL SELECT s, -a FROM o WHERE b = 
 (SELECT 't', id, d FROM t) UNION ALL (SELECT 'e', id, d FROM e) ORDER BY d, id LIMIT 5
 SELECT a, SUM(w) AS total FROM o GROUP BY a UNION ALL SELECT id, v FROM t ORDER BY a DESC LIMIT 5
 SELECT 1 FROM t UNION ALL SELECT 1 FROM o LIMIT 300
--- Only different rows are copied, and of texts that are equal the first one shows.
+-- Only distinct rows are gathered; among equal strings, the first is returned.
 SELECT g FROM t UNION SELECT g FROM o
 SELECT s FROM t UNION SELECT s FROM o UNION SELECT name FROM ref
 SELECT g, s FROM t WHERE v > 100 INTERSECT SELECT g, s FROM o
@@ -101,7 +101,7 @@ SELECT GROUP_CONCAT(DISTINCT s) FROM t
 SELECT GROUP_CONCAT(DISTINCT s ORDER BY s DESC SEPARATOR '|'), MAX(s) FROM o WHERE g = 1
 SELECT b, GROUP_CONCAT(DISTINCT g ORDER BY g DESC) FROM o GROUP BY b
 SELECT s FROM o UNION SELECT 'x'
--- The session's own changes count, and its transaction stays as it is.
+-- The session's own writes are visible, and its transaction is unaffected.
 BEGIN
 UPDATE t SET v = 5000 WHERE id IN (7, 8, 9)
 SELECT id FROM t WHERE v = (SELECT MAX(v) FROM t) ORDER BY id

@@ -1,4 +1,4 @@
--- BINARY and ! take their operand and no more: what stands beside them finds shards, is sent ahead and is merged.
+-- BINARY and ! bind only their operand: adjacent expressions are still used for routing, pushed down and merged.
 CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9) COLLATE utf8mb4_general_ci, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT PRIMARY KEY, s VARCHAR(9) CHARACTER SET latin1, t_id INT) COMMENT 'shard by hash(id)'
 CREATE TABLE w (s VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY, n INT) COMMENT 'shard by hash(s)'

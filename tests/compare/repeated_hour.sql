@@ -1,4 +1,4 @@
--- On 2026-10-25 clocks in Berlin are put back at 01:00 UTC: 02:00 to 03:00 comes twice.
+-- Daylight saving time ends in Berlin on 2026-10-25 at 01:00 UTC: 02:00 to 03:00 occurs twice.
 SET time_zone = '+00:00'
 CREATE TABLE a (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL) COMMENT 'shard by hash(id)'
 CREATE TABLE b (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
@@ -14,7 +14,7 @@ SELECT a.id, UNIX_TIMESTAMP(at) FROM a LEFT JOIN b ON b.id = a.n WHERE HOUR(at) 
 UPDATE a JOIN b ON b.id = a.n SET n = 0 WHERE HOUR(at) = 2 AND MINUTE(at) = 30
 DELETE FROM a WHERE HOUR(at) = 2 ORDER BY at LIMIT 5
 SELECT id, n, UNIX_TIMESTAMP(at) FROM a ORDER BY id
--- Shards count rows by their local time that the index of the copy leaves out.
+-- Shards match rows by local time that the temporary table's index excludes.
 SET time_zone = '+00:00'
 CREATE TABLE c (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL, KEY (at)) COMMENT 'shard by hash(id)'
 INSERT INTO c SELECT seq, 1 + seq % 12, '2026-10-24 23:15:00' + INTERVAL seq MINUTE FROM seq_1_to_299

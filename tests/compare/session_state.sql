@@ -1,6 +1,6 @@
--- Scripts, divided by blank lines: each runs in a session of its own, on Shardwright and on one plain MariaDB, in
--- a database that is empty before it. Everything that a client sees must agree. `again` ends the session and
--- begins another one.
+-- Scripts separated by blank lines. Each runs in its own session and an empty database, on Shardwright and on a
+-- single MariaDB server. Everything the client sees must match. `again` closes the session and
+-- opens a new one.
 
 SET sql_mode = 4
 SELECT @@sql_mode

@@ -1,4 +1,4 @@
--- What statements do beside their rows: to transactions, to rows that refer to them, and when they fail.
+-- Side effects of statements: on transactions, on referencing rows, and on failure.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 -- CHECKSUM TABLE sees the transaction, and does not end it.
@@ -7,7 +7,7 @@ UPDATE t SET v = 15
 CHECKSUM TABLE t
 ROLLBACK
 SELECT * FROM t ORDER BY id
--- Each kind of server knows one of these names.
+-- Each server flavor supports one of these names.
 SET @@tx_read_only = 1
 SET @@transaction_read_only = 1
 BEGIN
@@ -24,7 +24,7 @@ COMMIT
 SET TRANSACTION READ ONLY
 SET SESSION TRANSACTION READ WRITE
 INSERT INTO t VALUES (8, 8)
--- Rows that refer to those that go.
+-- Rows that reference deleted rows.
 CREATE TABLE tree (id INT NOT NULL PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES tree (id) ON DELETE SET NULL) COMMENT 'shard by reference'
 CREATE TABLE leaf (k INT NOT NULL PRIMARY KEY, tree_id INT, FOREIGN KEY (tree_id) REFERENCES tree (id) ON DELETE SET NULL) COMMENT 'shard by hash(k)'
 INSERT INTO tree VALUES (1, NULL), (2, 1), (3, 2), (4, NULL)
@@ -34,13 +34,13 @@ refused: DELETE FROM tree WHERE (SELECT COUNT(tree_id) FROM leaf WHERE leaf.k >=
 DELETE FROM tree WHERE EXISTS (SELECT 1 FROM leaf WHERE tree.id = leaf.tree_id AND leaf.k = 4)
 SELECT * FROM leaf ORDER BY k
 ALTER TABLE tree ADD n INT, ALGORITHM = COPY
--- Documents keep their types on the way through triggers.
+-- Documents keep their types when passed through triggers.
 CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)
 CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
 UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
 SELECT j, n, JSON_TYPE(JSON_EXTRACT(j, '$.d')) AS kind FROM docs WHERE id = 1
--- A change of structure that is refused has done nothing.
+-- A rejected schema change has no effect.
 CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL) COMMENT 'shard by hash(k)'
 refused: ALTER TABLE ids CHANGE id other INT NOT NULL AUTO_INCREMENT
 refused: ALTER TABLE ids MODIFY id BIGINT NOT NULL, AUTO_INCREMENT = 100
@@ -93,13 +93,13 @@ CREATE TABLE parted (id INT NOT NULL PRIMARY KEY, v INT) PARTITION BY RANGE (id)
 refused: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE t
 CREATE TABLE whole (id INT NOT NULL PRIMARY KEY, v INT)
 ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE whole
--- Whichever shard has the row that forbids it.
+-- The result is the same whichever shard holds the violating row.
 CREATE TABLE texts (k INT NOT NULL PRIMARY KEY, a INT, s VARCHAR(9), FULLTEXT (s)) COMMENT 'shard by hash(k)'
 INSERT INTO texts VALUES (1, NULL, 'a'), (3, 1, 'b')
 same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
 UPDATE texts SET a = IF(k = 1, 1, NULL)
 same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
 SELECT * FROM texts ORDER BY k
--- A copy needs a column that is visible.
+-- A temporary table needs at least one visible column.
 CREATE TABLE hidden (id INT NOT NULL DEFAULT 1 INVISIBLE PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 SELECT COUNT(*) FROM hidden JOIN t

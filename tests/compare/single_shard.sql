@@ -1,5 +1,5 @@
--- Each line runs on Shardwright and on one plain MariaDB; everything a client sees must agree.
--- Lines with "sorted:" read several shards, whose rows come in any order.
+-- Each line runs on Shardwright and on a single MariaDB server; everything the client sees must match.
+-- Lines with "sorted:" are cross-shard queries with undefined row order.
 CREATE TABLE h (id INT NOT NULL PRIMARY KEY, a INT, b VARCHAR(20), c DECIMAL(8,2), KEY (a)) COMMENT 'shard by hash(id)'
 CREATE TABLE d (id INT NOT NULL, n INT NOT NULL, x VARCHAR(10), PRIMARY KEY (id, n)) COMMENT 'shard by hash(id)'
 CREATE TABLE names (name VARCHAR(20) NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(name)'
@@ -201,7 +201,7 @@ DROP TEMPORARY TABLE tmp
 DROP TABLE s, ref
 SHOW TABLES
 
--- Names of functions as names of tables, and syntax that few write.
+-- Function names as table names, and uncommon syntax.
 CREATE TABLE `user` (id INT PRIMARY KEY, `count` INT) COMMENT 'shard by hash(id)'
 CREATE TABLE `uuid` (id INT PRIMARY KEY, `rand` INT) COMMENT 'shard by reference'
 INSERT INTO user (id, count) VALUES (1, 2), (2, 3), (3, 4)

@@ -1,4 +1,4 @@
--- Stored functions that use their arguments alone, beside rows of several shards.
+-- Stored functions that depend only on their arguments, in cross-shard queries.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, t_id INT, w INT) COMMENT 'shard by hash(id)'
 CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, x INT) COMMENT 'shard by reference'
@@ -32,7 +32,7 @@ INSERT INTO u SELECT 900 + g, g, squares(v) FROM t GROUP BY g
 SELECT * FROM t ORDER BY id
 SELECT * FROM u ORDER BY id
 SELECT * FROM ref ORDER BY id
--- Procedures without tables are there for functions, wherever these run.
+-- Procedures that use no tables can be called by functions on any shard.
 CREATE PROCEDURE doubled(IN x INT, OUT y INT, INOUT n INT) BEGIN SET y = x * 2, n = n + 1; END
 CREATE FUNCTION calls(x INT) RETURNS INT DETERMINISTIC BEGIN DECLARE y, n INT DEFAULT 1; CALL doubled(f(x), y, n); RETURN y + n; END
 SELECT calls(v) FROM t WHERE id = 1
@@ -44,7 +44,7 @@ SELECT SUM(v), SUM(calls(v)) FROM t
 DROP PROCEDURE doubled
 SELECT calls(v) FROM t WHERE id = 1
 SELECT calls(v) FROM t WHERE id = 4
--- Each execution goes by the definition of its time.
+-- Each execution uses the current definition.
 sorted: SELECT f(v) FROM t
 DROP FUNCTION f
 CREATE AGGREGATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC BEGIN DECLARE s INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR NOT FOUND RETURN s; LOOP FETCH GROUP NEXT ROW; SET s = s + x; END LOOP; END

@@ -1,4 +1,4 @@
--- Tables that are made from what one connection alone has.
+-- Tables created from objects that exist on only one connection.
 SET @i = 0
 CREATE TABLE counted AS SELECT @i := @i + 1 AS i FROM (SELECT 1 UNION SELECT 2) two
 SELECT @i, i FROM counted

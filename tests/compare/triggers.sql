@@ -1,4 +1,4 @@
--- Triggers that stay on their row's shard, and writes by way of copies beside them.
+-- Shard-local triggers, and staged writes on their tables.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, c INT, v VARCHAR(20), at DATETIME) COMMENT 'shard by hash(id)'
 CREATE TABLE log (of_id INT NOT NULL, n INT NOT NULL, what VARCHAR(40), PRIMARY KEY (of_id, n)) COMMENT 'shard by hash(of_id)'
 CREATE TABLE sums (id INT NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'

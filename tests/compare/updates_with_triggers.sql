@@ -1,4 +1,4 @@
--- UPDATE on copies of tables that have triggers.
+-- Staged UPDATE of tables with triggers.
 -- reads: cross-shard
 CREATE TABLE t (k INT NOT NULL, id INT NOT NULL, v INT NOT NULL, name VARCHAR(9), runs INT NOT NULL DEFAULT 0, at TIMESTAMP NULL, touched TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP, twice INT AS (v * 2) VIRTUAL, PRIMARY KEY (k, id), UNIQUE KEY (k, name)) COMMENT 'shard by hash(k)'
 CREATE TABLE log (k INT NOT NULL, n INT NOT NULL, what VARCHAR(80), PRIMARY KEY (k, n)) COMMENT 'shard by hash(k)'
@@ -13,19 +13,19 @@ CREATE TRIGGER fresh BEFORE INSERT ON t FOR EACH ROW SET NEW.runs = -1
 SET time_zone = '+05:00'
 SET timestamp = 1800000000
 UPDATE t SET v = v + 10 ORDER BY v LIMIT 3
--- rows that stay as they are run the triggers too, and keep their time
+-- Unchanged rows also fire the triggers, and keep their timestamp
 SET timestamp = 1800000100
 UPDATE t SET v = GREATEST(v, 8) ORDER BY v DESC LIMIT 6
 UPDATE t SET v = v ORDER BY k, id LIMIT 2
 UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
--- in the order of an expression
+-- ORDER BY an expression
 UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
--- once, however many partners a row has
+-- Each row is updated once, however many rows it joins with
 UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
 UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
 UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
 UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
--- other keys change in place
+-- Other keys are updated in place
 UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
 UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
 UPDATE t SET v = NULL ORDER BY k, id LIMIT 1
@@ -38,7 +38,7 @@ UPDATE t SET v = 77 ORDER BY k DESC, id LIMIT 3
 UPDATE t SET runs = 50, name = CONCAT(name, 'x') WHERE k IN (SELECT w FROM o)
 UPDATE t SET v = '12.6' ORDER BY k, id LIMIT 2
 UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
--- the first row that is refused ends it, and nothing stays
+-- The first rejected row aborts and rolls back the statement
 BEGIN
 UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
 UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
@@ -60,7 +60,7 @@ refused: UPDATE t SET v = 1 WHERE id IN (SELECT n FROM log)
 refused: UPDATE t SET v = 1 WHERE id IN (SELECT n FROM logged)
 SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
--- a single table, and one whose triggers are for other events
+-- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
 UPDATE s JOIN o ON o.id = s.id SET y = g
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'

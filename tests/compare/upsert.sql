@@ -1,4 +1,4 @@
--- ON DUPLICATE KEY UPDATE that gives the sharding key another value: the row moves.
+-- ON DUPLICATE KEY UPDATE that changes the sharding key, which moves the row.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT, n TINYINT NOT NULL DEFAULT 0) COMMENT 'shard by hash(id)'
 CREATE TABLE s (id INT NOT NULL PRIMARY KEY, a INT DEFAULT 5) COMMENT 'shard by hash(id)'
 INSERT INTO t (id, v) SELECT seq, seq FROM seq_1_to_8
@@ -10,12 +10,12 @@ SELECT LAST_INSERT_ID()
 INSERT INTO t SET id = 3, v = 9 ON DUPLICATE KEY UPDATE id = 3, v = VALUES(v)
 INSERT INTO t SET id = 3, v = 9 ON DUPLICATE KEY UPDATE id = 3, v = VALUES(v)
 SELECT * FROM t ORDER BY id
--- rows of the statement meet each other, and those that have moved
+-- Inserted rows conflict with each other and with moved rows
 INSERT INTO t (id, v) VALUES (5, 1), (5, 2), (25, 3), (-30, 4), (-30, 5), (6, 6) ON DUPLICATE KEY UPDATE id = id + 20, n = n + 1
 INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = id + 1
 INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = 61, n = 999
 SELECT * FROM t ORDER BY id
--- values that are stored otherwise than they are written
+-- Values that are converted when stored
 INSERT INTO t (id, v) VALUES (6.6, 1), ('8', 2), (1 + 0, 3) ON DUPLICATE KEY UPDATE id = id + 300
 INSERT INTO t (id, v) SELECT id, 0 FROM s ORDER BY id ON DUPLICATE KEY UPDATE t.id = s.a, v = DEFAULT(a)
 BEGIN
@@ -26,7 +26,7 @@ SELECT * FROM t ORDER BY id
 SELECT v FROM t WHERE id = 101
 SELECT v FROM t WHERE id = 307
 SELECT v FROM t WHERE id = 400
--- another unique key, and texts that a collation calls equal
+-- A second unique key, and strings that are equal under a collation
 CREATE TABLE u (k VARCHAR(9) NOT NULL, id INT NOT NULL, m INT, PRIMARY KEY (k, id), UNIQUE KEY (m, k)) COMMENT 'shard by hash(k)'
 INSERT INTO u VALUES ('a', 1, 1), ('a', 2, 2), ('b', 1, 1), ('é', 1, 1), ('7', 1, 1)
 INSERT INTO u VALUES ('A ', 9, 2), ('b', 9, 2) ON DUPLICATE KEY UPDATE k = CONCAT(k, 'x')

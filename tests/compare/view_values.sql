@@ -1,4 +1,4 @@
--- What a column of a view is beyond its type: copies lack it, so who needs it is refused.
+-- View column properties beyond the type: temporary tables lack them, so statements that need them are refused.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, d DECIMAL(10,2), x DOUBLE(8,2)) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT NOT NULL PRIMARY KEY, w DECIMAL(20,10)) COMMENT 'shard by hash(id)'
@@ -34,7 +34,7 @@ SELECT JSON_ARRAY(id, next_id) AS list FROM flags ORDER BY id
 refused: SELECT JSON_ARRAY(is_third) FROM flags
 refused: SELECT JSON_ARRAY(is_third) FROM shown_flags
 refused: SELECT letter + 0 FROM flags
--- Ids that are drawn later lie above one that an UPDATE has given.
+-- Ids generated later are greater than an id set by an UPDATE.
 CREATE TABLE counted (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO counted (v) VALUES (1), (2)
 UPDATE counted SET id = 50 WHERE v = 2

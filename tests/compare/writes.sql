@@ -1,4 +1,4 @@
--- Writes that need rows of several shards together; everything a client sees, and the rows after it, must agree with one plain server.
+-- Cross-shard writes; everything the client sees, and the resulting rows, must match a single server.
 -- reads: cross-shard
 CREATE TABLE a (id INT NOT NULL PRIMARY KEY, g INT, v VARCHAR(20), n INT, KEY (g)) COMMENT 'shard by hash(id)'
 CREATE TABLE b (id INT NOT NULL PRIMARY KEY, g INT, v VARCHAR(20) COLLATE utf8mb4_bin, at DATETIME(3)) COMMENT 'shard by hash(id)'
@@ -12,7 +12,7 @@ CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, 
 INSERT INTO a VALUES (1, 1, 'one', 10), (2, 1, 'two', 20), (3, 2, 'three', 30), (4, 2, 'four', NULL), (5, 3, NULL, 50), (6, NULL, 'six', 60), (7, 9, 'Seven', 70)
 INSERT INTO ref VALUES (1, 'x', 1), (2, 'y', 2), (3, 'z', NULL)
 INSERT INTO types VALUES (1, -5, 18446744073709551615, 123456789012345678901234567890.0123456789, 0.1, 1.1, b'101', '2026-01-01', '2026-01-01 10:00:00.123456', '2026-03-29 01:30:00.25', '-838:59:59', 2026, 'äb', x'00ff27', 'it''s\n\\', 'y', 'p,q', '{"a": [1, 2.50]}', POINT(1, 2), 'a', DEFAULT, DEFAULT), (2, NULL, 0, -0.5, -3.25e10, 1e300, b'0', '1000-01-01', '1000-01-01', NULL, '00:00:00.001', 1901, '', '', '', 'x', '', 'null', NULL, x'000000', DEFAULT, DEFAULT), (3, 127, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULT, DEFAULT)
--- what changes of structure warn of
+-- Warnings from schema changes
 CREATE TABLE warned (id INT, a INT, CONSTRAINT named_key PRIMARY KEY (id)) COMMENT 'shard by hash(id)'
 SHOW WARNINGS
 ALTER TABLE warned ADD KEY one (a), ADD KEY two (a)
@@ -85,7 +85,7 @@ INSERT INTO types (id, e) SELECT id + 40, 'no such' FROM types
 INSERT IGNORE INTO types (id, e, i) SELECT id + 40, 'no such', 1000 FROM types WHERE id < 3
 sorted: SHOW WARNINGS
 sorted: SELECT * FROM types
--- RETURNING of new rows
+-- RETURNING of inserted rows
 INSERT INTO a (id, g, v) VALUES (2003, 1, 'c'), (2001, 1, 'a'), (2002, 2, 'b'), (2004, 3, NULL) RETURNING id, UPPER(v) AS up, g + 1
 SELECT FOUND_ROWS(), ROW_COUNT()
 INSERT INTO a (id, g) VALUES (2005, 1) RETURNING *
@@ -110,7 +110,7 @@ SELECT LAST_INSERT_ID()
 INSERT INTO named (name) VALUES ('e') ON DUPLICATE KEY UPDATE n = n + 1 RETURNING name, n
 INSERT IGNORE INTO named (name) VALUES ('e') RETURNING name, n
 SELECT COUNT(*) FROM named WHERE id = LAST_INSERT_ID() AND name = 'e'
--- as object-relational mappers write it
+-- Statements as ORMs generate them
 INSERT INTO a (id, g) VALUES (2040, 1), (2041, 1) ON DUPLICATE KEY UPDATE id = VALUES(id), g = VALUES(g)
 INSERT INTO a (id, g) VALUES (2040, 7), (2042, 7) ON DUPLICATE KEY UPDATE id = VALUES(id), g = VALUES(g)
 INSERT INTO a (id, g) VALUES (2040, 8) ON DUPLICATE KEY UPDATE id = id
@@ -201,7 +201,7 @@ DELETE FROM ref WHERE id NOT IN (SELECT id FROM a) ORDER BY id LIMIT 2
 sorted: SELECT * FROM a
 sorted: SELECT * FROM b
 SELECT * FROM ref ORDER BY id
--- the sharding key
+-- Sharding key updates
 INSERT INTO u VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3), (4, 4, 4), (5, 5, 5)
 UPDATE u SET id = id + 100 WHERE id = 1
 UPDATE u SET id = id + 1 ORDER BY id DESC
@@ -226,7 +226,7 @@ UPDATE u SET v = 1000 ORDER BY id LIMIT 2
 SAVEPOINT one
 DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
 DELETE FROM u ORDER BY id LIMIT 3
--- one duplicate: which of several a server meets first depends on its plan
+-- Only one duplicate: with several, which is found first depends on the server's plan
 INSERT INTO u SELECT IF(id = 4995, id, id + 20000), 1, 1 FROM u
 sorted: SELECT * FROM u
 ROLLBACK TO one
@@ -243,7 +243,7 @@ INSERT INTO u SELECT id + 6000, 1, 1 FROM u
 COMMIT
 SET autocommit = 1
 sorted: SELECT * FROM u
--- triggers that see their own row alone
+-- Triggers that access only their own row
 CREATE TABLE trig (id INT NOT NULL PRIMARY KEY, v VARCHAR(40), n INT, changed INT NOT NULL DEFAULT 0, made DATETIME) COMMENT 'shard by hash(id)'
 CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = UPPER(COALESCE(NEW.v, 'none')), NEW.made = '2026-01-01'
 CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = 'x'
@@ -273,13 +273,13 @@ INSERT INTO trig (id, v, n) VALUES (8, 'eight', 8), (9, 'nine', 9)
 sorted: SELECT * FROM trig
 SELECT TRIGGER_NAME, EVENT_MANIPULATION, ACTION_TIMING, ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = 'trig' ORDER BY TRIGGER_NAME
 DROP TABLE trig
--- values for columns that a server computes
+-- Values for generated columns
 CREATE TABLE computed (id INT NOT NULL PRIMARY KEY, a INT, g INT AS (a * 2) PERSISTENT) COMMENT 'shard by hash(id)'
 INSERT INTO computed (id, a) VALUES (1, 1), (2, 2), (3, 3)
 UPDATE computed SET g = DEFAULT, a = 5 ORDER BY id LIMIT 1
 INSERT INTO computed (id, a) SELECT id + 20, a FROM computed
 sorted: SELECT * FROM computed
--- what a change of structure does to rows
+-- Effects of a schema change on rows
 SET sql_mode = ''
 CREATE TABLE cut (id INT NOT NULL PRIMARY KEY, v VARCHAR(10)) COMMENT 'shard by hash(id)'
 INSERT INTO cut VALUES (1, 'abcdef'), (2, 'abcdef'), (3, 'abcdef'), (4, 'abcdef'), (5, 'abcdef')
@@ -287,7 +287,7 @@ ALTER TABLE cut MODIFY v VARCHAR(3)
 SET sql_mode = DEFAULT
 sorted: SELECT * FROM cut
 DROP TABLE cut, computed
--- dates that were allowed once
+-- Dates that were valid when stored
 SET sql_mode = 'ALLOW_INVALID_DATES'
 CREATE TABLE odd (id INT NOT NULL PRIMARY KEY, dt DATE, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO odd VALUES (1, '2020-02-31', 1), (2, '2020-01-01', 1), (3, '2021-04-31', 1)
@@ -296,7 +296,7 @@ UPDATE odd SET v = 2 ORDER BY id LIMIT 2
 SELECT id, dt, v FROM odd ORDER BY id
 SELECT MAX(dt), COUNT(*) + 1 FROM odd
 DROP TABLE odd
--- keys of several columns, in other character sets: what only looks alike in bytes stays
+-- Composite keys in other character sets: rows that match only bytewise are unaffected
 CREATE TABLE lat (a VARCHAR(9) CHARACTER SET latin1, k INT, v INT, PRIMARY KEY (a, k)) COMMENT 'shard by hash(k)'
 INSERT INTO lat VALUES ('é', 1, 0), ('é', 2, 0), ('é', 3, 0), ('é', 4, 0), ('Ã©', 1, 1), ('Ã©', 2, 1), ('Ã©', 3, 1), ('Ã©', 4, 1), ('ö', 1, 2), ('x', 1, 3), ('y', 2, 3)
 DELETE FROM lat WHERE a = 'é' ORDER BY k LIMIT 2
@@ -309,7 +309,7 @@ CREATE TABLE bits (a BIT(9), k INT, PRIMARY KEY (a, k)) COMMENT 'shard by hash(k
 INSERT INTO bits VALUES (b'1', 1), (b'10', 1), (b'100000000', 2), (b'11', 3)
 DELETE FROM bits ORDER BY k, a LIMIT 2
 SELECT a + 0, k FROM bits ORDER BY k
--- names in double quotes
+-- Double-quoted identifiers
 CREATE TABLE aq (a INT NOT NULL PRIMARY KEY, b INT) COMMENT 'shard by hash(a)'
 INSERT INTO aq VALUES (1, 5), (2, 5), (3, 6), (4, 6)
 SET sql_mode = 'ANSI_QUOTES'
@@ -318,7 +318,7 @@ SELECT "a" FROM aq WHERE a IN (SELECT b - 3 FROM aq WHERE b = 5) ORDER BY "a"
 UPDATE aq SET "a" = "a" + 10 WHERE b = 5
 SELECT * FROM aq ORDER BY a
 SET sql_mode = DEFAULT
--- the next transaction is the one that begins
+-- Settings for the next transaction apply to the one that starts
 SET TRANSACTION READ ONLY
 UPDATE aq SET b = 1
 UPDATE aq SET b = 2
@@ -329,7 +329,7 @@ CREATE TABLE fromq (id INT PRIMARY KEY) SELECT a AS id FROM aq
 ROLLBACK
 SELECT * FROM fromq ORDER BY id
 SET autocommit = 1
--- MOD as an operator: each shard changes its own rows, which needs no primary key
+-- MOD as an operator: each shard updates its own rows, so no primary key is needed
 CREATE TABLE remainders (k INT, v INT) COMMENT 'shard by hash(k)'
 INSERT INTO remainders VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6), (7, 7), (8, 8)
 UPDATE remainders SET v = v MOD 3 + MOD(k, 2) WHERE k MOD (1 + 1) = 0

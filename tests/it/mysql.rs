@@ -178,7 +178,7 @@ async fn cross_shard_results_match_a_single_mysql_server() {
             crate::schema_change::views::THROUGH_VIEWS,
             150,
         ),
-        ("ctes", include_str!("../compare/changes_with.sql"), 50),
+        ("ctes", include_str!("../compare/cte_dml.sql"), 50),
         ("by_id", crate::locking::by_id::CORPUS, 100),
         ("own", include_str!("../compare/mysql.sql"), 50),
     ] {

@@ -16,12 +16,13 @@ fn err_packets_are_built_in_one_place() {
         let begin = s.tests_begin();
         let code = s.code.lines().take(begin);
         let count = code.filter(|l| l.contains("ErrPacket::new(")).count();
-        match ALLOWED_FILES.contains(&path.as_str()) {
-            true => allowed += count,
-            false => assert_eq!(
+        if ALLOWED_FILES.contains(&path.as_str()) {
+            allowed += count
+        } else {
+            assert_eq!(
                 count, 0,
                 "{path} builds an ERR packet; see protocol/errors/src/lib.rs"
-            ),
+            )
         }
     }
     assert_eq!(allowed, 1, "exactly one function builds ERR packets");

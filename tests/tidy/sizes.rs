@@ -29,9 +29,10 @@ fn files_lines_and_functions_stay_small() {
         let tests_begin = s.tests_begin();
         for f in functions(&s.code) {
             let lines = f.last - f.first + 1;
-            let max = match f.first < tests_begin {
-                true => FUNCTION_LINES_MAX,
-                false => TEST_FUNCTION_LINES_MAX,
+            let max = if f.first < tests_begin {
+                FUNCTION_LINES_MAX
+            } else {
+                TEST_FUNCTION_LINES_MAX
             };
             if lines > max {
                 large.push(format!("{shown}:{} {} has {lines} lines", f.first, f.name));

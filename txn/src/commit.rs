@@ -157,9 +157,10 @@ impl Commit {
 
     fn commit(&mut self) -> CommitStep {
         self.state = State::Committing;
-        match self.participants.is_empty() {
-            true => CommitStep::Done(CommitVerdict::Committed { late: Vec::new() }),
-            false => CommitStep::Commit(self.participants.iter().map(|b| b.shard).collect()),
+        if self.participants.is_empty() {
+            CommitStep::Done(CommitVerdict::Committed { late: Vec::new() })
+        } else {
+            CommitStep::Commit(self.participants.iter().map(|b| b.shard).collect())
         }
     }
 
@@ -272,17 +273,19 @@ mod tests {
             assert_eq!(step, CommitStep::CommitOnePhase(vec![WROTE, COORDINATOR]));
             let lost = commit.clone().next(&[(WROTE, lost()), (COORDINATOR, Done)]);
             let shard = WROTE;
-            let expected = match other {
-                true => CommitVerdict::Unknown { shard, why: why() },
-                false => CommitVerdict::Committed { late: vec![] },
+            let expected = if other {
+                CommitVerdict::Unknown { shard, why: why() }
+            } else {
+                CommitVerdict::Committed { late: vec![] }
             };
             assert_eq!(lost, CommitStep::Done(expected));
             let refused = commit
                 .clone()
                 .next(&[(WROTE, Done), (COORDINATOR, Refused(why()))]);
-            let expected = match coordinator {
-                true => CommitVerdict::RolledBack(why()),
-                false => CommitVerdict::Committed { late: vec![] },
+            let expected = if coordinator {
+                CommitVerdict::RolledBack(why())
+            } else {
+                CommitVerdict::Committed { late: vec![] }
             };
             assert_eq!(refused, CommitStep::Done(expected));
         }

@@ -94,9 +94,10 @@ impl TrackedMoves {
     /// Returns the shards between which a row may be moving unannounced. That takes at least two.
     fn unverified_shards(&self, shards: &[ShardId]) -> Vec<ShardId> {
         let rest = shards.iter().filter(|s| !self.unmarked.contains(s));
-        match rest.clone().count() < 2 || rest.clone().all(|s| self.scanned.contains(s)) {
-            true => Vec::new(),
-            false => rest.copied().collect(),
+        if rest.clone().count() < 2 || rest.clone().all(|s| self.scanned.contains(s)) {
+            Vec::new()
+        } else {
+            rest.copied().collect()
         }
     }
 
@@ -202,9 +203,10 @@ impl KeyMoves {
             OpenMove::Found { shard, .. } => shards.contains(shard),
         };
         let open: Vec<_> = tracked.open.iter().filter(matters).cloned().collect();
-        match open.is_empty() {
-            true => MoveStatus::Quiet(now),
-            false => MoveStatus::Open(open),
+        if open.is_empty() {
+            MoveStatus::Quiet(now)
+        } else {
+            MoveStatus::Open(open)
         }
     }
 

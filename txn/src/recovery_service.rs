@@ -133,19 +133,22 @@ impl RecoveryService {
         let (mut last_purge, mut rescan) = (Instant::now(), false);
         loop {
             let wakeup = self.state.wakeup.notified();
-            let interval = match self.state.has_expedited() {
-                true => EXPEDITED_SCAN_INTERVAL,
-                false if rescan => SUSPECT_AFTER,
-                false => Duration::MAX,
+            let interval = if self.state.has_expedited() {
+                EXPEDITED_SCAN_INTERVAL
+            } else if rescan {
+                SUSPECT_AFTER
+            } else {
+                Duration::MAX
             };
             let interval = interval.min(self.config.recovery_interval());
             let _ = tokio::time::timeout(interval, wakeup).await;
             let catalog = self.meta.watch().borrow().clone();
             let should_purge =
                 last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
-            let mut clocks = match should_purge {
-                true => self.clocks(&catalog, &mut conns).await,
-                false => None,
+            let mut clocks = if should_purge {
+                self.clocks(&catalog, &mut conns).await
+            } else {
+                None
             };
             if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
                 (clocks, last_purge) = (None, Instant::now());
@@ -290,9 +293,10 @@ impl RecoveryService {
         // An unresponsive shard costs one timeout per pass, not one per branch.
         let mut stuck = BTreeSet::new();
         for (gid, branches) in due {
-            let coordinator = match stuck.contains(&gid.coordinator()) {
-                true => None,
-                false => self.conn(catalog, conns, gid.coordinator()).await,
+            let coordinator = if stuck.contains(&gid.coordinator()) {
+                None
+            } else {
+                self.conn(catalog, conns, gid.coordinator()).await
             };
             let decision = match coordinator {
                 Some(conn) => force_decision(conn, gid).await.map_err(|error| {
@@ -492,9 +496,10 @@ pub async fn force_decision(
 ) -> Result<Decision, ShardError> {
     check_term(coordinator, gid)?;
     Ok(
-        match coordinator.abort_unless_committed(&gid.to_string()).await? {
-            true => Decision::Committed,
-            false => Decision::Aborted,
+        if coordinator.abort_unless_committed(&gid.to_string()).await? {
+            Decision::Committed
+        } else {
+            Decision::Aborted
         },
     )
 }

@@ -64,9 +64,10 @@ async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Re
         let events = outbox.take(events, firing, is_sender, is_silenced);
         supervisor::succeeded();
         for receiver in receivers {
-            match is_sender {
-                true => receiver.notify(&events),
-                false => receiver.clear_queue(),
+            if is_sender {
+                receiver.notify(&events)
+            } else {
+                receiver.clear_queue()
             }
         }
     }

@@ -40,9 +40,10 @@ fn reshard_step(job: u64, step: ReshardStep) -> Change {
 }
 
 fn put_server((name, host, port): (String, String, u16), is_external: bool) -> Change {
-    Change::Catalog(match is_external {
-        true => Command::PutExternalServer { name, host, port },
-        false => Command::PutShard { name, host, port },
+    Change::Catalog(if is_external {
+        Command::PutExternalServer { name, host, port }
+    } else {
+        Command::PutShard { name, host, port }
     })
 }
 
@@ -167,9 +168,10 @@ impl Controller {
                     let claimed = self.tasks.claim(&name, &host, port).await;
                     claimed.map_err(invalid)?;
                 }
-                let done = match dry_run {
-                    true => self.simulate(who, change, expected_epoch).await,
-                    false => self.submit_change(who, change, expected_epoch).await,
+                let done = if dry_run {
+                    self.simulate(who, change, expected_epoch).await
+                } else {
+                    self.submit_change(who, change, expected_epoch).await
                 };
                 (done?, notes)
             }
@@ -208,6 +210,7 @@ impl Controller {
         command: AdminCommand,
         (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+        let catalog = self.cluster.catalog();
         match command {
             AdminCommand::ImportTable {
                 database,
@@ -253,12 +256,7 @@ impl Controller {
             AdminCommand::Reshard {
                 operation: ReshardOperation::Remove { shard: name },
                 ..
-            } if self
-                .cluster
-                .catalog()
-                .external_server_named(&name)
-                .is_some() =>
-            {
+            } if catalog.external_server_named(&name).is_some() => {
                 self.remove_external_server(who, name, (dry_run, expected_epoch))
                     .await
             }
@@ -290,9 +288,10 @@ impl Controller {
             tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
         let notes = notes.collect();
         let change = Change::Catalog(Command::RemoveExternalServer { name });
-        let answer = match dry_run {
-            true => self.simulate(who, change, expected_epoch).await,
-            false => self.submit_change(who, change, expected_epoch).await,
+        let answer = if dry_run {
+            self.simulate(who, change, expected_epoch).await
+        } else {
+            self.submit_change(who, change, expected_epoch).await
         };
         Ok((answer?, notes))
     }
@@ -347,11 +346,12 @@ impl Controller {
         let catalog = self.cluster.catalog();
         let known = catalog.reshards.get(&JobId(job));
         let is_cutover = matches!(goal, Goal::CutOver | Goal::RolledBack);
-        match is_cutover && known.is_some_and(|r| r.spec.limits.paused) {
-            true => Err(invalid(format!(
+        if is_cutover && known.is_some_and(|r| r.spec.limits.paused) {
+            Err(invalid(format!(
                 "resharding job {job} is paused: run `shardctl reshard resume {job}` first"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -566,9 +566,12 @@ impl Controller {
         }
         let noted = found.iter().filter(|f| f.severity > Severity::Ok);
         Ok(noted
-            .map(|f| match f.advice.is_empty() {
-                true => format!("{}: {}", f.subject, f.text),
-                false => format!("{}: {}; {}", f.subject, f.text, f.advice),
+            .map(|f| {
+                if f.advice.is_empty() {
+                    format!("{}: {}", f.subject, f.text)
+                } else {
+                    format!("{}: {}; {}", f.subject, f.text, f.advice)
+                }
             })
             .collect())
     }

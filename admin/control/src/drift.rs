@@ -137,20 +137,14 @@ fn differences(
             unequal.push(critical(catalog, table, *id, text, UNEQUAL));
         }
     }
-    let advice = match unequal.is_empty() {
-        true => CHANGED,
-        false => UNEQUAL,
-    };
+    let advice = if unequal.is_empty() { CHANGED } else { UNEQUAL };
     let mut out = Vec::new();
     for (id, actual) in found {
         if let Some(text) = against_catalog(table, actual) {
             out.push(critical(catalog, table, *id, text, advice));
         }
     }
-    match out.is_empty() {
-        true => unequal,
-        false => out,
-    }
+    if out.is_empty() { unequal } else { out }
 }
 
 fn against_catalog(table: &Table, actual: &TableDefinition) -> Option<String> {

@@ -86,9 +86,10 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     }
     // Shards differ briefly during a schema change.
     let is_changing = !catalog.jobs.is_empty() || cluster.catalog().epoch != catalog.epoch;
-    let drifted = match is_changing {
-        true => Vec::new(),
-        false => drift::compare(&drift::stable_tables(&catalog, &catalog), &tables),
+    let drifted = if is_changing {
+        Vec::new()
+    } else {
+        drift::compare(&drift::stable_tables(&catalog, &catalog), &tables)
     };
     if is_changing {
         let text = "a schema change is in progress: tables were not compared";

@@ -96,8 +96,18 @@ pub(crate) async fn start(
     if !obstacles.is_empty() {
         return Err(refused(Vec::from_iter(obstacles).join("; ")));
     }
+    submit_jobs(cluster, &request, (&catalog, jobs), notes).await
+}
+
+/// Starts the jobs unless this is a dry run, and adds their ids to `notes`.
+async fn submit_jobs(
+    cluster: &Cluster,
+    request: &ReshardParams,
+    (catalog, jobs): (&Catalog, Vec<catalog::NewReshard>),
+    mut notes: Vec<String>,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
     // All or nothing: a later job may be rejected because it overlaps an earlier one.
-    let mut combined = Catalog::clone(&catalog);
+    let mut combined = catalog.clone();
     for job in &jobs {
         combined = combined.apply(&Command::StartReshard(job.clone()))?;
     }
@@ -149,13 +159,14 @@ fn check_versions(state: &State) -> Result<(), MetaError> {
 /// Refuses to start if clients have a database with the name reserved for resharding. They could read and
 /// drop all shadow tables in it.
 fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
-    match catalog.databases.contains_key(rebalance::MOVE_DATABASE) {
-        false => Ok(()),
-        true => Err(refused(format!(
+    if catalog.databases.contains_key(rebalance::MOVE_DATABASE) {
+        Err(refused(format!(
             "a user database is named {}, which is reserved for resharding: finish all resharding jobs and \
              close their rollback windows, move the tables out of the database, and drop it",
             rebalance::MOVE_DATABASE
-        ))),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -405,9 +416,10 @@ fn plan_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<TableM
         }
         (now, then) => now == then,
     };
-    Ok(match is_unchanged {
-        true => Vec::new(),
-        false => vec![TableMove::new(table, after, auto_increment)],
+    Ok(if is_unchanged {
+        Vec::new()
+    } else {
+        vec![TableMove::new(table, after, auto_increment)]
     })
 }
 

@@ -77,16 +77,15 @@ impl ShardConfig {
     /// Returns the most privileged login for the shard: the management account if configured, otherwise
     /// `user`. Fails if the password file or the CA file is unusable.
     pub fn privileged_login(&self, timeouts: Timeouts) -> Result<Login, CredentialsError> {
-        let (user, password) = match self.manager_user.is_empty() {
-            true => (
+        let (user, password) = if self.manager_user.is_empty() {
+            (
                 &self.user,
                 read_password(&self.password, self.password_file.as_deref())?,
-            ),
-            false => {
-                let file = self.manager_password_file.as_deref();
-                let password = read_password(&self.manager_password, file)?;
-                (&self.manager_user, password)
-            }
+            )
+        } else {
+            let file = self.manager_password_file.as_deref();
+            let password = read_password(&self.manager_password, file)?;
+            (&self.manager_user, password)
         };
         let tls = self.tls_ca.as_deref().map(tls::client_config).transpose()?;
         Ok(Login {

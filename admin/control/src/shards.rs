@@ -77,12 +77,13 @@ fn handle(
     let (name, (host, port)) = (&*shard.name, shard.primary().address());
     privileged.term = PrimaryTerm::new(shard.term);
     (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
-    let (login, manager) = match account.manager_user.is_empty() {
-        true => (privileged, None),
-        false => (
+    let (login, manager) = if account.manager_user.is_empty() {
+        (privileged, None)
+    } else {
+        (
             own.login(&privileged).map_err(OpenShardsError::Setup)?,
             Some(privileged),
-        ),
+        )
     };
     Ok(ShardHandle {
         login,

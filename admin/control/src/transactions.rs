@@ -81,9 +81,10 @@ pub(crate) async fn resolve(
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
     let (gid, catalog) = (gid(&request.transaction)?, cluster.catalog());
     let mut servers = ShardConnections::new(&cluster.shards, &catalog);
-    let decision = match request.keep {
-        true => Decision::Committed,
-        false => Decision::Aborted,
+    let decision = if request.keep {
+        Decision::Committed
+    } else {
+        Decision::Aborted
     };
     let resolution = validate(&mut servers, gid, decision)
         .await

@@ -39,10 +39,11 @@ fn to_cli_error(e: HttpError, has_tls: bool) -> CliError {
              --endpoint is correct"
         ),
         HttpError::NoResponse { at, why } => {
-            let tls = match has_tls {
-                true => "",
-                false => ". If the port uses TLS, pass --tls-ca",
-            };
+            let tls = if has_tls {
+""
+} else {
+". If the port uses TLS, pass --tls-ca"
+};
             format!("no response from {at} ({why}); the request may have been executed{tls}")
         }
         HttpError::Refused(MetaError::Unauthorized) => {
@@ -63,11 +64,12 @@ fn is_loopback(at: &str) -> bool {
 /// Extracts `host:port` from an endpoint, which may also be a URL.
 fn address(endpoint: &str, has_tls: bool) -> Result<&str, String> {
     if let Some(at) = endpoint.strip_prefix("https://") {
-        return match has_tls {
-            true => Ok(at.trim_end_matches('/')),
-            false => Err(format!(
+        return if has_tls {
+            Ok(at.trim_end_matches('/'))
+        } else {
+            Err(format!(
                 "{endpoint} requires --tls-ca with the CA that signed its certificate"
-            )),
+            ))
         };
     }
     let at = endpoint.strip_prefix("http://").unwrap_or(endpoint);

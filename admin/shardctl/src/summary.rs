@@ -42,9 +42,10 @@ impl Summary {
     /// Returns the sentence to print, such as `Added shard s3 (10.0.0.7:3306).`
     pub(crate) fn message(&self, dry_run: bool) -> String {
         let (past, infinitive) = self.verb;
-        match dry_run {
-            true => format!("Dry run: would {infinitive} {}.", self.object),
-            false => format!("{past} {}.", self.object),
+        if dry_run {
+            format!("Dry run: would {infinitive} {}.", self.object)
+        } else {
+            format!("{past} {}.", self.object)
         }
     }
 }
@@ -59,10 +60,13 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             external,
             ..
         } => (ADD, format!("{} {name} ({host}:{port})", kind(*external))),
-        C::DisableShard { name, disabled } => match disabled {
-            true => (("Disabled", "disable"), format!("shard {name}")),
-            false => (("Enabled", "enable"), format!("shard {name}")),
-        },
+        C::DisableShard { name, disabled } => {
+            if *disabled {
+                (("Disabled", "disable"), format!("shard {name}"))
+            } else {
+                (("Enabled", "enable"), format!("shard {name}"))
+            }
+        }
         C::PutRule {
             database, table, ..
         } => (CREATE, format!("the sharding rule for {database}.{table}")),
@@ -114,17 +118,19 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
 }
 
 fn kind(is_external: bool) -> &'static str {
-    match is_external {
-        true => "external server",
-        false => "shard",
+    if is_external {
+        "external server"
+    } else {
+        "shard"
     }
 }
 
 fn describe_drain(incarnation: u64, draining: bool) -> (Verb, String) {
     let object = format!("draining proxy incarnation {incarnation}");
-    match draining {
-        true => (("Started", "start"), object),
-        false => (("Stopped", "stop"), object),
+    if draining {
+        (("Started", "start"), object)
+    } else {
+        (("Stopped", "stop"), object)
     }
 }
 

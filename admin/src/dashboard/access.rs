@@ -130,9 +130,10 @@ pub(super) async fn check(
             None => {
                 let is_page =
                     request.method() == Method::GET && !request.uri().path().starts_with("/live/");
-                return match is_page {
-                    true => Redirect::to("/login").into_response(),
-                    false => StatusCode::UNAUTHORIZED.into_response(),
+                return if is_page {
+                    Redirect::to("/login").into_response()
+                } else {
+                    StatusCode::UNAUTHORIZED.into_response()
                 };
             }
         },

@@ -144,14 +144,14 @@ fn cross_shard_hint(
         Some(format!("{} by {}", found.name, key.join(", ")))
     });
     let keys: Vec<_> = keys.collect();
-    let advice = match keys.is_empty() {
-        true => "Filter by a constant sharding key to route the statement to a single shard."
-            .to_string(),
-        false => format!(
+    let advice = if keys.is_empty() {
+        "Filter by a constant sharding key to route the statement to a single shard.".to_string()
+    } else {
+        format!(
             "The WHERE clause has no value for the sharding key ({}). Add one to route the statement to a \
              single shard. If most statements cannot, consider a different sharding key.",
             keys.join("; ")
-        ),
+        )
     };
     hint(finding, advice)
 }

@@ -111,9 +111,10 @@ fn nodes(view: &ClusterView) -> Vec<NodeRow> {
     let row = |m: &MemberView| NodeRow {
         id: m.id,
         address: m.address.clone(),
-        role: match view.leader == Some(m.id) {
-            true => "leader".to_string(),
-            false => format!("{:?}", m.role).to_lowercase(),
+        role: if view.leader == Some(m.id) {
+            "leader".to_string()
+        } else {
+            format!("{:?}", m.role).to_lowercase()
         },
         log: m.log_index.map_or("unknown".to_string(), |n| n.to_string()),
     };

@@ -24,9 +24,10 @@ impl DayWindow {
     /// Returns true if the window contains `at_ms`, a Unix time in milliseconds.
     pub fn contains(&self, at_ms: u64) -> bool {
         let minute = (at_ms / 60_000 % u64::from(MINUTES_OF_DAY)) as u16;
-        match self.from_min < self.to_min {
-            true => (self.from_min..self.to_min).contains(&minute),
-            false => minute >= self.from_min || minute < self.to_min,
+        if self.from_min < self.to_min {
+            (self.from_min..self.to_min).contains(&minute)
+        } else {
+            minute >= self.from_min || minute < self.to_min
         }
     }
 
@@ -42,14 +43,15 @@ fn format_time(minute: u16) -> String {
 
 impl fmt::Display for DayWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.is_always() {
-            true => f.write_str("always"),
-            false => write!(
+        if self.is_always() {
+            f.write_str("always")
+        } else {
+            write!(
                 f,
                 "{}-{}",
                 format_time(self.from_min),
                 format_time(self.to_min)
-            ),
+            )
         }
     }
 }

@@ -25,10 +25,7 @@ pub struct Translation {
 impl Translation {
     /// Returns the definition after the cutover if `after` is true, else the one before it.
     pub fn definition(&self, after: bool) -> &Arc<TableDefinition> {
-        match after {
-            true => &self.after,
-            false => &self.before,
-        }
+        if after { &self.after } else { &self.before }
     }
 }
 
@@ -124,9 +121,10 @@ mod tests {
 
     fn put(name: &str, is_external: bool) -> Command {
         let (name, host, port) = (name.to_string(), "h".to_string(), 1);
-        match is_external {
-            true => Command::PutExternalServer { name, host, port },
-            false => Command::PutShard { name, host, port },
+        if is_external {
+            Command::PutExternalServer { name, host, port }
+        } else {
+            Command::PutShard { name, host, port }
         }
     }
 

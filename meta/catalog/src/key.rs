@@ -236,16 +236,15 @@ impl KeyType {
         // The weights cover the untruncated string, and excess trailing spaces matter under NO PAD
         // collations.
         let is_truncated = !rule.pad_space && text.chars().count() > *chars as usize;
-        match usage == KeyUsage::Store && (is_truncated || exceeds_length(text, *chars)) {
-            true => Err(TOO_LONG),
-            false => {
-                // `canonical` follows the collation, which may keep trailing spaces that the column drops.
-                let end = canonical
-                    .iter()
-                    .rposition(|b| *b != b' ' || !rule.pad_space);
-                let trimmed = canonical.get(..end.map_or(0, |i| i + 1));
-                Ok(KeyValue::Bytes(trimmed.unwrap_or_default().to_vec()))
-            }
+        if usage == KeyUsage::Store && (is_truncated || exceeds_length(text, *chars)) {
+            Err(TOO_LONG)
+        } else {
+            // `canonical` follows the collation, which may keep trailing spaces that the column drops.
+            let end = canonical
+                .iter()
+                .rposition(|b| *b != b' ' || !rule.pad_space);
+            let trimmed = canonical.get(..end.map_or(0, |i| i + 1));
+            Ok(KeyValue::Bytes(trimmed.unwrap_or_default().to_vec()))
         }
     }
 

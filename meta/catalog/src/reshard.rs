@@ -6,6 +6,7 @@
 //! only for display.
 
 mod shard_removal;
+mod transitions;
 
 pub use shard_removal::{claims_on, named_locks};
 
@@ -380,90 +381,20 @@ impl Catalog {
         let known = known
             .ok_or_else(|| Rejected::Invalid(format!("table {} does not exist", moved.name)))?;
         let mut record = TableRecord::from(&**known);
-        record.placement = match after {
-            true => moved.after.clone(),
-            false => moved.before.clone(),
+        record.placement = if after {
+            moved.after.clone()
+        } else {
+            moved.before.clone()
         };
-        record.auto_increment = match after {
-            true => moved.auto_increment.clone(),
-            false => moved.auto_increment_before.clone(),
+        record.auto_increment = if after {
+            moved.auto_increment.clone()
+        } else {
+            moved.auto_increment_before.clone()
         };
         if let Some(translation) = &moved.translation {
             record.definition = translation.definition(after).clone();
         }
         self.put_record(record)
-    }
-
-    pub(crate) fn step_reshard(
-        &mut self,
-        id: JobId,
-        driver: u64,
-        step: &ReshardStep,
-    ) -> Result<(), Rejected> {
-        let missing = || Rejected::Missing(format!("resharding job {}", id.0));
-        let known = self.reshards.get(&id).ok_or_else(missing)?.clone();
-        let mut next = Reshard::clone(&known);
-        let is_admin_command = matches!(step, ReshardStep::SetGoal(_) | ReshardStep::SetLimits(_));
-        if let ReshardStep::TakeOver { by, instead_of } = step {
-            if known.driver != *instead_of {
-                return Err(not_the_driver(id, known.driver));
-            }
-            next.driver = *by;
-        } else if !is_admin_command && known.driver != driver {
-            return Err(not_the_driver(id, known.driver));
-        }
-        use ReshardPhase::*;
-        check_cutover_wanted(id, &known, step)?;
-        next.phase = match (step, known.phase) {
-            (ReshardStep::TakeOver { .. } | ReshardStep::SetLimits(_), phase) => phase,
-            (ReshardStep::SetGoal(goal), phase) => {
-                check_goal(*goal, phase)?;
-                next.spec.goal = *goal;
-                phase
-            }
-            (ReshardStep::StartBuffering, Copying) => Buffering,
-            (ReshardStep::StartBuffering, CutOver(at)) => RollbackBuffering(at),
-            (ReshardStep::StopBuffering, Buffering) => Copying,
-            (ReshardStep::StopBuffering, RollbackBuffering(at)) => CutOver(at),
-            (ReshardStep::Cutover { .. }, Buffering) if known.spec.changes_shards() => {
-                Cleanup(true)
-            }
-            (ReshardStep::Cutover { at_ms }, Buffering) => CutOver(*at_ms),
-            (ReshardStep::Cutover { .. }, RollbackBuffering(_)) => Copying,
-            (ReshardStep::StartCleanup, Copying | Cleanup(false)) => Cleanup(false),
-            (ReshardStep::StartCleanup, CutOver(_) | Cleanup(true)) => Cleanup(true),
-            (ReshardStep::Remove, Cleanup(_)) => {
-                self.reshards.remove(&id);
-                // Shards are still joining only if the job was cancelled.
-                self.joining.retain(|id, _| !known.spec.joins.contains(id));
-                return Ok(());
-            }
-            (step, phase) => {
-                let why = format!(
-                    "resharding job {}: step {step:?} is not allowed in phase {phase:?}",
-                    id.0
-                );
-                return Err(Rejected::Invalid(why));
-            }
-        };
-        if let ReshardStep::SetLimits(limits) = step {
-            next.spec.limits = limits.clone();
-        }
-        if matches!(step, ReshardStep::Cutover { .. }) && known.spec.changes_shards() {
-            for id in &known.spec.joins {
-                let joined = self.joining.remove(id);
-                self.shards.extend(joined.map(|s| (*id, s)));
-            }
-            known.spec.leaves.iter().for_each(|s| self.remove_shard(*s));
-        } else if matches!(step, ReshardStep::Cutover { .. }) {
-            self.apply_cutover(&known.spec.tables, known.phase == Buffering)?;
-            if known.phase != Buffering {
-                // After a rollback, the job must not cut over again.
-                next.spec.goal = Goal::Finished;
-            }
-        }
-        self.reshards.insert(id, Arc::new(next));
-        Ok(())
     }
 
     /// Fails if a running resharding job prevents adding a shard.
@@ -526,23 +457,6 @@ impl Catalog {
         })?;
         Ok(true)
     }
-
-    fn apply_cutover(&mut self, tables: &[TableMove], after: bool) -> Result<(), Rejected> {
-        for moved in tables {
-            if moved.before == moved.after {
-                continue;
-            }
-            self.place(moved, after)?;
-            if let Some(table) = self.tables.get(&moved.name) {
-                let (id, epoch) = (table.id, self.epoch);
-                Arc::make_mut(&mut self.moved).insert(id, epoch);
-            }
-        }
-        self.drop_empty_groups();
-        let table_ids: std::collections::BTreeSet<_> = self.tables.values().map(|t| t.id).collect();
-        Arc::make_mut(&mut self.moved).retain(|id, _| table_ids.contains(id));
-        Ok(())
-    }
 }
 
 /// Returns the reason why a reference table cannot be copied to a new shard, if there is one.
@@ -561,39 +475,6 @@ fn join_obstacle(table: &Table) -> Option<String> {
     Some(format!(
         "the reference table {name} {what}, so it cannot be copied to a new shard yet"
     ))
-}
-
-fn not_the_driver(id: JobId, driver: u64) -> Rejected {
-    Rejected::Invalid(format!(
-        "resharding job {} is run by incarnation {driver}",
-        id.0
-    ))
-}
-
-/// Rejects a cutover or rollback if the job's goal changed while statements were buffered.
-fn check_cutover_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Result<(), Rejected> {
-    let wanted = match known.phase {
-        ReshardPhase::RollbackBuffering(_) => Goal::RolledBack,
-        _ => Goal::CutOver,
-    };
-    match step {
-        ReshardStep::Cutover { .. } if known.spec.goal != wanted => Err(Rejected::Invalid(
-            format!("resharding job {} is no longer set to cut over", id.0),
-        )),
-        _ => Ok(()),
-    }
-}
-
-fn check_goal(goal: Goal, phase: ReshardPhase) -> Result<(), Rejected> {
-    let why = match (goal, phase) {
-        (_, ReshardPhase::Cleanup(_)) => "the job is already finishing",
-        (Goal::Ready | Goal::CutOver, phase) if phase.is_cut_over() => {
-            "the job has already cut over"
-        }
-        (Goal::RolledBack, phase) if !phase.is_cut_over() => "the job has not cut over yet",
-        _ => return Ok(()),
-    };
-    Err(Rejected::Invalid(why.to_string()))
 }
 
 #[cfg(test)]

@@ -355,10 +355,13 @@ impl Change {
             Change::Drain {
                 incarnation,
                 draining,
-            } => match draining {
-                true => format!("started draining incarnation {incarnation}"),
-                false => format!("stopped draining incarnation {incarnation}"),
-            },
+            } => {
+                if *draining {
+                    format!("started draining incarnation {incarnation}")
+                } else {
+                    format!("stopped draining incarnation {incarnation}")
+                }
+            }
             Change::Fence(f) if f.has_ended => {
                 format!("incarnation {} shut down: {}", f.incarnation, f.why)
             }

@@ -88,9 +88,10 @@ impl TrafficRule {
             (None, Some(n)) => format!("at most {n} QPS"),
             (Some(n), Some(m)) => format!("at most {n} concurrent and {m} QPS"),
         };
-        match self.only_count {
-            true => format!("only counted (would be: {limit})"),
-            false => limit,
+        if self.only_count {
+            format!("only counted (would be: {limit})")
+        } else {
+            limit
         }
     }
 }

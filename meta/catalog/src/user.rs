@@ -140,9 +140,10 @@ impl PrivilegeSet {
 
     /// Returns the set with implied privileges made explicit: `admin` implies all others.
     pub fn expanded(self) -> Self {
-        match self.allow(Privilege::Admin) {
-            true => Self::of(&Privilege::ALL),
-            false => self,
+        if self.allow(Privilege::Admin) {
+            Self::of(&Privilege::ALL)
+        } else {
+            self
         }
     }
 

@@ -162,9 +162,10 @@ impl Http {
     ) -> Result<R, HttpError> {
         let to_error = |e: reqwest::Error| {
             let (at, why) = (at.to_string(), cause(&e));
-            match e.is_connect() {
-                true => HttpError::NotSent { at, why },
-                false => HttpError::NoResponse { at, why },
+            if e.is_connect() {
+                HttpError::NotSent { at, why }
+            } else {
+                HttpError::NoResponse { at, why }
             }
         };
         let mut request = request.timeout(timeout).bearer_auth(&self.token);

@@ -116,9 +116,12 @@ impl Outgoing {
         // TLS requires a server name, which is ignored here.
         let name = ServerName::IpAddress(Ipv4Addr::LOCALHOST.into());
         let handshake = TlsConnector::from(config).connect(name, tcp).await;
-        handshake.map_err(|e| match is_certificate_mismatch(&e) {
-            true => PeerError::WrongCertificate(at.clone()),
-            false => unreachable(e.to_string()),
+        handshake.map_err(|e| {
+            if is_certificate_mismatch(&e) {
+                PeerError::WrongCertificate(at.clone())
+            } else {
+                unreachable(e.to_string())
+            }
         })
     }
 

@@ -242,9 +242,10 @@ impl Inner {
     }
 
     async fn call_one<A: Rpc>(&self, proxy: ProxyView, rpc: A) -> PeerOutcome<A::Reply> {
-        let result = match proxy.incarnation == self.me.registered().incarnation {
-            true => self.call_local(rpc).await,
-            false => self.call_remote(&proxy, rpc).await,
+        let result = if proxy.incarnation == self.me.registered().incarnation {
+            self.call_local(rpc).await
+        } else {
+            self.call_remote(&proxy, rpc).await
         };
         PeerOutcome { proxy, result }
     }

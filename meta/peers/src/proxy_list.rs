@@ -176,9 +176,10 @@ mod tests {
             let is_down = is_down.load(Ordering::SeqCst);
             Box::pin(async move {
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                match is_down {
-                    true => Err(MetaError::Unavailable("down".into())),
-                    false => Ok(vec![proxy(n)]),
+                if is_down {
+                    Err(MetaError::Unavailable("down".into()))
+                } else {
+                    Ok(vec![proxy(n)])
                 }
             })
         });

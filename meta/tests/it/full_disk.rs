@@ -18,9 +18,10 @@ struct FullDisk {
 
 impl FullDisk {
     fn write(&self) -> DiskResult<()> {
-        match self.full.load(Ordering::SeqCst) {
-            true => Err(DiskError::new(Path::new("disk"), "No space left on device")),
-            false => Ok(()),
+        if self.full.load(Ordering::SeqCst) {
+            Err(DiskError::new(Path::new("disk"), "No space left on device"))
+        } else {
+            Ok(())
         }
     }
 }

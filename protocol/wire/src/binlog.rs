@@ -215,9 +215,10 @@ fn rows(kind: u8, mut r: Reader<'_>) -> Result<Rows<'_>, Malformed> {
         r.bytes(usize::from(extra).saturating_sub(2), "extra")?;
     }
     let columns = r.lenenc("column count")? as usize;
-    let first = match kind::ROWS_2.contains(&kind) {
-        true => *kind::ROWS_2.start(),
-        false => *kind::ROWS_1.start(),
+    let first = if kind::ROWS_2.contains(&kind) {
+        *kind::ROWS_2.start()
+    } else {
+        *kind::ROWS_1.start()
     };
     let change = match kind - first {
         0 => RowChange::Insert,
@@ -270,9 +271,10 @@ impl Rows<'_> {
                 let present = (0..self.columns).filter(|n| is_present(*n));
                 let nulls = r.bytes(present.clone().count().div_ceil(8), "null bits")?;
                 for (at, n) in present.enumerate() {
-                    let value = match nulls[at / 8] >> (at % 8) & 1 == 1 {
-                        true => FieldValue::Null,
-                        false => table.value(n, &mut r)?,
+                    let value = if nulls[at / 8] >> (at % 8) & 1 == 1 {
+                        FieldValue::Null
+                    } else {
+                        table.value(n, &mut r)?
                     };
                     if wanted.contains(&n) {
                         found.push(value);

@@ -84,9 +84,10 @@ impl ColumnsFilter {
         let mut at = 0;
         while let Some(framer) = self.framer.as_mut().filter(|f| !f.is_done()) {
             let rest = &mut bytes[at..];
-            let taken = match framer.is_at_result() && begins_columns(rest) {
-                true => columns(framer, self.sent.as_ref(), rest, out)?,
-                false => step(framer, rest, out)?,
+            let taken = if framer.is_at_result() && begins_columns(rest) {
+                columns(framer, self.sent.as_ref(), rest, out)?
+            } else {
+                step(framer, rest, out)?
             };
             if taken == 0 {
                 return Ok(at);
@@ -140,9 +141,10 @@ fn columns(
             Definitions::Whole(len) => {
                 let mut known = sent.0.borrow_mut();
                 follow = !payloads(&following[..len]).eq(known.iter().map(Vec::as_slice));
-                match follow {
-                    true => *known = payloads(&following[..len]).map(<[u8]>::to_vec).collect(),
-                    false => taken += len,
+                if follow {
+                    *known = payloads(&following[..len]).map(<[u8]>::to_vec).collect()
+                } else {
+                    taken += len
                 }
             }
         }

@@ -129,9 +129,10 @@ impl ResultColumn {
         for slot in &mut names {
             *slot = String::from_utf8_lossy(r.lenenc_bytes("column name")?).into_owned();
         }
-        let extended = match has_extended(r.rest()) {
-            true => r.lenenc_bytes("extended metadata")?.to_vec(),
-            false => Vec::new(),
+        let extended = if has_extended(r.rest()) {
+            r.lenenc_bytes("extended metadata")?.to_vec()
+        } else {
+            Vec::new()
         };
         r.lenenc("fixed length")?;
         let [database, table, org_table, name, org_name] = names;

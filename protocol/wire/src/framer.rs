@@ -57,9 +57,10 @@ impl Definitions {
     fn without_one(mut self, eof: bool, deprecate_eof: bool) -> Result<Self, Malformed> {
         if self.eof_due {
             self.eof_due = false;
-            return match eof {
-                true => Ok(self),
-                false => Err(Malformed("missing EOF after definitions")),
+            return if eof {
+                Ok(self)
+            } else {
+                Err(Malformed("missing EOF after definitions"))
             };
         }
         let list = match self.params {
@@ -336,9 +337,10 @@ impl Framer {
                     columns: ok.columns,
                     eof_due: false,
                 };
-                self.state = match left.is_none() {
-                    true => State::Done,
-                    false => State::PrepareDefs(left),
+                self.state = if left.is_none() {
+                    State::Done
+                } else {
+                    State::PrepareDefs(left)
                 };
             }
             Control::ColumnsEnd => {

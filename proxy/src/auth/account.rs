@@ -73,10 +73,11 @@ impl ClientState {
         }
         let from_config = worker.shared.users.is_config_user(named);
         let user = named.to_string();
-        match from_config || catalog.users.contains_key(named) {
-            true => Ok(Definer { user, from_config }),
+        if from_config || catalog.users.contains_key(named) {
+            Ok(Definer { user, from_config })
+        } else {
             // Dumps contain definers that are unknown here; the restoring user becomes the definer.
-            false => Ok(self.definer()),
+            Ok(self.definer())
         }
     }
 }

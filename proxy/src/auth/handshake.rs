@@ -49,10 +49,11 @@ const OFFERED_MARIADB: u64 = MARIADB_CLIENT_PROGRESS
 
 /// Returns the capability flags offered for shards of this server version, except CLIENT_SSL.
 fn offered(version: &str) -> u64 {
-    match version.contains("MariaDB") {
+    if version.contains("MariaDB") {
         // CLIENT_MYSQL excludes the MariaDB flags.
-        true => OFFERED & !CLIENT_MYSQL | OFFERED_MARIADB,
-        false => OFFERED,
+        OFFERED & !CLIENT_MYSQL | OFFERED_MARIADB
+    } else {
+        OFFERED
     }
 }
 
@@ -127,10 +128,8 @@ pub(crate) async fn log_in(
     }
     let user = authenticate(io, shared, &response, &nonce, &greeting.plugin, over_tls).await?;
     let max = shared.config.connections_per_user_max;
-    if !shared
-        .registry
-        .try_assign_user(&entered.info, &user.name, max)
-    {
+    let registry = &shared.registry;
+    if !registry.try_assign_user(&entered.info, &user.name, max) {
         let user = user.name.clone();
         return Err(Some(
             LoginError::TooManyUserConnections { user, max }.into(),

@@ -88,9 +88,10 @@ impl ClientState {
     /// Returns whose sessions the user may list and kill, on any proxy.
     pub(crate) fn kill_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
         let user = self.catalog_user(catalog)?;
-        Ok(match user.is_none_or(|u| u.is_admin()) {
-            true => SessionScope::All,
-            false => SessionScope::User(self.user.name.clone()),
+        Ok(if user.is_none_or(|u| u.is_admin()) {
+            SessionScope::All
+        } else {
+            SessionScope::User(self.user.name.clone())
         })
     }
 
@@ -99,9 +100,10 @@ impl ClientState {
     pub(crate) fn view_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
         let user = self.catalog_user(catalog)?;
         let granted = user.as_ref().and_then(|u| u.grants.get(VIRTUAL_DATABASE));
-        match granted.is_some_and(|privileges| privileges.allow(Privilege::Read)) {
-            true => Ok(SessionScope::All),
-            false => self.kill_scope(catalog),
+        if granted.is_some_and(|privileges| privileges.allow(Privilege::Read)) {
+            Ok(SessionScope::All)
+        } else {
+            self.kill_scope(catalog)
         }
     }
 

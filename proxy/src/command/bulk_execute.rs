@@ -140,9 +140,10 @@ async fn row_by_row(
         return Err(PrepareError::CrossShardBulk.into());
     }
     let owns_transaction = !s.branches.in_transaction() && s.client.settings.autocommit;
-    match owns_transaction {
-        true => s.branches.transaction.open_explicitly(),
-        false => control::savepoint(s, SAVEPOINT).await?,
+    if owns_transaction {
+        s.branches.transaction.open_explicitly()
+    } else {
+        control::savepoint(s, SAVEPOINT).await?
     }
     let done = execute_rows(s, statement, types, rows).await;
     let ended = match (owns_transaction, &done) {
@@ -250,12 +251,11 @@ impl BulkTotals {
 }
 
 fn send_totals(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
-    let info = match matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
-        true => {
-            let (rows, duplicates, warnings) = (sum.rows, sum.duplicates, sum.warnings);
-            format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {warnings}").into_bytes()
-        }
-        false => sum.info,
+    let info = if matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
+        let (rows, duplicates, warnings) = (sum.rows, sum.duplicates, sum.warnings);
+        format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {warnings}").into_bytes()
+    } else {
+        sum.info
     };
     let ok = OkPacket {
         affected_rows: sum.affected,

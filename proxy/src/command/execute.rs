@@ -69,9 +69,10 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             plan,
             catalog,
         };
-        match !bound.params.is_empty() && takes_values(&plan.plan) {
-            true => inline_params::run(s, run, &bound).await,
-            false => statement::run(s, run).await,
+        if !bound.params.is_empty() && takes_values(&plan.plan) {
+            inline_params::run(s, run, &bound).await
+        } else {
+            statement::run(s, run).await
         }
     })
     .await
@@ -87,11 +88,12 @@ pub(super) fn param_types(
         statement.types.borrow_mut().extend_from_slice(types);
     }
     let types = statement.types.borrow().clone();
-    match types.len() == statement.params * 2 {
-        true => Ok(types),
-        false => Err(malformed_execute(wire::Malformed(
+    if types.len() == statement.params * 2 {
+        Ok(types)
+    } else {
+        Err(malformed_execute(wire::Malformed(
             "parameter types were never sent",
-        ))),
+        )))
     }
 }
 

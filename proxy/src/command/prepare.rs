@@ -77,9 +77,10 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
 
 /// Builds the metadata of a statement that the proxy executes itself: possibly parameters, but no columns.
 fn local_metadata(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
-    let count = match takes_values(&plan.plan) {
-        true => inline_params::count_placeholders(lexed),
-        false => 0,
+    let count = if takes_values(&plan.plan) {
+        inline_params::count_placeholders(lexed)
+    } else {
+        0
     };
     let mut definition = Vec::new();
     ResultColumn::text("?", 0).encode(&mut definition, s.io.capabilities);

@@ -47,9 +47,10 @@ async fn run_multi_statement(
     let (mut mode, mut next) = (s.client.settings.mode, Next::Statement);
     while let (Next::Statement, Some(range)) = (next, left.pop_front()) {
         let (part, end) = (&text[range.clone()], range.end);
-        let more = match left.is_empty() {
-            true => 0,
-            false => SERVER_MORE_RESULTS_EXISTS,
+        let more = if left.is_empty() {
+            0
+        } else {
+            SERVER_MORE_RESULTS_EXISTS
         };
         let mut lexed = Lexed::default();
         let done = match lexed.read(part, mode, s.worker.flavor.get()) {

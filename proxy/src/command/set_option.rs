@@ -10,9 +10,10 @@ pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let on = set_option::multi_statements(body);
     s.client.multi_statements = on.map_err(|_| ProtocolError::UnknownOption)?;
     let status = s.status();
-    match s.client.class.deprecate_eof {
-        true => s.put_ok(OkPacket::default(), 0),
-        false => s.io.put_with(|b| wire::reply::put_eof(b, 0, status)),
+    if s.client.class.deprecate_eof {
+        s.put_ok(OkPacket::default(), 0)
+    } else {
+        s.io.put_with(|b| wire::reply::put_eof(b, 0, status))
     }
     Ok(Outcome {
         row_count: Some(-1),

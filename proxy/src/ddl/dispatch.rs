@@ -144,9 +144,10 @@ fn check_indirect_access(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
     let mut calls = stored_calls(run.text, &run.lexed.tokens, s.worker.flavor.get());
     let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
-    match is_indirect && !s.client.privileges(run.catalog).ddl_implies_row_access() {
-        true => Err(DdlError::SelectNeedsPrivileges.into()),
-        false => Ok(()),
+    if is_indirect && !s.client.privileges(run.catalog).ddl_implies_row_access() {
+        Err(DdlError::SelectNeedsPrivileges.into())
+    } else {
+        Ok(())
     }
 }
 

@@ -123,9 +123,10 @@ impl Shared {
         if !self.is_in_scope(&kill.by, &target.user()) {
             return KillOutcome::NotOwner;
         }
-        let (kind, what) = match kill.query {
-            true => (KillKind::Query, "statement killed"),
-            false => (KillKind::Connection, "session killed"),
+        let (kind, what) = if kill.query {
+            (KillKind::Query, "statement killed")
+        } else {
+            (KillKind::Connection, "session killed")
         };
         target.kill(kind);
         let whose = (&*target.user(), &*target);

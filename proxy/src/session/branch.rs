@@ -203,9 +203,10 @@ impl Branch {
     /// Returns the connection, or an error if a response is still outstanding on it.
     pub(crate) fn idle_conn(&mut self) -> Result<&mut ServerConn, ShardError> {
         let conn = self.lease.conn()?;
-        match conn.dirty {
-            true => Err(conn.lost()),
-            false => Ok(conn),
+        if conn.dirty {
+            Err(conn.lost())
+        } else {
+            Ok(conn)
         }
     }
 
@@ -219,10 +220,7 @@ impl Branch {
         next: Option<&NextTransaction>,
     ) -> Result<(), ShardError> {
         // User variables that exist only on the pinned connection must not be reset.
-        let settings = match self.pins.is_empty() {
-            true => wanted,
-            false => all,
-        };
+        let settings = if self.pins.is_empty() { wanted } else { all };
         let conn = self.lease.conn()?;
         conn.plan_session(settings, database);
         if !self.open {

@@ -1,15 +1,17 @@
 //! A session's shard connections, at most one per shard, and the transaction that spans them.
 
+mod statement_failure;
+
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
-use super::exec_error::{ExecError, ExecResult, without_account};
+use super::exec_error::{ExecError, without_account};
 use super::key_move_watch::MoveWatch;
 use super::multi_step::Steps;
 use super::transaction::Transaction;
 use crate::cached_plan::WriteSet;
 use crate::worker::Worker;
 use crate::worker::epoch_tracker::EpochGuard;
-use crate::worker::lock_waits::{self, Watch};
+use crate::worker::lock_waits::Watch;
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
@@ -174,9 +176,10 @@ impl Branches {
         let mut open = Vec::new();
         for branch in std::mem::take(&mut self.list) {
             // A branch that the server rolled back on its own must still be ended.
-            match branch.open || branch.can_prepare() {
-                true => open.push(branch),
-                false => self.list.push(branch),
+            if branch.open || branch.can_prepare() {
+                open.push(branch)
+            } else {
+                self.list.push(branch)
             }
         }
         open
@@ -216,9 +219,10 @@ impl Branches {
         if writes && worker.flavor.get().mariadb {
             // The triggers of mode `compensating` need this, whatever this session's mode is
             // (docs/decisions/global-row-locks.md).
-            let settings = match branch.pins.is_empty() {
-                true => client.settings.wanted(user_variables),
-                false => &client.settings.all,
+            let settings = if branch.pins.is_empty() {
+                client.settings.wanted(user_variables)
+            } else {
+                &client.settings.all
             };
             branch.conn()?.plan_no_bulk(settings);
         }
@@ -236,9 +240,10 @@ impl Branches {
     /// Fails if user variables would be read anywhere but on the only connection that has them.
     pub(crate) fn check_variables(&self, shard: Option<ShardId>) -> Result<(), ExecError> {
         let mut pinned = self.list.iter().filter(|b| b.pins.local_variables);
-        match pinned.any(|b| Some(b.shard) != shard) {
-            true => Err(SettingError::VariablesPinned.into()),
-            false => Ok(()),
+        if pinned.any(|b| Some(b.shard) != shard) {
+            Err(SettingError::VariablesPinned.into())
+        } else {
+            Ok(())
         }
     }
 
@@ -296,9 +301,10 @@ impl Branches {
         wanted: &Rc<Settings>,
     ) -> Result<Branch, ShardError> {
         let shares = &worker.user_shares;
-        let permit = match shares.are_limited() {
-            true => Some(Box::pin(shares.take(&client.user.name, (shard, pool))).await?),
-            false => None,
+        let permit = if shares.are_limited() {
+            Some(Box::pin(shares.take(&client.user.name, (shard, pool))).await?)
+        } else {
+            None
         };
         let database = client.database.on_servers();
         let mut lease = pool.lease(client.class, wanted, database).await?;
@@ -386,9 +392,10 @@ impl Branches {
         if let Some(at) = self.list.iter().position(idle) {
             self.lost_locks |= self.list.remove(at).abandon();
         }
-        match self.lost_locks {
-            true => SessionError::SessionStateLost.into(),
-            false => self.abort(cause).await,
+        if self.lost_locks {
+            SessionError::SessionStateLost.into()
+        } else {
+            self.abort(cause).await
         }
     }
 
@@ -417,9 +424,10 @@ impl Branches {
         if was_open && !branch.open {
             // The statement itself ended the branch (a routine or an implicit commit), so the other branches
             // must not continue alone. Under LOCK TABLES a branch counts as open before it really is.
-            self.transaction = match self.others_open(shard) && !under_locks {
-                true => Transaction::Aborted,
-                false => Transaction::Idle,
+            self.transaction = if self.others_open(shard) && !under_locks {
+                Transaction::Aborted
+            } else {
+                Transaction::Idle
             };
         }
         if !self.in_transaction() {
@@ -483,9 +491,10 @@ impl Branches {
                 Ok(conn) => conn.send_rollback().await.is_ok(),
                 Err(_) => false,
             };
-            match is_sent {
-                true => sent.push(branch),
-                false => self.lost_locks |= branch.abandon(),
+            if is_sent {
+                sent.push(branch)
+            } else {
+                self.lost_locks |= branch.abandon()
             }
         }
         for mut branch in sent {
@@ -496,99 +505,6 @@ impl Branches {
             match done {
                 Ok(_) => self.keep_if_pinned(branch),
                 Err(_) => self.lost_locks |= branch.abandon(),
-            }
-        }
-    }
-
-    /// After an error, asks the server whether a transaction is open. If the branch was rolled back (by a
-    /// deadlock, for example), rolls back all others. Under autocommit=0 the failed statement may also have
-    /// opened a transaction.
-    pub(crate) async fn check_after_error(&mut self, shard: ShardId, autocommit: bool) {
-        let Some(branch) = self.get(shard) else {
-            return;
-        };
-        let was_open = branch.open;
-        if !was_open && autocommit {
-            return;
-        }
-        let open = match branch.idle_conn() {
-            Ok(conn) => conn.is_transaction_open().await,
-            Err(e) => Err(e),
-        };
-        let is_lost = open.is_err();
-        branch.open = open.unwrap_or(false) || branch.conn().is_ok_and(|c| c.begun_under_locks());
-        if !branch.open && was_open {
-            self.rollback_all().await;
-            if is_lost {
-                // The server did not roll back, so the current error does not tell the client.
-                self.transaction = Transaction::Aborted;
-            }
-        }
-    }
-
-    /// Checks all branches after a statement has failed with `failure`. A deadlock rolls back one shard's
-    /// branch; the others are then rolled back too, and the returned error tells the client.
-    pub(crate) async fn check_transaction(
-        &mut self,
-        client: &ClientState,
-        failure: &ExecError,
-    ) -> Result<(), ExecError> {
-        let open: Vec<ShardId> = self.iter().filter(|b| b.open).map(|b| b.shard).collect();
-        for shard in open {
-            // Flush a queued savepoint first, because the check below would discard it.
-            let confirmed = match self.held(shard)?.idle_conn() {
-                Ok(conn) => conn.confirm().await,
-                // The check below detects this too.
-                Err(_) => Ok(()),
-            };
-            if let Err(e) = confirmed {
-                return Err(self.abort(e).await);
-            }
-            let is_final =
-                matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
-            let autocommit = client.settings.autocommit;
-            self.check_after_error(shard, autocommit).await;
-            if self.get(shard).is_none_or(|b| !b.open) {
-                // The error returned below reports the rollback and its cause.
-                self.rollback_all().await;
-                let (code, cause) = match failure {
-                    ExecError::Server(err) if is_final => {
-                        return Err(ExecError::Server(err.clone()));
-                    }
-                    ExecError::Server(err) => (err.code, err.message.clone()),
-                    ExecError::Error(error) => (error.code().number, error.to_string()),
-                    ExecError::Gone => (0, String::new()),
-                };
-                return Err(match code {
-                    DEADLOCK => TransactionError::Deadlock.into(),
-                    _ => TransactionError::RolledBack { cause }.into(),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Releases idle connections after a statement. If it failed and a branch was lost, reports the loss.
-    pub(crate) async fn finish_statement(&mut self, done: ExecResult) -> ExecResult {
-        let was_victim = lock_waits::was_victim(self.watch.take()).await;
-        if was_victim && done.is_err() {
-            self.rollback_all().await;
-        }
-        self.release_idle();
-        match done {
-            Ok(outcome) => Ok(outcome),
-            Err(ExecError::Gone) => Err(ExecError::Gone),
-            Err(failure) => {
-                let lost = self.check_aborted().await.err();
-                // An in-doubt outcome takes precedence: the client must learn of it first.
-                let is_in_doubt = matches!(&failure, ExecError::Error(e) if e.retry() == errors::Retry::AfterCheck);
-                if self.lost_locks && !is_in_doubt {
-                    return Err(SessionError::SessionStateLost.into());
-                }
-                Err(match was_victim {
-                    true => TransactionError::Deadlock.into(),
-                    false => lost.unwrap_or(failure),
-                })
             }
         }
     }

@@ -78,9 +78,10 @@ impl Session {
             host: client.info.host.clone(),
             database: client.database.name().unwrap_or_default().to_string(),
             digest: digest.map(|d| d.id),
-            text: match with_values {
-                true => client.info.redacted_statement(),
-                false => digest_text_of(digest),
+            text: if with_values {
+                client.info.redacted_statement()
+            } else {
+                digest_text_of(digest)
             },
             total_us: m.total_us,
             wait_us: m.wait_us,

@@ -128,9 +128,10 @@ impl Session {
         }
         if recorder.add(&running, m) {
             let is_kept = running.is_logged;
-            match is_kept.unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000)) {
-                true => statistics.log_slow(self.slow_statement(m, running, calls)),
-                false => statistics.count_dropped(),
+            if is_kept.unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000)) {
+                statistics.log_slow(self.slow_statement(m, running, calls))
+            } else {
+                statistics.count_dropped()
             }
         }
     }

@@ -51,10 +51,11 @@ impl Branches {
             }
         }
         let is_lost = self.iter().any(|b| b.lease.is_dirty());
-        let checked = match is_gone || is_lost {
+        let checked = if is_gone || is_lost {
             // The end of the statement rolls back the remaining branches and reports it.
-            true => Ok(()),
-            false => self.check_transaction(client, &error).await,
+            Ok(())
+        } else {
+            self.check_transaction(client, &error).await
         };
         steps.killed.borrow_mut().clear();
         checked.err().unwrap_or(error)

@@ -98,14 +98,16 @@ impl SessionSettings {
             return;
         };
         let flavor = worker.flavor.get();
-        let means_default = match collation.charset.starts_with("utf8") {
+        let means_default = if collation.charset.starts_with("utf8") {
             // Otherwise the default collation of utf8mb4 depends on the server.
-            true => number >= 255 || flavor.utf8mb4_is_general_ci(),
-            false => true,
+            number >= 255 || flavor.utf8mb4_is_general_ci()
+        } else {
+            true
         };
-        let name = match collation.is_default && means_default {
-            true => None,
-            false => Some(collation.name),
+        let name = if collation.is_default && means_default {
+            None
+        } else {
+            Some(collation.name)
         };
         let mut s = (*self.all).clone();
         s.set_names(collation.charset, name);
@@ -144,9 +146,10 @@ impl SessionSettings {
     /// Returns the settings that a statement's connection needs. User variables are included only if it reads
     /// them.
     pub(crate) fn wanted(&self, user_variables: bool) -> &Rc<Settings> {
-        match user_variables {
-            true => &self.all,
-            false => &self.plain,
+        if user_variables {
+            &self.all
+        } else {
+            &self.plain
         }
     }
 }

@@ -28,10 +28,11 @@ impl Branches {
                 matches!(name, Some(BranchName::UndoLogged(_)))
             }
         };
-        match is_logged {
+        if is_logged {
             // Boxed so that the futures of other writes do not include the state of a shard login.
-            true => Box::pin(self.set_up_undo_log(worker, shard)).await,
-            false => Ok(Rc::default()),
+            Box::pin(self.set_up_undo_log(worker, shard)).await
+        } else {
+            Ok(Rc::default())
         }
     }
 

@@ -28,12 +28,13 @@ pub(crate) async fn run(
     run: Run<'_>,
 ) -> ExecResult {
     let pool = s.worker.pool(shard)?;
-    let class = match may_see_body(s, database, run)? {
-        true => ConnClass {
+    let class = if may_see_body(s, database, run)? {
+        ConnClass {
             account: AccountId::OWN,
             ..s.client.class
-        },
-        false => s.client.class,
+        }
+    } else {
+        s.client.class
     };
     let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
     let mut lease = pool.lease(class, settings, database).await?;

@@ -52,9 +52,12 @@ fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
 }
 
 fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
-    let truncate = |text: &String| match full {
-        true => text.clone(),
-        false => text.chars().take(INFO_CHARS).collect(),
+    let truncate = |text: &String| {
+        if full {
+            text.clone()
+        } else {
+            text.chars().take(INFO_CHARS).collect()
+        }
     };
     vec![
         Some(s.id.to_string()),

@@ -32,9 +32,10 @@ pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) 
     });
     let mut missing = Diagnostics::default();
     let mut all = global_status(s, global, like.as_deref(), run, &mut missing).await?;
-    let readings = match global {
-        true => Vec::new(),
-        false => apply_session_status(s, &mut all, &mut missing).await?,
+    let readings = if global {
+        Vec::new()
+    } else {
+        apply_session_status(s, &mut all, &mut missing).await?
     };
     if like.is_none() && !filter.is_empty() {
         let done = run_substitute(s, where_text(s, &all, &filter).as_bytes(), run).await;

@@ -53,10 +53,13 @@ async fn filter_and_send(
     mut set: ResultSet,
     run: Run<'_>,
 ) -> ExecResult {
-    let is_hidden = |name: &String| match list.of_triggers {
-        // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
-        true => is_undo_trigger(&name.replace('\0', "")),
-        false => list.unfilled.contains(name),
+    let is_hidden = |name: &String| {
+        if list.of_triggers {
+            // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
+            is_undo_trigger(&name.replace('\0', ""))
+        } else {
+            list.unfilled.contains(name)
+        }
     };
     set.rows
         .retain(|row| !row.iter().take(1).flatten().any(is_hidden));

@@ -157,9 +157,10 @@ pub(super) async fn execute_prepared(
     let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
     let Some(shard) = s.branches.iter().find(knows).map(|b| b.shard) else {
         let handler = name.unwrap_or_default();
-        let command = match executes {
-            true => "EXECUTE",
-            false => "DEALLOCATE PREPARE",
+        let command = if executes {
+            "EXECUTE"
+        } else {
+            "DEALLOCATE PREPARE"
         };
         return Err(PrepareError::UnknownHandler { handler, command }.into());
     };

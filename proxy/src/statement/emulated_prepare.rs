@@ -105,9 +105,10 @@ fn check_single_statement(run: Run<'_>) -> Result<(), ExecError> {
         **l,
         Local::ExecuteImmediate(_) | Local::Prepare(_) | Local::ExecutePrepared
     ));
-    match is_nested || !is_single || run.bound.is_some() {
-        true => Err(PrepareError::NestedDynamic.into()),
-        false => Ok(()),
+    if is_nested || !is_single || run.bound.is_some() {
+        Err(PrepareError::NestedDynamic.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -148,11 +149,12 @@ fn check_charset_safe(s: &Session, value: &ParameterValue) -> Result<(), Prepare
     let charset = s.client.settings.all.client_charset();
     let is_text = matches!(value, ParameterValue::Text(_));
     let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
-    match may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
-        true => Err(PrepareError::ParameterPosition {
+    if may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
+        Err(PrepareError::ParameterPosition {
             place: "that contains non-ASCII characters or `?` in this character set",
-        }),
-        false => Ok(()),
+        })
+    } else {
+        Ok(())
     }
 }
 

@@ -87,9 +87,10 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
         let text = [words, &part.text].concat();
         for shard in part.shards {
             let query = (&text[..], &part.params[..]);
-            let plan = match is_locked {
-                true => explain_under_locks(s, shard, query, run).await?,
-                false => explain_on_shard(s, shard, query, run).await?,
+            let plan = if is_locked {
+                explain_under_locks(s, shard, query, run).await?
+            } else {
+                explain_on_shard(s, shard, query, run).await?
             };
             add(&mut out, plan, run.catalog.shard_name(shard));
         }

@@ -32,9 +32,10 @@ pub(crate) async fn fit(
     s.branches.release_idle();
     let (_, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
     let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
-        return match parameter_types::takes_values(&plan.plan) {
-            true => Ok(()),
-            false => fit_to_text(s, (text, values), run, refusal).await,
+        return if parameter_types::takes_values(&plan.plan) {
+            Ok(())
+        } else {
+            fit_to_text(s, (text, values), run, refusal).await
         };
     };
     let inner = query.parameters.iter().filter_map(|n| values.get(*n));
@@ -68,9 +69,10 @@ async fn fit_to_text(
     let prepared = prepare_metadata::describe(s, inner).await?;
     s.branches.release_idle();
     let Some(prepared) = prepared else {
-        return match lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
-            true => Err(refusal("in DDL that contains a query (on MySQL servers)").into()),
-            false => Ok(()),
+        return if lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
+            Err(refusal("in DDL that contains a query (on MySQL servers)").into())
+        } else {
+            Ok(())
         };
     };
     let type_of = |definition: &Vec<u8>| ResultColumn::decode(definition).map(|c| c.kind);

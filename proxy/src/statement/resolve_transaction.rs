@@ -17,9 +17,10 @@ const NOTE_CODE: &str = "1105";
 
 pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {
     let gid = gid(&resolve.transaction)?;
-    let decision = match resolve.keep {
-        true => Decision::Committed,
-        false => Decision::Aborted,
+    let decision = if resolve.keep {
+        Decision::Committed
+    } else {
+        Decision::Aborted
     };
     let shared = s.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);

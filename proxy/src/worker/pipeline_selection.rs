@@ -49,14 +49,15 @@ impl Worker {
         if self.shared.pool.pipelines_per_profile == 0 {
             return None;
         }
-        let wanted = match needs.all_settings {
-            true => Requirements {
+        let wanted = if needs.all_settings {
+            Requirements {
                 class,
                 settings: settings.clone(),
                 database,
                 any_database: false,
-            },
-            false => Requirements {
+            }
+        } else {
+            Requirements {
                 // CLIENT_FOUND_ROWS affects only writes.
                 class: ConnClass {
                     found_rows: false,
@@ -65,7 +66,7 @@ impl Worker {
                 settings: self.interner.borrow_mut().for_plain_reads(settings),
                 database,
                 any_database: !needs.database,
-            },
+            }
         };
         let instance = self.primary_of(shard)?;
         if let Some(pipe) = self.find_pipeline(instance, &wanted) {

@@ -42,9 +42,10 @@ impl Worker {
         let since = Instant::now();
         let mut conn = connect(handle.privileged_login()).await?;
         let stable = |other: &TableName| is_stable(&self.catalog(), other);
-        let setup = match in_transaction {
-            true => enable_undo_log_or_yield(&mut conn, table, retention, &stable).await?,
-            false => enable_undo_log(&mut conn, table, retention, &stable).await?,
+        let setup = if in_transaction {
+            enable_undo_log_or_yield(&mut conn, table, retention, &stable).await?
+        } else {
+            enable_undo_log(&mut conn, table, retention, &stable).await?
         };
         for other in related(&catalog, table).filter(|_| setup == UndoSetup::Ready) {
             let ahead = enable_undo_log_or_yield(&mut conn, other, retention, &stable).await?;

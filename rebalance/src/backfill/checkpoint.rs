@@ -82,9 +82,10 @@ impl Checkpoint {
         table: TableId,
     ) -> Result<Option<(BackfillPosition, u64)>, ReshardError> {
         let found = self.read(conn, table).await?;
-        Ok(found.map(|(stored, rows)| match stored.is_empty() {
-            true => (BackfillPosition::Complete, rows),
-            false => {
+        Ok(found.map(|(stored, rows)| {
+            if stored.is_empty() {
+                (BackfillPosition::Complete, rows)
+            } else {
                 let literals = stored.split(SEPARATOR).map(str::to_string);
                 (BackfillPosition::UpTo(literals.collect()), rows)
             }

@@ -63,9 +63,10 @@ pub(crate) struct SharedState {
 impl SharedState {
     /// Returns the current quoted name of the serving table.
     pub(crate) fn serving(&self, table: &MovingTable) -> String {
-        let name: &TableName = match self.is_renamed_away.get() && !table.keeps_source {
-            true => &table.away,
-            false => &table.name,
+        let name: &TableName = if self.is_renamed_away.get() && !table.keeps_source {
+            &table.away
+        } else {
+            &table.name
         };
         quoted(name)
     }
@@ -325,13 +326,15 @@ impl CopyStream {
     async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
         let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
         let table = &shared.tables[n];
-        let _guard = match table.can_relocate {
-            true => Some(shared.relocation_lock.lock().await),
-            false => None,
+        let _guard = if table.can_relocate {
+            Some(shared.relocation_lock.lock().await)
+        } else {
+            None
         };
-        let sources = match table.can_relocate {
-            true => table.sources.clone(),
-            false => vec![self.source],
+        let sources = if table.can_relocate {
+            table.sources.clone()
+        } else {
+            vec![self.source]
         };
         // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
         for target in &table.targets {
@@ -413,9 +416,10 @@ impl CopyStream {
         };
         let shared = self.shared.clone();
         let (table, checkpoint, source) = (&shared.tables[n], shared.checkpoint, self.source);
-        let _guard = match table.can_relocate {
-            true => Some(shared.relocation_lock.lock().await),
-            false => None,
+        let _guard = if table.can_relocate {
+            Some(shared.relocation_lock.lock().await)
+        } else {
+            None
         };
         let conn = self.readers.on(source).await?;
         let low = match checkpoint.backfill_position(conn, table.id).await? {

@@ -104,27 +104,26 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
 /// Returns a binlog position such that every earlier change is visible to subsequent reads.
 async fn start_position(conn: &mut ServerConn) -> Result<BinlogPosition, ReshardError> {
     let none = || ReshardError::new("the binary log is disabled (log_bin is off)");
-    let position = match conn.version.contains("MariaDB") {
-        true => {
-            conn.run("START TRANSACTION WITH CONSISTENT SNAPSHOT")
-                .await?;
-            let sql = "SHOW STATUS WHERE Variable_name IN \
+    let position = if conn.version.contains("MariaDB") {
+        conn.run("START TRANSACTION WITH CONSISTENT SNAPSHOT")
+            .await?;
+        let sql = "SHOW STATUS WHERE Variable_name IN \
                        ('Binlog_snapshot_file', 'Binlog_snapshot_position')";
-            let result = conn.run(sql).await?;
-            let rows = result.text_rows()?;
-            conn.run("ROLLBACK").await?;
-            let value = |name: &str| {
-                let mut rows = rows.iter();
-                let row = rows.find(|r| r.first().is_some_and(|n| n.is_name(name)))?;
-                row.get(1).cloned()
-            };
-            let file = value("Binlog_snapshot_file").filter(|f| !f.is_empty());
-            let offset = value("Binlog_snapshot_position").and_then(|p| p.parse().ok());
-            let (file, offset) = file.zip(offset).ok_or_else(none)?;
-            BinlogPosition::new(&file, offset)
-        }
+        let result = conn.run(sql).await?;
+        let rows = result.text_rows()?;
+        conn.run("ROLLBACK").await?;
+        let value = |name: &str| {
+            let mut rows = rows.iter();
+            let row = rows.find(|r| r.first().is_some_and(|n| n.is_name(name)))?;
+            row.get(1).cloned()
+        };
+        let file = value("Binlog_snapshot_file").filter(|f| !f.is_empty());
+        let offset = value("Binlog_snapshot_position").and_then(|p| p.parse().ok());
+        let (file, offset) = file.zip(offset).ok_or_else(none)?;
+        BinlogPosition::new(&file, offset)
+    } else {
         // Logged changes may not be committed yet; each chunk waits for that.
-        false => conn.binlog_position().await?.ok_or_else(none)?,
+        conn.binlog_position().await?.ok_or_else(none)?
     };
     // Rows of prepared branches are in the binlog before this position, but not yet visible.
     let before = conn.prepared_branches().await?;

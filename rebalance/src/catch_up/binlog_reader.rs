@@ -216,9 +216,10 @@ impl BinlogReader {
         }
         let mut pending = self.changes.pending.borrow_mut();
         // Open and prepared transactions must be read again after a restart.
-        match self.prepared.is_empty() && !self.in_transaction {
-            true => pending.reached = self.position.clone(),
-            false => pending.seen = self.position.clone(),
+        if self.prepared.is_empty() && !self.in_transaction {
+            pending.reached = self.position.clone()
+        } else {
+            pending.seen = self.position.clone()
         }
         if !self.in_transaction {
             self.changes.notify.notify_one();
@@ -266,13 +267,14 @@ impl BinlogReader {
                 None => unread = true,
             }
         }
-        match unread {
-            true => Err(ReshardError::new(format!(
+        if unread {
+            Err(ReshardError::new(format!(
                 "{}: a key in the binary log does not match the table's primary key; was the table altered \
                  on the shard?",
                 table.name
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

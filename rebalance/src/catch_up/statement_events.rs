@@ -91,12 +91,12 @@ impl<'t> LoggedStatement<'t> {
     }
 
     fn names(&self, table: &TableName) -> bool {
-        match self.mentions.is_empty() {
-            true => self
-                .text
+        if self.mentions.is_empty() {
+            self.text
                 .to_lowercase()
-                .contains(&table.table.to_lowercase()),
-            false => self.mentions.iter().any(|m| m.may_reference(table)),
+                .contains(&table.table.to_lowercase())
+        } else {
+            self.mentions.iter().any(|m| m.may_reference(table))
         }
     }
 

@@ -29,9 +29,10 @@ fn pending_renames<'c>(
         let is_there =
             |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
         let table = catalog.tables.get(&moved.name).map(|t| &**t);
-        let copy = match moved.after == PlacementRecord::Single(external) {
-            true => Layout::New,
-            false => Layout::Old,
+        let copy = if moved.after == PlacementRecord::Single(external) {
+            Layout::New
+        } else {
+            Layout::Old
         };
         out.extend(
             table

@@ -168,9 +168,10 @@ impl<'r> Cutover<'r> {
         let (mut conns, mut others) = (BTreeMap::new(), BTreeMap::new());
         for shard in plan.affected_shards() {
             let mut conn = servers.open(shard, Role::Cutover).await?;
-            match has_foreign_keys(plan) {
-                true => drop(conn.run(foreign_keys::SETTINGS).await?),
-                false => wait_briefly(&mut conn).await?,
+            if has_foreign_keys(plan) {
+                conn.run(foreign_keys::SETTINGS).await?;
+            } else {
+                wait_briefly(&mut conn).await?
             }
             conns.insert(shard, conn);
         }

@@ -45,12 +45,13 @@ impl BufferedTables for TableCutover<'_> {
                 cutover
                     .apply_final_changes(until, verifier, self.mismatches)
                     .await?;
-                match cutover.shared.needs_verification.get() {
-                    true => Err(ReshardError::new(
+                if cutover.shared.needs_verification.get() {
+                    Err(ReshardError::new(
                         "a row may have been altered or dropped while being copied: all rows are verified \
                          again",
-                    )),
-                    false => Ok(()),
+                    ))
+                } else {
+                    Ok(())
                 }
             }
             Stage::RenameIn => {

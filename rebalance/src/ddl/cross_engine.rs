@@ -77,13 +77,14 @@ pub async fn translate(
     let text = |what| format!("{name} would differ on {shard}: {what}");
     found.extend(mismatches(before, &after, &usable).into_iter().map(text));
     after.foreign_keys.clone_from(&before.foreign_keys);
-    Ok(match found.is_empty() {
-        true => Ok(Translation {
+    Ok(if found.is_empty() {
+        Ok(Translation {
             create,
             before: before.clone(),
             after: Arc::new(after),
-        }),
-        false => Err(found),
+        })
+    } else {
+        Err(found)
     })
 }
 

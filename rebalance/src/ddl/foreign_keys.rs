@@ -50,9 +50,10 @@ pub(crate) async fn drop_all(
     table: &MovingTable,
     copy: &TableName,
 ) -> Result<(), ReshardError> {
-    match table.foreign_keys.is_empty() {
-        true => Ok(()),
-        false => sync(conn, copy, &[]).await,
+    if table.foreign_keys.is_empty() {
+        Ok(())
+    } else {
+        sync(conn, copy, &[]).await
     }
 }
 

@@ -56,9 +56,10 @@ pub(crate) async fn drop_known(
             table.name, conn.shard
         )));
     }
-    match there.is_empty() {
-        true => Ok(()),
-        false => sync(conn, &table.name, &[]).await,
+    if there.is_empty() {
+        Ok(())
+    } else {
+        sync(conn, &table.name, &[]).await
     }
 }
 
@@ -84,9 +85,10 @@ pub(crate) async fn drop_all(
     conn: &mut ServerConn,
     table: &MovingTable,
 ) -> Result<(), ReshardError> {
-    match table.triggers.is_empty() {
-        true => Ok(()),
-        false => sync(conn, &table.name, &[]).await,
+    if table.triggers.is_empty() {
+        Ok(())
+    } else {
+        sync(conn, &table.name, &[]).await
     }
 }
 

@@ -411,13 +411,14 @@ impl<'c> Workflow<'c> {
         }
         // The tables were verified before the attempt, and still are unless the backfill restarts.
         let is_backfilled = again.streams.values().all(|s| s.is_backfilled());
-        *self = match is_backfilled {
-            true => Workflow {
+        *self = if is_backfilled {
+            Workflow {
                 mismatches,
                 pass: None,
                 ..again
-            },
-            false => again,
+            }
+        } else {
+            again
         };
         Ok(())
     }

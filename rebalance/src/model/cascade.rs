@@ -50,9 +50,12 @@ impl Cascade {
         };
         let changed = all.chunks(of_row).filter(|r| r.len() < 2 || r[0] != r[1]);
         let conditions = changed.flatten().flatten();
-        let named = conditions.map(|c| match self.sets_null {
-            true => ChangedRows::ByShadow(c.as_str().into()),
-            false => ChangedRows::Row(c.as_str().into()),
+        let named = conditions.map(|c| {
+            if self.sets_null {
+                ChangedRows::ByShadow(c.as_str().into())
+            } else {
+                ChangedRows::Row(c.as_str().into())
+            }
         });
         Ok(is_read.then(|| named.collect()))
     }

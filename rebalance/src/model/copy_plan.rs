@@ -23,9 +23,10 @@ pub(crate) struct CopyPlan {
 impl CopyPlan {
     /// Builds the plan for a job's current phase: from the serving layout to the other one.
     pub(crate) fn of(catalog: &Catalog, job: JobId, reshard: &Reshard) -> Result<CopyPlan, String> {
-        let serving = match reshard.phase.is_cut_over() {
-            true => Layout::New,
-            false => Layout::Old,
+        let serving = if reshard.phase.is_cut_over() {
+            Layout::New
+        } else {
+            Layout::Old
         };
         if !reshard.spec.leaves.is_empty() {
             // Removing a shard moves no rows.

@@ -113,9 +113,10 @@ fn part(c: &Column) -> String {
 /// that cannot be copied exactly arrives as its text, and verification then reports the row.
 pub(crate) fn selected(c: &Column, is_cross_engine: bool) -> String {
     let name = quote_name(&c.name);
-    match c.base_type() == "json" && !is_cross_engine {
-        true => json_document::select_item(&name),
-        false => name,
+    if c.base_type() == "json" && !is_cross_engine {
+        json_document::select_item(&name)
+    } else {
+        name
     }
 }
 

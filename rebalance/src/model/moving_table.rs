@@ -108,19 +108,19 @@ pub(crate) fn moving_table(
     let of = |e: String| format!("{name}: {e}");
     let is_rollback = serving == Layout::New;
     let placement = |after| {
-        catalog
-            .placement_of(moved, after)
-            .map_err(|e| of(e.to_string()))
+        let placement = catalog.placement_of(moved, after);
+        placement.map_err(|e| of(e.to_string()))
     };
     let (from, to) = (placement(is_rollback)?, placement(!is_rollback)?);
     let cross_engine = CrossEngine::of(moved, is_rollback);
     let all = affected_shards(&from, &to, &catalog.shard_ids());
     let holders_now = holders(catalog, &from, &all);
     let keeps_source = !joins.is_empty();
-    let sources = match keeps_source {
+    let sources = if keeps_source {
         // The tables stay in place; joining shards copy them from one existing shard.
-        true => catalog.shards.keys().take(1).copied().collect(),
-        false => sources(&from, &holders_now),
+        catalog.shards.keys().take(1).copied().collect()
+    } else {
+        sources(&from, &holders_now)
     };
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
@@ -133,12 +133,7 @@ pub(crate) fn moving_table(
     };
     let column = |name: &str| {
         let found = stored.iter().position(|c| c.is_name(name));
-        found.ok_or_else(|| {
-            format!(
-                "{}: the sharding column {name} is not a stored column",
-                moved.name
-            )
-        })
+        found.ok_or_else(|| of(format!("the sharding column {name} is not a stored column")))
     };
     let sharding_columns = sharding.iter().map(|k| column(&k.name));
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
@@ -158,9 +153,10 @@ pub(crate) fn moving_table(
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),
         can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
-        targets: match keeps_source {
-            true => joins.to_vec(),
-            false => holders(catalog, &to, &all),
+        targets: if keeps_source {
+            joins.to_vec()
+        } else {
+            holders(catalog, &to, &all)
         },
         keeps_source,
         holders: holders_now,
@@ -184,13 +180,14 @@ impl MovingTable {
             "the serving and shadow tables of {} differ in the row {row}",
             self.name
         );
-        match self.stored_generated.is_empty() {
-            true => text,
-            false => format!(
+        if self.stored_generated.is_empty() {
+            text
+        } else {
+            format!(
                 "{text}; the shadow table recomputes {} in UTC: if a stored generated column depends on the \
                  writer's time zone or other settings, convert it to a plain column first",
                 self.stored_generated.join(", ")
-            ),
+            )
         }
     }
 

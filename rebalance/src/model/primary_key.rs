@@ -76,9 +76,10 @@ impl PartKind {
         let name = kind.split(['(', ' ']).next().unwrap_or_default();
         Some(match name {
             "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => {
-                match kind.contains("unsigned") {
-                    true => PartKind::Unsigned,
-                    false => PartKind::Signed,
+                if kind.contains("unsigned") {
+                    PartKind::Unsigned
+                } else {
+                    PartKind::Signed
                 }
             }
             "char" | "varchar" => {
@@ -181,9 +182,10 @@ impl PartKind {
                 _ => 0..n + 1,
             };
             let these: Vec<_> = these.map(|n: usize| n.to_string()).collect();
-            return match these.is_empty() {
-                true => "FALSE".to_string(),
-                false => format!("{name} IN ({})", these.join(", ")),
+            return if these.is_empty() {
+                "FALSE".to_string()
+            } else {
+                format!("{name} IN ({})", these.join(", "))
             };
         }
         format!("{name} {than} {literal}")
@@ -281,9 +283,10 @@ impl PrimaryKey {
         let low = low.map(|l| self.compared(l, ">", ""));
         let high = high.map(|h| self.compared(h, "<", "="));
         let both: Vec<_> = low.into_iter().chain(high).collect();
-        match both.is_empty() {
-            true => "TRUE".to_string(),
-            false => both.join(" AND "),
+        if both.is_empty() {
+            "TRUE".to_string()
+        } else {
+            both.join(" AND ")
         }
     }
 

@@ -143,9 +143,10 @@ fn with_number_on(
     if !starts_there {
         at = add(bound(number), part.shard, at);
     }
-    match ends_there {
-        true => parts[at].shard = to,
-        false => drop(add(bound(number + 1), to, at)),
+    if ends_there {
+        parts[at].shard = to
+    } else {
+        add(bound(number + 1), to, at);
     }
     parts
 }

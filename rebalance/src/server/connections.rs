@@ -133,9 +133,10 @@ impl Servers {
     pub(crate) async fn check_driver(&self) -> Result<(), ReshardError> {
         let state = self.meta.state().await?;
         let driver = state.catalog.reshards.get(&self.job).map(|r| r.driver);
-        match driver == Some(self.driver) {
-            true => Ok(()),
-            false => Err(ReshardError::new("another proxy has taken over the job")),
+        if driver == Some(self.driver) {
+            Ok(())
+        } else {
+            Err(ReshardError::new("another proxy has taken over the job"))
         }
     }
 

@@ -77,9 +77,10 @@ impl Replicas {
         conn: &mut ServerConn,
     ) -> Result<Vec<Replica>, ReshardError> {
         let primary = self.servers.login(shard)?;
-        let sql = match conn.version.contains("MariaDB") {
-            true => "SHOW SLAVE HOSTS",
-            false => "SHOW REPLICAS",
+        let sql = if conn.version.contains("MariaDB") {
+            "SHOW SLAVE HOSTS"
+        } else {
+            "SHOW REPLICAS"
         };
         let listed = conn.run(sql).await?.text_rows()?;
         // Jobs also read the binlog, with this account. Count its connections only if no other account has
@@ -139,9 +140,10 @@ impl Replica {
                 free.insert(ServerConn::connect(&self.login, class, Rc::default(), 1).await?)
             }
         };
-        let sql = match conn.version.contains("MariaDB") {
-            true => "SHOW SLAVE STATUS",
-            false => "SHOW REPLICA STATUS",
+        let sql = if conn.version.contains("MariaDB") {
+            "SHOW SLAVE STATUS"
+        } else {
+            "SHOW REPLICA STATUS"
         };
         let (columns, rows) = conn.run(sql).await?.rows()?;
         let number = |names: [&str; 2]| {

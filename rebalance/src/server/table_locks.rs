@@ -16,9 +16,10 @@ const INTERRUPTED: u16 = 1317;
 /// Returns the NOWAIT clause if the server supports it. An external server's tables may be in constant use,
 /// so there only a queued request gets the lock.
 pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
-    match conn.version.contains("MariaDB") && !conn.is_external {
-        true => " NOWAIT",
-        false => "",
+    if conn.version.contains("MariaDB") && !conn.is_external {
+        " NOWAIT"
+    } else {
+        ""
     }
 }
 

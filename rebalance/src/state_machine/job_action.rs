@@ -33,9 +33,10 @@ impl JobAction {
 
 /// True if the job's goal requires a cutover, forward or back.
 pub fn wants_cutover(job: &Reshard) -> bool {
-    match job.phase.is_cut_over() {
-        true => job.spec.goal == Goal::RolledBack,
-        false => job.spec.goal == Goal::CutOver,
+    if job.phase.is_cut_over() {
+        job.spec.goal == Goal::RolledBack
+    } else {
+        job.spec.goal == Goal::CutOver
     }
 }
 

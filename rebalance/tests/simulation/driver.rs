@@ -26,9 +26,10 @@ fn no_response() -> MetaError {
 }
 
 fn reply(is_done: bool) -> Reply {
-    match is_done {
-        true => Reply::Done,
-        false => Reply::Failed(no_response().into()),
+    if is_done {
+        Reply::Done
+    } else {
+        Reply::Failed(no_response().into())
     }
 }
 

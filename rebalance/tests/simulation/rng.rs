@@ -42,9 +42,10 @@ impl Rng {
 
     pub(crate) fn delivery(&mut self) -> Delivery {
         use Delivery::{Fine, Late, RequestLost, ResponseLost, Twice};
-        match self.fault_once_in(4) {
-            true => [RequestLost, ResponseLost, Late, Late, Twice][self.below(5)],
-            false => Fine,
+        if self.fault_once_in(4) {
+            [RequestLost, ResponseLost, Late, Late, Twice][self.below(5)]
+        } else {
+            Fine
         }
     }
 

@@ -249,12 +249,13 @@ fn value(c: &mut Cursor<'_>) -> ParseResult<Secret> {
 /// Parses `SET PASSWORD [FOR user] = 'text' | PASSWORD('text')`. MariaDB treats a plain string as a hash and
 /// MySQL as the password, so a hash is recognized by its format.
 fn set_password(c: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
-    let user = match c.eat("FOR") {
-        true => named_user(c)?,
-        false => NamedUser {
+    let user = if c.eat("FOR") {
+        named_user(c)?
+    } else {
+        NamedUser {
             name: None,
             host: None,
-        },
+        }
     };
     if !c.eat_op(Op::Eq) {
         return Err(SYNTAX);
@@ -324,16 +325,18 @@ fn scope(c: &mut Cursor<'_>) -> ParseResult<Option<String>> {
         if !c.eat_op(Op::Dot) {
             return Ok(None);
         }
-        return match c.eat_op(Op::Star) {
-            true => Ok(Some("*".to_string())),
-            false => Err(SYNTAX),
+        return if c.eat_op(Op::Star) {
+            Ok(Some("*".to_string()))
+        } else {
+            Err(SYNTAX)
         };
     }
     let database = c.name().ok_or(SYNTAX)?;
-    match c.eat_op(Op::Dot) && c.eat_op(Op::Star) {
+    if c.eat_op(Op::Dot) && c.eat_op(Op::Star) {
         // GRANT treats the database name as a pattern; the catalog stores literal names.
-        true => Ok(Some(database.replace("\\_", "_").replace("\\%", "%"))),
-        false => Err(OBJECT_PRIVILEGES),
+        Ok(Some(database.replace("\\_", "_").replace("\\%", "%")))
+    } else {
+        Err(OBJECT_PRIVILEGES)
     }
 }
 

@@ -212,9 +212,10 @@ impl<'a> Cursor<'a> {
         }
         let mut out = Vec::new();
         loop {
-            let name = match at.is_op(Op::LParen) {
-                true => None,
-                false => Some(at.spelling()?),
+            let name = if at.is_op(Op::LParen) {
+                None
+            } else {
+                Some(at.spelling()?)
             };
             out.push((name, at.is_op(Op::LParen)));
             while !at.is_op(Op::Comma) && !at.is_op(Op::RParen) {

@@ -375,9 +375,10 @@ fn comment_rule(text: &str, at: usize, fold_case: bool) -> Result<Option<Rule>, 
     let flavor = crate::Flavor::default().with_lower_case_names(fold_case);
     let Ok(l) = crate::Lexed::new(text.as_bytes(), mode, flavor) else {
         let expected = "a complete SHARD BY clause in the table comment";
-        return match is_rule_text(text) {
-            true => Err(ClauseError { at, expected }),
-            false => Ok(None),
+        return if is_rule_text(text) {
+            Err(ClauseError { at, expected })
+        } else {
+            Ok(None)
         };
     };
     let mut c = Cursor::new(text.as_bytes(), &l.tokens, mode);
@@ -452,12 +453,13 @@ fn routine_named(mut c: Cursor<'_>, kind: &str) -> Option<Ddl> {
 /// Returns `parsed` if no tokens remain. Needed for statements whose original text is not sent to the shards,
 /// because no server would reject the trailing tokens.
 pub(crate) fn expect_end<T>(c: Cursor<'_>, parsed: T) -> Result<T, ClauseError> {
-    match c.at_end() {
-        true => Ok(parsed),
-        false => Err(ClauseError {
+    if c.at_end() {
+        Ok(parsed)
+    } else {
+        Err(ClauseError {
             at: c.position(),
             expected: "the end of the statement",
-        }),
+        })
     }
 }
 

@@ -209,9 +209,10 @@ impl Writer {
 fn name(bytes: &[u8]) -> String {
     let bytes = &bytes[..bytes.len().min(DIGEST_BYTES_MAX)];
     let text = String::from_utf8_lossy(bytes);
-    match text.contains(char::is_control) {
-        true => text.replace(char::is_control, "\u{fffd}"),
-        false => text.into_owned(),
+    if text.contains(char::is_control) {
+        text.replace(char::is_control, "\u{fffd}")
+    } else {
+        text.into_owned()
     }
 }
 

@@ -161,9 +161,10 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
         skip_query(&mut c, &mut params)?;
     }
     let tail = c.index as u32;
-    let alias = match c.eat("AS") {
-        true => Some(row_alias(&mut c)?),
-        false => None,
+    let alias = if c.eat("AS") {
+        Some(row_alias(&mut c)?)
+    } else {
+        None
     };
     let (on_duplicate, returning) = tail_clauses(&mut c)?;
     let params_in_rows = params;
@@ -368,9 +369,10 @@ fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec
 
 fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
     let (name, start) = (c.name()?, c.index as u32);
-    let columns = match c.is_op(Op::LParen) {
-        true => Some((c.name_list()?, start..c.index as u32)),
-        false => None,
+    let columns = if c.is_op(Op::LParen) {
+        Some((c.name_list()?, start..c.index as u32))
+    } else {
+        None
     };
     Some(RowAlias { name, columns })
 }

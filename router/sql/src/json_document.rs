@@ -84,9 +84,10 @@ impl<'v> Document<'v> {
     pub fn read(value: &'v [u8]) -> Self {
         let mut parts = value.splitn(4, |b| *b == b';');
         let [root, members, elements, text] = [(); 4].map(|()| parts.next().unwrap_or_default());
-        let form = match text.is_empty() {
-            true => Err("it is longer than max_allowed_packet"),
-            false => form_of(text, [root, members, elements]),
+        let form = if text.is_empty() {
+            Err("it is longer than max_allowed_packet")
+        } else {
+            form_of(text, [root, members, elements])
         };
         let form = form.unwrap_or_else(DocumentForm::Inexact);
         Self { text, form }
@@ -130,12 +131,13 @@ fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str>
     if lists.iter_mut().any(|list| list.next().is_some()) {
         return Err(TYPE_MISMATCH);
     }
-    Ok(match sql.is_empty() {
-        true => DocumentForm::Text,
-        false => DocumentForm::Expression {
+    Ok(if sql.is_empty() {
+        DocumentForm::Text
+    } else {
+        DocumentForm::Expression {
             cost: sql.len() + tables_cost,
             sql: format!("JSON_REPLACE(CAST(? AS JSON){sql})"),
-        },
+        }
     })
 }
 

@@ -171,9 +171,10 @@ impl Flavor {
 
     /// The name of the isolation level system variable.
     pub fn isolation_variable(&self) -> &'static str {
-        match self.mariadb {
-            true => "tx_isolation",
-            false => "transaction_isolation",
+        if self.mariadb {
+            "tx_isolation"
+        } else {
+            "transaction_isolation"
         }
     }
 

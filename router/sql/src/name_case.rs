@@ -39,9 +39,10 @@ pub fn folded(name: &str) -> String {
 
 /// Returns the name as the servers store it: folded if `lower_case_names`, otherwise unchanged.
 pub fn stored_name(name: &str, lower_case_names: bool) -> Cow<'_, str> {
-    match lower_case_names {
-        true => Cow::Owned(folded(name)),
-        false => Cow::Borrowed(name),
+    if lower_case_names {
+        Cow::Owned(folded(name))
+    } else {
+        Cow::Borrowed(name)
     }
 }
 

@@ -103,9 +103,10 @@ impl<'a> Outline<'a> {
 
     /// The contents of the parentheses that close at `close`; `None` if that token is not `)`.
     pub fn closed_by(&self, close: u32) -> Option<TokenRange> {
-        match self.is_op(close, Op::RParen) {
-            true => self.inside(*self.partner.get(close as usize)?),
-            false => None,
+        if self.is_op(close, Op::RParen) {
+            self.inside(*self.partner.get(close as usize)?)
+        } else {
+            None
         }
     }
 

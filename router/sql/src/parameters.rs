@@ -97,9 +97,10 @@ pub fn substitute(
                     return Err("directly before a string literal");
                 }
                 let value = values.next().ok_or("without a value")?;
-                let value = match is_row_count(start.at(at)) {
-                    true => row_count(value, flavor).ok_or("of LIMIT that is not an integer")?,
-                    false => literal(value, is_plain, mode),
+                let value = if is_row_count(start.at(at)) {
+                    row_count(value, flavor).ok_or("of LIMIT that is not an integer")?
+                } else {
+                    literal(value, is_plain, mode)
                 };
                 splices.replace(token.range(), [b" ", &value[..], b" "].concat());
             }
@@ -168,9 +169,10 @@ fn row_count(value: &ParameterValue, flavor: Flavor) -> Option<Vec<u8>> {
 /// Refuses an IN list or BETWEEN that has a parameter and mixes strings and numbers. As literals they would
 /// all be compared as DOUBLE, whereas MySQL gives each parameter the type of the column.
 pub fn check_mixed_types(start: Cursor<'_>, values: &[ParameterValue]) -> Result<(), &'static str> {
-    match mixes_types(start, start.rest(), values) {
-        true => Err("in an IN list or a BETWEEN that mixes strings and numbers, on MySQL servers"),
-        false => Ok(()),
+    if mixes_types(start, start.rest(), values) {
+        Err("in an IN list or a BETWEEN that mixes strings and numbers, on MySQL servers")
+    } else {
+        Ok(())
     }
 }
 

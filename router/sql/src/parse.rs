@@ -136,9 +136,12 @@ pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
         let w = &text[t.range()];
         t.kind == TokenKind::Word && list.iter().any(|m| w.eq_ignore_ascii_case(m.as_bytes()))
     };
-    let preceding = |list: &[&str], also: &[&str]| match word(at, list) {
-        true => (0..at).rev().find(|i| !word(*i, list) && !word(*i, also)),
-        false => None,
+    let preceding = |list: &[&str], also: &[&str]| {
+        if word(at, list) {
+            (0..at).rev().find(|i| !word(*i, list) && !word(*i, also))
+        } else {
+            None
+        }
     };
     if let Some(verb) = preceding(&WRITE_MODIFIERS, &[]) {
         return word(verb, &["UPDATE", "DELETE"]) && verb == verb_at(text, tokens);

@@ -186,9 +186,10 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
         return Some(Some(constant(SetTarget::Names { charset, collation })));
     }
     if c.eat_all(&["CHARACTER", "SET"]) || c.eat_all(&["CHAR", "SET"]) || c.eat("CHARSET") {
-        let charset = match c.eat("DEFAULT") {
-            true => None,
-            false => Some(c.name_or_string()?.to_ascii_lowercase()),
+        let charset = if c.eat("DEFAULT") {
+            None
+        } else {
+            Some(c.name_or_string()?.to_ascii_lowercase())
         };
         return Some(Some(constant(SetTarget::CharacterSet(charset))));
     }

@@ -95,9 +95,10 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     // Listings of the `shardwright` database reach no server, so trailing tokens are rejected here.
     let is_listing = c.is_word("SHOW") && matches!(show, Show::Table { .. } | Show::Database(_));
     Some(
-        match is_listing && !at.is_word("LIKE") && !at.is_word("WHERE") {
-            true => expect_end(at, show),
-            false => Ok(show),
+        if is_listing && !at.is_word("LIKE") && !at.is_word("WHERE") {
+            expect_end(at, show)
+        } else {
+            Ok(show)
         },
     )
 }

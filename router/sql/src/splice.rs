@@ -55,9 +55,10 @@ impl Splices {
     pub fn apply_with_version_comments(self, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         let without = without_version_delimiters(text, tokens);
         let has_mark = |(r, _): &(Range<usize>, _)| without.get(r.clone()) != text.get(r.clone());
-        match self.0.iter().any(has_mark) {
-            true => self.apply(&without),
-            false => self.apply(text),
+        if self.0.iter().any(has_mark) {
+            self.apply(&without)
+        } else {
+            self.apply(text)
         }
     }
 

@@ -29,9 +29,12 @@ pub fn user_variable_name(raw: &[u8]) -> Option<String> {
 
 /// Returns the canonical spelling shared by all names that refer to the same variable.
 pub fn canonical_name(name: &str) -> String {
-    let one = |c: char| match c.is_ascii() {
-        true => c.to_ascii_lowercase(),
-        false => CANONICAL_LETTER.get(&c).copied().unwrap_or(c),
+    let one = |c: char| {
+        if c.is_ascii() {
+            c.to_ascii_lowercase()
+        } else {
+            CANONICAL_LETTER.get(&c).copied().unwrap_or(c)
+        }
     };
     name.chars().map(one).collect()
 }

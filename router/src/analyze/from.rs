@@ -48,9 +48,10 @@ impl<'a> Builder<'a> {
         self.first_of_item = first;
         let is_exact = self.ranges.is_used_up();
         self.ranges = outer;
-        match is_exact {
-            true => out,
-            false => self.discard_ranges(out),
+        if is_exact {
+            out
+        } else {
+            self.discard_ranges(out)
         }
     }
 
@@ -375,9 +376,10 @@ impl<'a> Builder<'a> {
             return;
         };
         // A derived table sees the outer blocks, but its sibling tables only if it is LATERAL.
-        let outer_block = match lateral {
-            true => self.block,
-            false => self.block.and_then(|b| self.out.blocks[b].outer_block),
+        let outer_block = if *lateral {
+            self.block
+        } else {
+            self.block.and_then(|b| self.out.blocks[b].outer_block)
         };
         let tokens = self.locate(subquery);
         let id = self.query(subquery, QueryPosition::From(i), outer_block, tokens);

@@ -120,12 +120,16 @@ impl TableInstance {
     /// Whether the instance has a column. The columns of derived tables and CTEs are not resolved here.
     pub fn has_column(&self, column: &str) -> HasColumn {
         match &self.relation {
-            Relation::Table(t) => match t.has_column(column) {
-                true => HasColumn::Yes,
-                // A definition without types may be incomplete, and servers have unlisted columns.
-                false if !t.definition.has_column_types() || is_pseudo(column) => HasColumn::Maybe,
-                false => HasColumn::No,
-            },
+            Relation::Table(t) => {
+                if t.has_column(column) {
+                    HasColumn::Yes
+                } else if !t.definition.has_column_types() || is_pseudo(column) {
+                    // A definition without types may be incomplete, and servers have unlisted columns.
+                    HasColumn::Maybe
+                } else {
+                    HasColumn::No
+                }
+            }
             Relation::InformationSchema(_) if self.constraint_column(column).is_some() => {
                 HasColumn::Yes
             }

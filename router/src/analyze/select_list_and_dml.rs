@@ -60,9 +60,10 @@ impl<'a> Builder<'a> {
             0 if is_string => last,
             _ => token_at(self.tokens, alias.span).filter(|at| *at == last)?,
         };
-        let end = match at > item.start && outline.is_word(at - 1, &["AS"]) {
-            true => at - 1,
-            false => at,
+        let end = if at > item.start && outline.is_word(at - 1, &["AS"]) {
+            at - 1
+        } else {
+            at
         };
         Some(TokenRange::new(item.start, end))
     }

@@ -48,9 +48,12 @@ pub(super) fn explain(
     crate::plan::explain::tables(catalog, &planned.tables, out);
     for step in &plan.steps {
         let list = |names: Vec<String>| names.join(", ");
-        let objects = step.objects.iter().map(|o| match o.table.is_empty() {
-            true => format!("database {}", o.database),
-            false => o.to_string(),
+        let objects = step.objects.iter().map(|o| {
+            if o.table.is_empty() {
+                format!("database {}", o.database)
+            } else {
+                o.to_string()
+            }
         });
         let shards = step
             .shards

@@ -29,22 +29,19 @@ pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
             _ => c.eat("SET").then(|| assigned(&mut c, &tables))?,
         };
     }
-    let names = match c.eat("FROM") {
-        true => {
-            let mut rest = c;
-            let tables = references(&mut rest)?;
-            match (tables.as_slice(), rest.eat("USING")) {
-                ([only], false) => return Some(vec![only.table.clone()]),
-                (_, false) => return None,
-                (_, true) => {}
-            }
-            let names = listed(&mut c)?;
-            c.eat("USING").then_some(names)?
+    let names = if c.eat("FROM") {
+        let mut rest = c;
+        let tables = references(&mut rest)?;
+        match (tables.as_slice(), rest.eat("USING")) {
+            ([only], false) => return Some(vec![only.table.clone()]),
+            (_, false) => return None,
+            (_, true) => {}
         }
-        false => {
-            let names = listed(&mut c)?;
-            c.eat("FROM").then_some(names)?
-        }
+        let names = listed(&mut c)?;
+        c.eat("USING").then_some(names)?
+    } else {
+        let names = listed(&mut c)?;
+        c.eat("FROM").then_some(names)?
     };
     let tables = references(&mut c)?;
     names.iter().map(|n| resolve_table(n, &tables)).collect()
@@ -74,9 +71,10 @@ fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
             if c.eat_op(Op::Comma) || c.eat_one(&JOINS).is_some() {
                 break;
             }
-            match c.is_op(Op::LParen) {
-                true => c.skip_group()?,
-                false => drop(c.next()),
+            if c.is_op(Op::LParen) {
+                c.skip_group()?
+            } else {
+                c.next();
             }
         }
     }
@@ -154,9 +152,10 @@ fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>>
             if c.eat_op(Op::Comma) {
                 break;
             }
-            match c.is_op(Op::LParen) {
-                true => c.skip_group()?,
-                false => drop(c.next()),
+            if c.is_op(Op::LParen) {
+                c.skip_group()?
+            } else {
+                c.next();
             }
         }
     }

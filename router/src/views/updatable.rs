@@ -191,12 +191,13 @@ impl UpdatableView {
             // MariaDB rejects an empty row through a view, but would not notice once an id is added.
             return Err(refusal(&self.view, "it has a row without values"));
         }
-        match plan.is_some_and(InsertPlan::needs_no_staging) {
-            true => Ok(()),
-            false => Err(refusal(
+        if plan.is_some_and(InsertPlan::needs_no_staging) {
+            Ok(())
+        } else {
+            Err(refusal(
                 &self.view,
                 "a server has to compute or read its rows",
-            )),
+            ))
         }
     }
 }

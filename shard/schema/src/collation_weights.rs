@@ -50,9 +50,10 @@ pub async fn canonical(
         Ok(weights.canonical(&weighed, rule.pad_space)?.into())
     });
     let canonical: Vec<CanonicalString> = canonical.collect();
-    Ok(match canonical.len() == texts.len() {
-        true => canonical,
-        false => unknown(),
+    Ok(if canonical.len() == texts.len() {
+        canonical
+    } else {
+        unknown()
     })
 }
 

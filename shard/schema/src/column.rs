@@ -100,9 +100,10 @@ impl DefaultFormat {
     /// Returns the format that a server of this version uses.
     pub(crate) fn of_version(version: &str) -> DefaultFormat {
         let flavor = Flavor::from_version(version);
-        match flavor.mariadb && flavor.version >= 100_207 {
-            true => DefaultFormat::Expressions,
-            false => DefaultFormat::Values,
+        if flavor.mariadb && flavor.version >= 100_207 {
+            DefaultFormat::Expressions
+        } else {
+            DefaultFormat::Values
         }
     }
 

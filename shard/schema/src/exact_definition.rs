@@ -127,9 +127,10 @@ fn suspect_literals(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, Strin
         let is_inside = |at: &usize| d.tokens[*at].kind != TokenKind::Op(Op::RParen);
         let members = item.clone().take_while(is_inside).filter(is_literal);
         for (n, at) in members.enumerate().filter(|(_, at)| has_placeholder(*at)) {
-            let number = match is("SET") {
-                true => 1u64.checked_shl(n as u32).unwrap_or(0),
-                false => n as u64 + 1,
+            let number = if is("SET") {
+                1u64.checked_shl(n as u32).unwrap_or(0)
+            } else {
+                n as u64 + 1
             };
             out.push((at, number.to_string()));
         }

@@ -51,9 +51,10 @@ pub fn without_foreign_keys(create: &str) -> Option<String> {
         tokens: &lexed.tokens,
     };
     let is_foreign_key = |item: &Range<usize>| {
-        let at = match d.is_word(item.start, "CONSTRAINT") {
-            true => item.start + 2,
-            false => item.start,
+        let at = if d.is_word(item.start, "CONSTRAINT") {
+            item.start + 2
+        } else {
+            item.start
         };
         d.is_word(at, "FOREIGN")
     };

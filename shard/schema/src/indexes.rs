@@ -18,9 +18,10 @@ pub fn indexes(create: &str, flavor: Flavor) -> Vec<(String, String)> {
         }
         let opens = |at: &usize| tokens[*at].kind == TokenKind::Op(Op::LParen);
         let open = item.clone().find(opens)?;
-        let name = match d.is_word(item.start, "PRIMARY") {
-            true => "PRIMARY".to_string(),
-            false => d.name(open - 1)?,
+        let name = if d.is_word(item.start, "PRIMARY") {
+            "PRIMARY".to_string()
+        } else {
+            d.name(open - 1)?
         };
         Some((name, d.name(open + 1)?))
     };

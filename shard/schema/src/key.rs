@@ -50,9 +50,10 @@ impl<'a> TypeParts<'a> {
             "bigint" => 64,
             _ => return None,
         };
-        Some(match self.unsigned {
-            true => (0, (1i128 << bits) - 1),
-            false => (-(1i128 << (bits - 1)), (1i128 << (bits - 1)) - 1),
+        Some(if self.unsigned {
+            (0, (1i128 << bits) - 1)
+        } else {
+            (-(1i128 << (bits - 1)), (1i128 << (bits - 1)) - 1)
         })
     }
 }

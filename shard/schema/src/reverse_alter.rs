@@ -120,12 +120,13 @@ pub fn reverse(before: &str, after: &str, flavor: Flavor) -> Option<String> {
     let dropped = before.keys.iter().filter(|k| lacks(&after, k));
     clauses.extend(dropped.map(|key| format!("ADD {}", key.text)));
     let clauses = clauses.join(", ");
-    match before.partitions == after.partitions {
-        true => Some(clauses),
-        false => before
+    if before.partitions == after.partitions {
+        Some(clauses)
+    } else {
+        before
             .partitions
             .is_none()
-            .then(|| format!("{clauses} REMOVE PARTITIONING")),
+            .then(|| format!("{clauses} REMOVE PARTITIONING"))
     }
 }
 

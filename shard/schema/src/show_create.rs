@@ -26,9 +26,10 @@ pub fn table_body(create: &str) -> &str {
 pub fn like(create: &str, table: &str, mariadb: bool) -> Option<String> {
     let head = format!("CREATE TABLE {} ", quote_name(table));
     let rest = without_foreign_keys(create.strip_prefix(&head)?)?;
-    Some(without_auto_increment_counter(&match mariadb {
-        true => rest,
-        false => without_check_names(&rest),
+    Some(without_auto_increment_counter(&if mariadb {
+        rest
+    } else {
+        without_check_names(&rest)
     }))
 }
 

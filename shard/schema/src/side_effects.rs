@@ -115,9 +115,10 @@ pub fn check_foreign_key(
     sharding: &Sharding,
     key: &ForeignKey,
 ) -> Result<(), RuleObstacle> {
-    let target = match key.table == *name {
-        true => Some(sharding),
-        false => catalog.tables.get(&key.table).and_then(|t| t.sharding()),
+    let target = if key.table == *name {
+        Some(sharding)
+    } else {
+        catalog.tables.get(&key.table).and_then(|t| t.sharding())
     };
     for (column, referred) in key.columns.iter().zip(&key.referred) {
         if sharding.key_index(column).is_none() {

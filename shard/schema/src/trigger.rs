@@ -180,9 +180,10 @@ impl Body<'_> {
 
     /// Records that the column of NEW at this token is read or assigned.
     fn record_new_column(&self, out: &mut TriggerAnalysis, at: usize, column: String) {
-        let list = match self.begins_assignment(at - 2) {
-            true => &mut out.sets,
-            false => &mut out.reads,
+        let list = if self.begins_assignment(at - 2) {
+            &mut out.sets
+        } else {
+            &mut out.reads
         };
         if !list.contains(&column) {
             list.push(column);
@@ -193,9 +194,10 @@ impl Body<'_> {
     /// a comma in a function call looks the same, and is treated as an assignment.
     fn begins_assignment(&self, at: usize) -> bool {
         let before = at.checked_sub(1);
-        let target_end = match self.is_op(Some(at + 1), Op::Dot) {
-            true => at + 3,
-            false => at + 1,
+        let target_end = if self.is_op(Some(at + 1), Op::Dot) {
+            at + 3
+        } else {
+            at + 1
         };
         (self.is(before, "SET") || self.is_op(before, Op::Comma))
             && [Op::Eq, Op::Assign]

@@ -111,10 +111,13 @@ fn half_open(
 ) -> BTreeSet<ServerThread> {
     let recent = listed.iter().filter(|t| t.idle_time < silence);
     let alive: BTreeSet<u64> = recent.map(|t| t.incarnation).collect();
-    let is_half_open = |t: &&ProcessRow| match t.incarnation == own {
-        // Let a running statement or rollback finish.
-        true => t.is_idle && !is_open(t.thread.id),
-        false => !alive.contains(&t.incarnation),
+    let is_half_open = |t: &&ProcessRow| {
+        if t.incarnation == own {
+            // Let a running statement or rollback finish.
+            t.is_idle && !is_open(t.thread.id)
+        } else {
+            !alive.contains(&t.incarnation)
+        }
     };
     let found = listed.iter().filter(is_half_open);
     found.map(|t| t.thread.clone()).collect()

@@ -128,12 +128,13 @@ impl std::fmt::Display for AccountName {
             _ => {}
         }
         let mut letters = PRIVILEGE_FLAGS.iter();
-        letters.try_for_each(
-            |(letter, privilege)| match self.everywhere.allow(*privilege) {
-                true => write!(f, "{letter}"),
-                false => Ok(()),
-            },
-        )
+        letters.try_for_each(|(letter, privilege)| {
+            if self.everywhere.allow(*privilege) {
+                write!(f, "{letter}")
+            } else {
+                Ok(())
+            }
+        })
     }
 }
 

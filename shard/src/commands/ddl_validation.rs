@@ -117,9 +117,10 @@ impl ServerConn {
         zero_is_value: bool,
     ) -> Result<bool, ShardError> {
         let (table, column) = (table.quoted(), quote_name(column));
-        let zero = match zero_is_value {
-            true => String::new(),
-            false => format!(" OR ROUND({column}) = 0"),
+        let zero = if zero_is_value {
+            String::new()
+        } else {
+            format!(" OR ROUND({column}) = 0")
         };
         let sql = format!("SELECT 1 FROM {table} WHERE {column} IS NULL{zero} LIMIT 1");
         Ok(!self.rows_of(&sql).await?.is_empty())

@@ -73,9 +73,10 @@ impl ServerConn {
         view: &TableName,
         mariadb: bool,
     ) -> Result<bool, ShardError> {
-        let merged = match mariadb {
-            true => "ALGORITHM IN ('MERGE', 'UNDEFINED')",
-            false => "IS_UPDATABLE = 'YES'",
+        let merged = if mariadb {
+            "ALGORITHM IN ('MERGE', 'UNDEFINED')"
+        } else {
+            "IS_UPDATABLE = 'YES'"
         };
         let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
         // Hex literals are independent of NO_BACKSLASH_ESCAPES.

@@ -44,9 +44,10 @@ impl ServerConn {
 fn literal(value: &str) -> String {
     let is_number =
         value.parse::<f64>().is_ok() && !value.starts_with(|c: char| c.is_ascii_alphabetic());
-    match is_number {
-        true => value.to_string(),
-        false => quote_string(value, false),
+    if is_number {
+        value.to_string()
+    } else {
+        quote_string(value, false)
     }
 }
 

@@ -82,9 +82,10 @@ impl ServerConn {
         if !seen.iter().flatten().any(|query| *query == sql) {
             return Ok(None);
         }
-        let pairs = match self.version.contains("MariaDB") {
-            true => MARIADB,
-            false => MYSQL,
+        let pairs = if self.version.contains("MariaDB") {
+            MARIADB
+        } else {
+            MYSQL
         };
         let sql = format!("{pairs} LIMIT {PAIRS_MAX}");
         let response = self.run_internal(&sql).await?;
@@ -115,9 +116,10 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
             thread_id: holder,
             transaction: transaction.clone(),
         };
-        match sure == "1" {
-            true => wait.all_of.push(holder),
-            false => wait.one_of.push(holder),
+        if sure == "1" {
+            wait.all_of.push(holder)
+        } else {
+            wait.one_of.push(holder)
         }
     }
     let mut out: Vec<RowLockWait> = out.into_values().collect();

@@ -162,13 +162,13 @@ fn system_literal(cell: Option<Vec<u8>>, column: &ResultColumn) -> String {
     // The client may have requested UTF-16 results; system variable values are ASCII.
     let bytes: Vec<u8> = bytes.into_iter().filter(|b| *b != 0).collect();
     let text = String::from_utf8_lossy(&bytes);
-    match is_plain(&bytes) {
-        true if is_number(column.kind) => text.into_owned(),
-        true => format!("'{text}'"),
-        false => {
-            let charset = charset_of(column.collation).unwrap_or("utf8mb4");
-            format!("_{charset} x'{}'", hex_of(&bytes))
-        }
+    if !is_plain(&bytes) {
+        let charset = charset_of(column.collation).unwrap_or("utf8mb4");
+        format!("_{charset} x'{}'", hex_of(&bytes))
+    } else if is_number(column.kind) {
+        text.into_owned()
+    } else {
+        format!("'{text}'")
     }
 }
 

@@ -109,12 +109,11 @@ impl ServerConn {
         if one_by_one || count > 1 {
             self.set_multi_statements(!one_by_one);
         }
-        match one_by_one {
-            true => {
-                let texts = self.planned.statements();
-                texts.for_each(|(text, _)| query::put(&mut self.out, &[text]));
-            }
-            false => query::put(&mut self.out, &[&self.planned.text_alone()]),
+        if one_by_one {
+            let texts = self.planned.statements();
+            texts.for_each(|(text, _)| query::put(&mut self.out, &[text]));
+        } else {
+            query::put(&mut self.out, &[&self.planned.text_alone()])
         }
         self.dirty = true;
         for (i, effect) in self.planned.take_effects().into_iter().enumerate() {
@@ -139,12 +138,11 @@ impl ServerConn {
 
     /// Confirms the planned prefixes, unless all are harmless; those are sent together with the request.
     pub(super) async fn confirm_required(&mut self) -> Result<(), ShardError> {
-        match self.planned.is_harmless() {
-            true => {
-                self.put_planned();
-                Ok(())
-            }
-            false => self.confirm().await,
+        if self.planned.is_harmless() {
+            self.put_planned();
+            Ok(())
+        } else {
+            self.confirm().await
         }
     }
 

@@ -1,1 +1,1 @@
-"""A Django application with tables that have rows on several shards."""
+"""A Django application with sharded tables."""

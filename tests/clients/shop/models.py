@@ -1,4 +1,4 @@
-"""Authors and their books. A table's comment says how it is sharded; foreign keys over shards are Django's alone."""
+"""Authors and books. Table comments define the sharding; only Django enforces cross-shard foreign keys."""
 from django.db import models
 
 

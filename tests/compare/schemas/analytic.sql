@@ -1,4 +1,4 @@
--- Analytical queries over a small shop: star joins, WITH used twice, ROLLUP below, windows over groups, set operations.
+-- Analytical queries on a small shop: star joins, reused CTEs, nested ROLLUP, window functions over groups, set operations.
 
 CREATE TABLE day (d INT NOT NULL PRIMARY KEY, at DATE NOT NULL, y INT NOT NULL, m INT NOT NULL, KEY (y, m)) COMMENT 'shard by reference';
 CREATE TABLE shop (id INT NOT NULL PRIMARY KEY, name VARCHAR(20), land CHAR(2)) COMMENT 'shard by reference';

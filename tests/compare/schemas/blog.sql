@@ -1,4 +1,4 @@
--- Blogs as frameworks keep them: AUTO_INCREMENT ids, every table sharded, most by the site that they belong to.
+-- A typical framework blog schema: AUTO_INCREMENT ids, every table sharded, most by site.
 
 CREATE TABLE users (id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT, site INT NOT NULL, login VARCHAR(60) NOT NULL, shown VARCHAR(80) NOT NULL DEFAULT '',
   joined DATETIME NOT NULL, PRIMARY KEY (site, id), KEY (id), UNIQUE KEY login (site, login)) COMMENT 'shard by hash(site)';
@@ -62,13 +62,13 @@ SELECT DATE_FORMAT(made, {{'%Y-%m' // '%Y-%m-%d' // '%M'}}) AS d, COUNT(*) FROM 
 SELECT m.file, p.title FROM media m {{JOIN // LEFT JOIN}} posts p ON p.id = m.post ORDER BY m.bytes DESC {{ // LIMIT 5, 5}};
 
 -- EDITS
--- Somebody opens a site and signs up.
+-- A user creates a site and signs up.
 INSERT INTO sites (domain) VALUES ('new$n.example');
 INSERT INTO users (site, login, shown, joined) VALUES ($n, 'writer$n', 'Writer $n', '2026-05-0$n');
 SET @user = LAST_INSERT_ID();
 INSERT INTO user_meta (user, name, value) VALUES (@user, 'role', 'author'), (@user, 'theme', 'light');
 INSERT INTO options VALUES ($n, 'option2', 'changed'), ($m, 'motto', 'new') ON DUPLICATE KEY UPDATE value = VALUES(value);
--- A post is written, tagged, changed and published.
+-- A post is created, tagged, edited and published.
 BEGIN;
 INSERT INTO posts (site, author, title, body, state, made) VALUES ($n, @user, 'Draft $n', 'first words', 'draft', '2026-05-0$n 12:00:00');
 SET @post = LAST_INSERT_ID();
@@ -84,7 +84,7 @@ UPDATE terms t SET uses = (SELECT COUNT(*) FROM post_terms r WHERE r.term = t.id
 UPDATE sites s JOIN (SELECT site, COUNT(*) AS n FROM posts WHERE state = 'publish' GROUP BY site) c ON c.site = s.id SET s.posts = c.n;
 SELECT SQL_CALC_FOUND_ROWS id, title FROM posts WHERE state = 'publish' ORDER BY made DESC, id LIMIT 0, 5;
 SELECT FOUND_ROWS();
--- Readers come.
+-- Reader activity.
 UPDATE post_meta SET value = value + 1 WHERE post = @post AND name = 'views';
 INSERT INTO comments (site, post, who, text, approved) VALUES ($n, @post, 'visitor', 'well said', '0');
 UPDATE comments SET approved = '1' WHERE id = LAST_INSERT_ID();
@@ -94,7 +94,7 @@ UPDATE subscribers SET mails = mails + 1 WHERE site = $n;
 UPDATE subscribers SET email = 'moved$n@example.org' WHERE email = 'reader$m@example.org';
 SELECT p.title, u.shown, GROUP_CONCAT(t.name ORDER BY t.name) FROM posts p JOIN users u ON u.id = p.author JOIN post_terms r ON r.post = p.id
   JOIN terms t ON t.id = r.term WHERE p.body LIKE '%more%' GROUP BY p.title, u.shown ORDER BY p.title;
--- An editor tidies up, and takes a step back.
+-- An editor cleans up and rolls back a change.
 DELETE FROM comments WHERE approved = 'spam' ORDER BY id LIMIT 5;
 DELETE m FROM post_meta m JOIN posts p ON p.id = m.post WHERE p.site = $m AND p.state = 'private';
 DELETE FROM posts WHERE site = $m AND state = 'private';

@@ -1,4 +1,4 @@
--- Keys of every kind: which shards a condition means, and joins on whole keys, parts of them and nothing.
+-- Sharding keys of every kind: shard pruning, and joins on full keys, partial keys and no key.
 
 CREATE TABLE ids (id BIGINT UNSIGNED NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)';
 CREATE TABLE ids_too (id BIGINT UNSIGNED NOT NULL, n INT NOT NULL, w INT, PRIMARY KEY (id, n)) COMMENT 'shard by hash(id)';

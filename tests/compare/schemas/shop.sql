@@ -1,4 +1,4 @@
--- A shop whose tables are sharded by customer, with others of every placement beside them, and views.
+-- A shop schema sharded by customer, plus tables of every other placement, and views.
 
 CREATE TABLE customers (id INT NOT NULL PRIMARY KEY, name VARCHAR(30) NOT NULL, city VARCHAR(20), credit DECIMAL(10,2),
   since DATE, KEY (city)) COMMENT 'shard by hash(id)';
@@ -33,21 +33,21 @@ INSERT INTO stores SELECT ELT(1 + seq MOD 4, 'north', 'East', 'south', 'west'), 
 INSERT INTO cities VALUES ('Berlin', 'DE'), ('Paris', 'FR'), ('Rome', 'IT'), ('Bonn', 'DE');
 INSERT INTO settings VALUES ('a', 1), ('b', 2), ('c', NULL);
 
--- Plain reads, orders and limits.
+-- Simple queries, ORDER BY and LIMIT.
 SELECT {{* // id, credit // name AS n, id // id + 1, UPPER(name)}} FROM customers {{ // WHERE credit > 50 // WHERE city = 'berlin' // WHERE id IN (3, 4, 70) // WHERE since < '2021-01-01' AND credit IS NOT NULL}} ORDER BY {{id // city, id // credit DESC, id // since, id DESC // name DESC, id}} {{ // LIMIT 5 // LIMIT 3, 4 // LIMIT 0}};
 SELECT {{ // DISTINCT }} {{city // state, city // credit > 50}} FROM customers c JOIN orders o ON o.customer_id = c.id {{ // WHERE total > 200}};
 SELECT c.name, o.total, o.state FROM customers c {{JOIN // LEFT JOIN}} orders o ON o.customer_id = c.id {{ // AND o.state = 'new'}} ORDER BY {{o.state, o.total, c.id // c.city, c.id, o.id // o.placed DESC, c.id, o.id}} {{ // LIMIT 10}};
 SELECT SQL_CALC_FOUND_ROWS id FROM customers {{ // WHERE credit > 30}} ORDER BY id LIMIT {{3 // 10, 5}};
 SELECT COUNT(*) FROM {{customers // orders // visits // stores // cities // empty_one // good // by_city // top // spent}} {{ // WHERE 1 = 0 // WHERE 1 = 1}};
 
--- Groups and aggregates, alone and in expressions.
+-- GROUP BY and aggregates, alone and in expressions.
 SELECT {{city // IFNULL(city, '-') // LOWER(city) // credit > 40 // YEAR(since)}} AS g, {{COUNT(*) // COUNT(credit) // SUM(credit) // AVG(credit) // MIN(name) // MAX(since) // COUNT(DISTINCT name) // BIT_XOR(id) // ROUND(AVG(credit), 2) // SUM(credit) / COUNT(*) // SUM(id) * 2 + 1 // IFNULL(SUM(credit), 0) // STD(id) // VAR_POP(credit) // GROUP_CONCAT(id ORDER BY id) // MAX(credit) - MIN(credit) // CONCAT(COUNT(*), ' people') // COUNT(*) > 12 // SUM(credit > 50) // JSON_ARRAYAGG(id ORDER BY id)}} AS a FROM customers {{ // WHERE id > 20 // WHERE id < 0}} GROUP BY g {{ORDER BY g // ORDER BY a, g // HAVING a IS NOT NULL ORDER BY g DESC}};
 SELECT {{COUNT(*) // SUM(total) // AVG(total) // MIN(placed), MAX(placed) // COUNT(DISTINCT customer_id) // COUNT(DISTINCT state, note) // SUM(total) / COUNT(*) // ROUND(SUM(total) * 1.19, 1) // MIN(state) // MAX(state) // MAX(note) // STDDEV_SAMP(total) // GROUP_CONCAT(DISTINCT state ORDER BY state SEPARATOR '/') // SUM(DISTINCT total) // AVG(DISTINCT customer_id) // COALESCE(MAX(total), 0) // SUM(IF(state = 'new', total, 0)) / SUM(total) // COUNT(*) + COUNT(note) // FLOOR(AVG(total)) // MIN(total) * MAX(total)}} FROM orders {{ // WHERE total > 100 // WHERE customer_id = 5 // WHERE customer_id IN (5, 11, 17) // WHERE state = 'none' // WHERE placed >= '2026-02-01'}};
 SELECT state, COUNT(*) n, SUM(total) s FROM orders GROUP BY state {{ // HAVING n > 60 // HAVING SUM(total) / COUNT(*) > 240 // HAVING s > 1000 AND n < 90 // HAVING AVG(total) > 245 // HAVING MAX(total) > 499 // HAVING state <> 'new'}} ORDER BY {{state // n, state // s / n // SUM(total) DESC // AVG(total), state}} {{ // LIMIT 2}};
 SELECT customer_id, {{SUM(total) // COUNT(*), MAX(total) // ROUND(AVG(total))}} FROM orders GROUP BY customer_id {{ // HAVING COUNT(*) > 3}} ORDER BY {{customer_id // 2 DESC, customer_id}} {{ // LIMIT 6}};
 SELECT city, credit > 50 AS rich, COUNT(*) FROM customers GROUP BY city, rich WITH ROLLUP;
 
--- Windows, subqueries, WITH, set operations, joins off the key.
+-- Window functions, subqueries, CTEs, set operations, joins on columns other than the sharding key.
 SELECT id, credit, {{RANK() OVER (ORDER BY credit) // ROW_NUMBER() OVER (ORDER BY credit, id) // SUM(credit) OVER (PARTITION BY city ORDER BY id) // LAG(id) OVER (ORDER BY id) // COUNT(*) OVER () // NTILE(4) OVER (ORDER BY id) // FIRST_VALUE(name) OVER (PARTITION BY city ORDER BY id)}} w FROM customers {{ // WHERE city = 'Paris'}} ORDER BY id;
 SELECT id FROM customers c WHERE {{EXISTS (SELECT 1 FROM orders o WHERE o.customer_id = c.id AND total > 300) // id IN (SELECT customer_id FROM visits WHERE pages > 25) // credit > (SELECT AVG(credit) FROM customers) // credit >= ALL (SELECT credit FROM customers x WHERE x.city = c.city AND credit IS NOT NULL) // NOT EXISTS (SELECT 1 FROM visits v WHERE v.customer_id = c.id) // city IN (SELECT name FROM cities WHERE country = 'DE') // id = (SELECT MAX(customer_id) FROM orders)}} ORDER BY id;
 SELECT id, (SELECT {{COUNT(*) // SUM(total) // MAX(placed)}} FROM orders o WHERE o.customer_id = c.id) x FROM customers c {{ // WHERE c.id < 10}} ORDER BY id;

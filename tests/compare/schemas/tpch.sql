@@ -1,5 +1,5 @@
--- TPC-H with every big table sharded by its own key, and its 22 queries. Rows are made up, in the
--- proportions of the benchmark, so that each query finds some.
+-- TPC-H and its 22 queries, with each large table sharded by its own key. Rows are synthetic, in the
+-- proportions of the benchmark, so that every query returns rows.
 
 CREATE TABLE region (r_regionkey INT NOT NULL PRIMARY KEY, r_name CHAR(25) NOT NULL, r_comment VARCHAR(152))
   COMMENT 'shard by reference';

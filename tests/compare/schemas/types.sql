@@ -1,4 +1,4 @@
--- Every column type, sharded by an id of no meaning: compared, sorted, grouped and added up over shards.
+-- Every column type, sharded by a surrogate id: cross-shard comparison, sorting, grouping and aggregation.
 
 CREATE TABLE numbers (id INT NOT NULL PRIMARY KEY, t TINYINT, tu TINYINT UNSIGNED, i INT, big BIGINT, bu BIGINT UNSIGNED, z INT(6) UNSIGNED ZEROFILL,
   d DECIMAL(12,4), wide DECIMAL(40,10), f FLOAT, dbl DOUBLE, b BIT(5), y YEAR) COMMENT 'shard by hash(id)';

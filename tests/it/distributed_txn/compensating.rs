@@ -553,9 +553,10 @@ async fn xa_with_replicas_lifts_the_refusal(servers: &[Server], xa: &str) {
         );
         let proxy = ProxyProcess::start(&format!("xa-with-replicas-{is_set}"), servers, &text);
         let mut c = connect_as(proxy.port, "app", "pw").await;
-        match is_set {
-            true => run(&mut c, &[xa]).await,
-            false => assert!(error_of(&mut c, xa).await.1.contains("xa_with_replicas")),
+        if is_set {
+            run(&mut c, &[xa]).await
+        } else {
+            assert!(error_of(&mut c, xa).await.1.contains("xa_with_replicas"))
         }
     }
 }

@@ -332,9 +332,10 @@ async fn set_transaction_affects_only_its_session() {
         }
         // A statement that reads no table does not consume the setting.
         let write = "UPDATE s SET v = v + 1";
-        match ahead.contains("FROM") {
-            true => run(&mut c, &[write]).await,
-            false => assert_eq!(error_of(&mut c, write).await.0, 1792, "{ahead}"),
+        if ahead.contains("FROM") {
+            run(&mut c, &[write]).await
+        } else {
+            assert_eq!(error_of(&mut c, write).await.0, 1792, "{ahead}")
         }
     }
 }

@@ -150,9 +150,10 @@ impl Round<'_> {
     async fn read(&mut self, prepared: bool) -> bool {
         let mut c = self.client().await;
         let sql = "SELECT id FROM t WHERE round = 0";
-        let rows: Result<Vec<u64>, Error> = match prepared {
-            true => c.exec(sql, ()).await,
-            false => c.query(sql).await,
+        let rows: Result<Vec<u64>, Error> = if prepared {
+            c.exec(sql, ()).await
+        } else {
+            c.query(sql).await
         };
         let Ok(mut rows) = rows else {
             return false;

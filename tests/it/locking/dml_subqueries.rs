@@ -8,9 +8,10 @@ use mysql_async::prelude::Queryable;
 
 /// Runs a statement and returns its affected row count or error code.
 pub async fn changed(c: &mut Conn, sql: &str) -> Result<u64, u16> {
-    let done = match sql.contains('?') {
-        true => c.exec_drop(sql, (2,)).await,
-        false => c.query_drop(sql).await,
+    let done = if sql.contains('?') {
+        c.exec_drop(sql, (2,)).await
+    } else {
+        c.query_drop(sql).await
     };
     match done {
         Ok(()) => Ok(c.affected_rows()),

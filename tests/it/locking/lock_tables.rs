@@ -129,9 +129,10 @@ async fn start_blocked(
     let blocked = format!("{IN_TABLE_LOCK_WAIT} OR {IN_SLEEP}");
     let earlier = monitor.statements(&blocked).await;
     let task = tokio::spawn(async move {
-        let done = match prepared {
-            true => c.exec_drop(sql, ()).await,
-            false => c.query_drop(sql).await,
+        let done = if prepared {
+            c.exec_drop(sql, ()).await
+        } else {
+            c.query_drop(sql).await
         };
         match done {
             Ok(()) => None,

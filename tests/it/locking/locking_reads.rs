@@ -69,9 +69,10 @@ impl Site {
 
     /// Removes RETURNING for MySQL, which does not support it.
     fn text(&self, sql: &str) -> String {
-        match self.is_mysql {
-            true => sql.replace(" RETURNING id", ""),
-            false => sql.to_string(),
+        if self.is_mysql {
+            sql.replace(" RETURNING id", "")
+        } else {
+            sql.to_string()
         }
     }
 }

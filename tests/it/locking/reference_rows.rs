@@ -57,9 +57,10 @@ pub async fn blocked_locks(c: &mut Conn, site: &Site) -> Vec<String> {
 pub async fn effect(site: &Site, sql: &str) -> (Vec<u32>, Vec<String>) {
     let (mut c, mut other) = site.pair().await;
     run(&mut c, &["SET @id = 3", "BEGIN"]).await;
-    let rows = match sql.contains('?') {
-        true => c.exec(sql, (2,)).await,
-        false => c.query(sql).await,
+    let rows = if sql.contains('?') {
+        c.exec(sql, (2,)).await
+    } else {
+        c.query(sql).await
     };
     let rows = rows.unwrap_or_else(|e| panic!("{sql}: {e}"));
     let waiting = blocked_locks(&mut other, site).await;

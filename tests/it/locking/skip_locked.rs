@@ -15,9 +15,10 @@ async fn rounds(site: &Site, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)
         let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
         // Once the transaction has used a shard, rolling back to a savepoint releases no row locks.
         run(&mut c, &[&level, "BEGIN", "SELECT COUNT(*) FROM u"]).await;
-        let rows = match sql.contains('?') {
-            true => c.exec(sql, (1, 0, 3)).await,
-            false => c.query(sql).await,
+        let rows = if sql.contains('?') {
+            c.exec(sql, (1, 0, 3)).await
+        } else {
+            c.query(sql).await
         };
         let [locked, _] = locked(&mut other).await;
         rounds.push((rows.unwrap_or_else(|e| panic!("{sql}: {e}")), locked));

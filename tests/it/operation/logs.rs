@@ -22,17 +22,14 @@ fn logged(name: &str, on_terminal: bool, more: &str, variables: &[(&str, &str)])
         "{node} meta --id 1 --init --dir {at}/node --token-file {at}/token \
          --listen 127.0.0.1:{port} --until-stdin-closes {more} </dev/null"
     );
-    let mut command = match on_terminal {
-        true => {
-            let mut c = Command::new("script");
-            c.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
-            c
-        }
-        false => {
-            let mut c = Command::new("sh");
-            c.args(["-c", &format!("{line} 2>&1")]);
-            c
-        }
+    let mut command = if on_terminal {
+        let mut c = Command::new("script");
+        c.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+        c
+    } else {
+        let mut c = Command::new("sh");
+        c.args(["-c", &format!("{line} 2>&1")]);
+        c
     };
     command.env_remove("NO_COLOR").env("TERM", "xterm");
     command.envs(variables.iter().copied());

@@ -17,9 +17,10 @@ async fn step(
     prepared: bool,
     known: &mut Vec<u64>,
 ) -> (String, String, u64) {
-    match prepared {
-        true => c.exec_drop(sql, ()).await.unwrap(),
-        false => c.query_drop(sql).await.unwrap(),
+    if prepared {
+        c.exec_drop(sql, ()).await.unwrap()
+    } else {
+        c.query_drop(sql).await.unwrap()
     }
     let ok_id = c.last_insert_id().unwrap_or(0);
     let affected = c.affected_rows();
@@ -37,10 +38,13 @@ async fn step(
         (0, _) => "none".to_string(),
         (id, _) if id >= 1 << 40 => id.to_string(),
         (_, Some(at)) => format!("row {at}"),
-        (id, None) => match known.contains(&id) {
-            true => "an old id".to_string(),
-            false => format!("{id}, which no row has"),
-        },
+        (id, None) => {
+            if known.contains(&id) {
+                "an old id".to_string()
+            } else {
+                format!("{id}, which no row has")
+            }
+        }
     };
     let names = (name(ok_id), name(after), affected);
     known.extend([ok_id, after]);

@@ -188,9 +188,10 @@ fn columns(list: &[mysql_async::Column]) -> Vec<(String, String, u8, u16, u16, u
 /// temporary table.
 fn flags(c: &mysql_async::Column) -> u16 {
     const BINARY: u16 = 1 << 7;
-    match c.column_type().is_numeric_type() {
-        true => c.flags().bits() & !BINARY,
-        false => c.flags().bits(),
+    if c.column_type().is_numeric_type() {
+        c.flags().bits() & !BINARY
+    } else {
+        c.flags().bits()
     }
 }
 
@@ -356,7 +357,8 @@ async fn cross_shard_writes_agree() {
 #[tokio::test]
 async fn staged_writes_preserve_row_order() {
     let mut p = Pair::new("in_order").await;
-    p.corpus(include_str!("../../compare/in_order.sql")).await;
+    p.corpus(include_str!("../../compare/ordered_dml.sql"))
+        .await;
     // For these statements the proxy cannot determine the row order, or which rows are returned.
     for sql in [
         "DELETE FROM tree ORDER BY -id LIMIT 3",
@@ -378,7 +380,8 @@ async fn staged_writes_preserve_row_order() {
 #[tokio::test]
 async fn select_columns_in_on_duplicate_key_update_agree() {
     let mut p = Pair::new("of_query").await;
-    p.corpus(include_str!("../../compare/of_query.sql")).await;
+    p.corpus(include_str!("../../compare/upsert_source_columns.sql"))
+        .await;
     let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
     let (code, text) = crate::harness::cluster::error_of(&mut p.ours, sql).await;
     assert!(code == 1235 && text.contains("DEFAULT(a)"), "{text}");
@@ -430,7 +433,8 @@ async fn shard_local_triggers_agree() {
 #[tokio::test]
 async fn ignored_and_adjusted_rows_agree() {
     let mut p = Pair::new("left_out").await;
-    p.corpus(include_str!("../../compare/left_out.sql")).await;
+    p.corpus(include_str!("../../compare/ignore_and_coercion.sql"))
+        .await;
     for id in 40..46 {
         let sql = "INSERT INTO t (id, n) VALUES (?, ?), (?, ?)";
         let values = || Params::from((id, None::<u32>, id + 17, None::<u32>));
@@ -481,7 +485,10 @@ async fn single_shard_corpus_agrees() {
 #[tokio::test]
 async fn schema_changes_in_a_session_agree() {
     for (name, corpus) in [
-        ("structure", include_str!("../../compare/structure.sql")),
+        (
+            "structure",
+            include_str!("../../compare/schema_changes.sql"),
+        ),
         ("temporary", include_str!("../../compare/temporary.sql")),
     ] {
         let mut p = Pair::new(name).await;

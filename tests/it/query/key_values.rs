@@ -225,9 +225,10 @@ fn parameters_of_every_type_match_the_same_rows_as_on_a_single_server() {
             ));
         }
         for v in *values {
-            let literal = match v.starts_with("x'") {
-                true => v.to_string(),
-                false => format!("'{v}'"),
+            let literal = if v.starts_with("x'") {
+                v.to_string()
+            } else {
+                format!("'{v}'")
             };
             both(&format!("INSERT INTO t{n} VALUES ({literal})"));
         }

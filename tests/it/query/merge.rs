@@ -10,7 +10,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::net::{TcpListener, TcpStream};
 
-pub const REGROUPED: &str = include_str!("../../compare/regrouped.sql");
+pub const REGROUPED: &str = include_str!("../../compare/rewritten_grouping.sql");
 
 /// Creates sharded table `t` with rows 1 to `n`, spread over both shards.
 async fn fill(c: &mut Conn, n: u32) {

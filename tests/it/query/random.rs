@@ -102,9 +102,10 @@ struct Response {
 
 impl Response {
     async fn of(conn: &mut Conn, sql: &Sql, prepared: bool) -> Response {
-        let (text, params) = match prepared {
-            true => sql.prepared(),
-            false => (sql.text(), Params::Empty),
+        let (text, params) = if prepared {
+            sql.prepared()
+        } else {
+            (sql.text(), Params::Empty)
         };
         let seen = see(conn, &text, prepared, params, !sql.is_ordered).await;
         let warnings = warnings::of_dml(conn, sql, &seen).await;
@@ -299,9 +300,10 @@ impl DiffTest {
 }
 
 fn shown(sql: &Sql, prepared: bool) -> String {
-    match prepared {
-        true => format!("{} with {:?}", sql.prepared().0, sql.prepared().1),
-        false => sql.text(),
+    if prepared {
+        format!("{} with {:?}", sql.prepared().0, sql.prepared().1)
+    } else {
+        sql.text()
     }
 }
 
@@ -345,9 +347,10 @@ pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
     let mut test = DiffTest::start("random", seed, ours, theirs).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
-        let sql = match n < 3 * TABLES.len() {
-            true => grammar.initial_rows(&TABLES[n % TABLES.len()]),
-            false => grammar.statement(),
+        let sql = if n < 3 * TABLES.len() {
+            grammar.initial_rows(&TABLES[n % TABLES.len()])
+        } else {
+            grammar.statement()
         };
         // MySQL cannot prepare transaction control statements.
         let prepared = sql.kind != Kind::Session && grammar.rng.chance(40);

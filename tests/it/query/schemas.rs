@@ -86,9 +86,10 @@ impl ServerPair {
         for sql in &script.definitions {
             self.run(sql).await;
         }
-        let numbers = match self.on_mysql {
-            true => script.numbers(),
-            false => Vec::new(),
+        let numbers = if self.on_mysql {
+            script.numbers()
+        } else {
+            Vec::new()
         };
         let create = numbers.iter().map(|(name, first, last)| {
             format!(
@@ -172,16 +173,18 @@ impl ServerPair {
 impl ServerPair {
     /// Replaces MariaDB-only collations in `sql` when the servers are MySQL.
     fn for_engine(&self, sql: &str) -> String {
-        match self.on_mysql {
-            true => sql.replace("utf8mb4_nopad_bin", "utf8mb4_0900_bin"),
-            false => sql.to_string(),
+        if self.on_mysql {
+            sql.replace("utf8mb4_nopad_bin", "utf8mb4_0900_bin")
+        } else {
+            sql.to_string()
         }
     }
 
     fn agree(&self, ours: &Seen, theirs: &Seen) -> bool {
-        match self.on_mysql {
-            true => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
-            false => ours.normalized() == theirs.normalized(),
+        if self.on_mysql {
+            ours.normalized_for_mysql() == theirs.normalized_for_mysql()
+        } else {
+            ours.normalized() == theirs.normalized()
         }
     }
 
@@ -229,9 +232,10 @@ impl ServerPair {
             }
             self.edit(&script, &mut tally).await;
         }
-        tally.check(match self.on_mysql {
-            true => REFUSED_AT_MOST_ONE_IN / 2,
-            false => REFUSED_AT_MOST_ONE_IN,
+        tally.check(if self.on_mysql {
+            REFUSED_AT_MOST_ONE_IN / 2
+        } else {
+            REFUSED_AT_MOST_ONE_IN
         });
     }
 }

@@ -13,7 +13,7 @@ use mysql_async::{Conn, OptsBuilder, Params};
 const CORPORA: [(&str, &str, &str); 8] = [
     (
         "reading_views",
-        include_str!("../../compare/reading_views.sql"),
+        include_str!("../../compare/dml_reading_views.sql"),
         "UPDATE t JOIN totals ON total > id SET v = ? WHERE t_id = 1 AND id < ?",
     ),
     (
@@ -43,12 +43,12 @@ const CORPORA: [(&str, &str, &str); 8] = [
     ),
     (
         "prepared_texts",
-        include_str!("../../compare/prepared_texts.sql"),
+        include_str!("../../compare/sql_prepare.sql"),
         "UPDATE t SET v = v + ? WHERE id < ?",
     ),
     (
         "tables_from_queries",
-        include_str!("../../compare/tables_from_queries.sql"),
+        include_str!("../../compare/create_table_select.sql"),
         "UPDATE t SET v = v + ? WHERE id < ?",
     ),
 ];
@@ -84,9 +84,10 @@ pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
                 }
                 _ => (line, false),
             };
-            let (prepared, params) = match line == with_values {
-                true => (true, Params::from((3, 4))),
-                false => (prepared && is_query_or_dml(sql), Params::Empty),
+            let (prepared, params) = if line == with_values {
+                (true, Params::from((3, 4)))
+            } else {
+                (prepared && is_query_or_dml(sql), Params::Empty)
             };
             let got = see(ours, sql, prepared, params.clone(), false).await;
             let wanted = match (&got, is_refused) {
@@ -96,11 +97,12 @@ pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
                 (_, true) => None,
                 (_, false) => Some(see(theirs, sql, prepared, params, false).await),
             };
-            let is_same = |wanted: &Seen| match sql.starts_with("SELECT")
-                || !mariadb && !is_query_or_dml(sql)
-            {
-                true => got.normalized_for_mysql() == wanted.normalized_for_mysql(),
-                false => got == *wanted,
+            let is_same = |wanted: &Seen| {
+                if sql.starts_with("SELECT") || !mariadb && !is_query_or_dml(sql) {
+                    got.normalized_for_mysql() == wanted.normalized_for_mysql()
+                } else {
+                    got == *wanted
+                }
             };
             if !wanted.as_ref().is_some_and(is_same) {
                 let (got, wanted) = (got.shown(), wanted.map(|w| w.shown()));

@@ -156,9 +156,10 @@ async fn preexisting_table_on_a_shard_is_neither_dropped_nor_treated_as_sharded(
             let sql = format!(
                 "CREATE TABLE IF NOT EXISTS t{n} ({key} INT PRIMARY KEY) SHARD BY HASH ({key})"
             );
-            match is_default {
-                true => run(&mut c, &[&sql]).await,
-                false => assert_eq!(error_of(&mut c, &sql).await.0, 1050),
+            if is_default {
+                run(&mut c, &[&sql]).await
+            } else {
+                assert_eq!(error_of(&mut c, &sql).await.0, 1050)
             }
         }
         let count = format!("SELECT COUNT(*) FROM {db}.t{n}");

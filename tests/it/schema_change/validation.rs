@@ -28,9 +28,12 @@ async fn alter_that_fails_validation_on_one_shard_changes_nothing() {
     // Vary the invalid row so that each shard gets it.
     for bad in 1..9 {
         let rows: Vec<_> = (1..9)
-            .map(|n| match n == bad {
-                true => format!("({n}, -1, NULL, 9)"),
-                false => format!("({n}, {n}, 'b{n}', 1)"),
+            .map(|n| {
+                if n == bad {
+                    format!("({n}, -1, NULL, 9)")
+                } else {
+                    format!("({n}, {n}, 'b{n}', 1)")
+                }
             })
             .collect();
         run(

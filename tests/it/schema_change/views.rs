@@ -92,7 +92,7 @@ async fn view_query_is_routed_by_the_sharding_key() {
 }
 
 /// Writes through views, none of which may be refused.
-pub const THROUGH_VIEWS: &str = include_str!("../../compare/through_views.sql");
+pub const THROUGH_VIEWS: &str = include_str!("../../compare/updatable_views.sql");
 
 #[tokio::test]
 async fn writes_through_single_table_views_match_a_single_server() {

@@ -40,12 +40,11 @@ async fn check_insert_fails(c: &mut Conn, [one, two]: [u32; 2], code: u16) {
                 let sql = format!("INSERT INTO t VALUES ({one}, 'x')");
                 c.query_drop(sql).await.unwrap();
             }
-            let done = match prepared {
-                false => {
-                    c.query_drop(format!("INSERT INTO t VALUES ({two}, 'x')"))
-                        .await
-                }
-                true => c.exec_drop("INSERT INTO t VALUES (?, 'x')", (two,)).await,
+            let done = if prepared {
+                c.exec_drop("INSERT INTO t VALUES (?, 'x')", (two,)).await
+            } else {
+                c.query_drop(format!("INSERT INTO t VALUES ({two}, 'x')"))
+                    .await
             };
             let Err(mysql_async::Error::Server(e)) = done else {
                 panic!("prepared {prepared}, in a transaction {in_transaction}: {done:?}");

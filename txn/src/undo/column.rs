@@ -40,16 +40,19 @@ fn is_logged_as_string(column: &Column) -> bool {
 
 /// The column's definition in the undo table: same type and character set, never generated.
 pub(super) fn log_definition(column: &Column) -> String {
-    let collation = match column.collation.is_empty() || base(column) == "json" {
-        true => String::new(),
-        false => format!(" COLLATE {}", column.collation),
+    let collation = if column.collation.is_empty() || base(column) == "json" {
+        String::new()
+    } else {
+        format!(" COLLATE {}", column.collation)
     };
     // A TIMESTAMP is NOT NULL unless declared otherwise.
     let name = quote_name(&column.name);
-    let data_type = match is_logged_as_string(column) {
-        true if collation.is_empty() => "mediumblob",
-        true => "mediumtext",
-        false => &column.data_type,
+    let data_type = if !is_logged_as_string(column) {
+        &column.data_type
+    } else if collation.is_empty() {
+        "mediumblob"
+    } else {
+        "mediumtext"
     };
     format!("{name} {data_type}{collation} NULL DEFAULT NULL")
 }

@@ -92,9 +92,10 @@ pub enum UndoOutcome {
 impl UndoOutcome {
     /// Returns the outcome for a server error that does not concern a particular row.
     pub(super) fn refused(code: u16, message: String) -> UndoOutcome {
-        match TRANSIENT_ERRORS.contains(&code) {
-            true => UndoOutcome::Retry(message),
-            false => UndoOutcome::Failed(format!("undo failed with error {code}: {message}")),
+        if TRANSIENT_ERRORS.contains(&code) {
+            UndoOutcome::Retry(message)
+        } else {
+            UndoOutcome::Failed(format!("undo failed with error {code}: {message}"))
         }
     }
 }
@@ -201,10 +202,13 @@ impl Compensation {
             }
             (phase, UndoResponse::Refused { code, message }) => self.refused(phase, code, message),
             (Phase::Begin, UndoResponse::Done) => self.run(Phase::Branch, lock_branch(&self.gid)),
-            (Phase::Branch, UndoResponse::Rows(rows)) => match rows.is_empty() {
-                true => self.roll_back(UndoOutcome::NothingToUndo),
-                false => self.list(),
-            },
+            (Phase::Branch, UndoResponse::Rows(rows)) => {
+                if rows.is_empty() {
+                    self.roll_back(UndoOutcome::NothingToUndo)
+                } else {
+                    self.list()
+                }
+            }
             (Phase::List, UndoResponse::Rows(rows)) => self.listed(&rows),
             (Phase::Inspect, UndoResponse::Rows(rows)) => self.inspected(&rows),
             (Phase::CheckChildren(mut reversal), UndoResponse::Rows(rows)) => {
@@ -212,9 +216,10 @@ impl Compensation {
                 self.apply(reversal)
             }
             (Phase::AsWritten(reversal, cause), UndoResponse::Rows(rows)) => {
-                match rows.is_empty() {
-                    true => self.blocked(self.pending[0].table, self.pending[0].seq, cause),
-                    false => self.apply(reversal),
+                if rows.is_empty() {
+                    self.blocked(self.pending[0].table, self.pending[0].seq, cause)
+                } else {
+                    self.apply(reversal)
                 }
             }
             (Phase::Orphans(table), UndoResponse::Rows(rows)) => self.found_orphans(table, &rows),
@@ -345,9 +350,10 @@ impl Compensation {
         let alike = |s: &&RowState| table.plan(change, s, conflicts).as_ref() == Ok(&first);
         // One statement updates a row only once, even if several deltas apply to it.
         let one_by_one = table.depends_on_order(change, &first) || first.contains(&Restore::Delta);
-        let count = match one_by_one {
-            true => 1,
-            false => row_states.iter().take_while(alike).count(),
+        let count = if one_by_one {
+            1
+        } else {
+            row_states.iter().take_while(alike).count()
         };
         let seqs = span(&run[..count]);
         let all = count == run.len();
@@ -479,12 +485,11 @@ impl UndoTable {
     ) -> Result<Vec<Restore>, String> {
         let overwrite = conflicts == ConflictPolicy::Overwrite;
         let Some(column_states) = &s.columns else {
-            return match overwrite {
+            return if overwrite {
                 // The row is gone, so there is nothing to restore.
-                true => Ok(vec![Restore::Keep; self.columns.len()]),
-                false => {
-                    Err("another transaction has since deleted the row or changed its key".into())
-                }
+                Ok(vec![Restore::Keep; self.columns.len()])
+            } else {
+                Err("another transaction has since deleted the row or changed its key".into())
             };
         };
         let of_column = |(i, state): (usize, &ColumnState)| {

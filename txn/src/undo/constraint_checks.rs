@@ -50,9 +50,10 @@ impl Reversal {
             (self.without_values && !self.by_delta, &not_strict),
         ];
         let settings: Vec<&str> = settings.iter().filter(|s| s.0).map(|s| s.1).collect();
-        match settings.is_empty() {
-            true => self.sql.clone(),
-            false => format!("SET STATEMENT {} FOR {}", settings.join(", "), self.sql),
+        if settings.is_empty() {
+            self.sql.clone()
+        } else {
+            format!("SET STATEMENT {} FOR {}", settings.join(", "), self.sql)
         }
     }
 }
@@ -126,10 +127,11 @@ impl UndoTable {
             columns.any(|c| c.name.eq_ignore_ascii_case(name))
         };
         let case = |key: &ForeignKeyColumns, image_filter: &str, values: Vec<&String>| {
-            let has_orphans = match values.iter().all(is_kept) {
-                true => key.has_orphans(&values),
+            let has_orphans = if values.iter().all(is_kept) {
+                key.has_orphans(&values)
+            } else {
                 // Generated columns are not logged, so an operator has to check.
-                false => "TRUE".to_string(),
+                "TRUE".to_string()
             };
             let name = quote_string(&key.name, false);
             format!("WHEN kept.undo_op IN ({image_filter}) AND {has_orphans} THEN {name} ")

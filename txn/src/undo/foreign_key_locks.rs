@@ -152,9 +152,10 @@ impl UndoTable {
         let [old, new] = ["OLD", "NEW"]
             .map(|row| self.share_lock_parent(&link.start("child", &link.columns, row), prefix));
         let wait = self.wait_for_children(&link.child_lock_prefix("OLD"), prefix);
-        let updated = match link.cascades {
-            true => format!("{old}{}", if_changed(&link.columns, &new)),
-            false => if_changed(&link.columns, &old),
+        let updated = if link.cascades {
+            format!("{old}{}", if_changed(&link.columns, &new))
+        } else {
+            if_changed(&link.columns, &old)
         };
         let mut steps = vec![
             (&link.child, "delete", if_participant(&old)),

@@ -96,9 +96,10 @@ pub(super) async fn revoke(conn: &mut ServerConn, statements: &[String]) -> Resu
 /// Revokes the definer's privileges on a table, unless a remaining trigger needs them.
 pub(super) async fn revoke_on(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
     let left = find(conn, &name::all_triggers(), &is_on(table)).await?;
-    match left.is_empty() {
-        true => revoke(conn, &name::revoke_on(table)).await,
-        false => Ok(()),
+    if left.is_empty() {
+        revoke(conn, &name::revoke_on(table)).await
+    } else {
+        Ok(())
     }
 }
 

@@ -48,9 +48,10 @@ fn depends(column: &Column, definition: &TableDefinition, known: &[&Column]) -> 
     let is_seconds =
         |at: usize| is(at, "unix_timestamp") && has_type(at + 2, "timestamp") && is(at + 3, ")");
     let depends_at = |at: usize| {
-        let by_zone = match has_type(at, "timestamp") {
-            true => !(is(at + 1, "is") || at.checked_sub(2).is_some_and(is_seconds)),
-            false => is(at, "unix_timestamp") && !is_seconds(at),
+        let by_zone = if has_type(at, "timestamp") {
+            !(is(at + 1, "is") || at.checked_sub(2).is_some_and(is_seconds))
+        } else {
+            is(at, "unix_timestamp") && !is_seconds(at)
         };
         let by_day = has_type(at, "time")
             && is(at + 1, "as")

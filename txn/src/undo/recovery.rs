@@ -186,14 +186,13 @@ pub(crate) async fn resolve(
     driver::decide(&mut conn, &gid, commit).await?;
     let until = Instant::now() + RELEASE_TIMEOUT;
     loop {
-        let ended = match commit {
-            true => driver::finalize_commit(&mut conn, gid)
+        let ended = if commit {
+            driver::finalize_commit(&mut conn, gid)
                 .await
-                .map(|()| UndoOutcome::NothingToUndo),
-            false => {
-                let mut undoing = UndoConnection::open(login).await?;
-                undoing.undo(gid, ConflictPolicy::Overwrite).await
-            }
+                .map(|()| UndoOutcome::NothingToUndo)
+        } else {
+            let mut undoing = UndoConnection::open(login).await?;
+            undoing.undo(gid, ConflictPolicy::Overwrite).await
         };
         let why = match ended {
             Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => return Ok(Ok(())),

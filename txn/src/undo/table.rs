@@ -101,12 +101,7 @@ impl UndoTable {
             .filter(|k| k.partial.is_empty())
             .ok_or(NotUndoable::NoPrimaryKey)?;
         let is_logged = |c: &&Column| c.generated.is_none() || primary.has(&c.name);
-        let columns: Vec<Column> = definition
-            .columns
-            .iter()
-            .filter(is_logged)
-            .cloned()
-            .collect();
+        let columns = Vec::from_iter(definition.columns.iter().filter(is_logged).cloned());
         let assigned = AssignedColumns::of(&definition.triggers, &columns)?;
         let position = |name: &String| {
             let mut columns = columns.iter();
@@ -138,12 +133,7 @@ impl UndoTable {
             children: children.collect(),
             locked_keys: LockedKey::all(definition, primary),
             columns,
-            cascades: metadata
-                .referring
-                .iter()
-                .filter(cascades)
-                .cloned()
-                .collect(),
+            cascades: Vec::from_iter(metadata.referring.iter().filter(cascades).cloned()),
             assigned,
             bypass: None,
         })

@@ -212,9 +212,10 @@ impl Shards {
     pub(crate) fn ask(&mut self, gid: Gid) -> Decision {
         let reads = self.bug == Some(Bug::AsksWithoutDeciding);
         let decisions = &mut self.at(gid.coordinator()).decisions;
-        match reads {
-            true => decisions.get(&gid).copied().unwrap_or(Decision::Aborted),
-            false => *decisions.entry(gid).or_insert(Decision::Aborted),
+        if reads {
+            decisions.get(&gid).copied().unwrap_or(Decision::Aborted)
+        } else {
+            *decisions.entry(gid).or_insert(Decision::Aborted)
         }
     }
 
@@ -269,9 +270,10 @@ impl Shards {
         if shard.prepared.remove(&xid.gid) && commits {
             shard.committed.insert(xid.gid, 1);
         }
-        match commits {
-            true => drop(shard.provisional.remove(&xid.gid)),
-            false => shard.undo(xid.gid),
+        if commits {
+            shard.provisional.remove(&xid.gid);
+        } else {
+            shard.undo(xid.gid)
         }
     }
 }

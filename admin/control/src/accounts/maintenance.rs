@@ -137,9 +137,10 @@ async fn clean(cluster: &Cluster, own: &OwnAccounts) {
             continue;
         };
         let task = async {
-            match clean_one(cluster, own, manager).await? {
-                true => bring_globals(&cluster.catalog(), manager).await,
-                false => Ok(()),
+            if clean_one(cluster, own, manager).await? {
+                bring_globals(&cluster.catalog(), manager).await
+            } else {
+                Ok(())
             }
         };
         let task = tokio::time::timeout(SHARD_TIMEOUT, task);

@@ -40,9 +40,10 @@ impl Inspections {
         {
             self.record(found);
         }
-        let pause_ms = match self.found.is_empty() {
-            true => config.inspect_minutes * 60_000,
-            false => config.pending_period_s * 1_000,
+        let pause_ms = if self.found.is_empty() {
+            config.inspect_minutes * 60_000
+        } else {
+            config.pending_period_s * 1_000
         };
         if self.running.is_none() && now_ms >= self.began_ms + pause_ms {
             self.began_ms = now_ms;

@@ -33,12 +33,11 @@ impl Outbox {
             self.held.clear();
             return Vec::new();
         }
-        let events = match was_sender {
-            true => events,
-            false => {
-                let ended = events.into_iter().filter(|e| e.until_ms.is_some());
-                ended.chain(firing()).collect()
-            }
+        let events = if was_sender {
+            events
+        } else {
+            let ended = events.into_iter().filter(|e| e.until_ms.is_some());
+            ended.chain(firing()).collect()
         };
         let mut out = Vec::new();
         for event in events {

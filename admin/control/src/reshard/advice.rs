@@ -152,9 +152,10 @@ pub(super) fn advise_group(
     let shares = before.iter().map(|(shard, statements)| ShardShare {
         shard: catalog.shard_name(*shard).to_string(),
         statements: *statements,
-        statements_after: match moves.is_empty() {
-            true => *statements,
-            false => later.get(shard).copied().unwrap_or_default(),
+        statements_after: if moves.is_empty() {
+            *statements
+        } else {
+            later.get(shard).copied().unwrap_or_default()
         },
         bytes: None,
     });

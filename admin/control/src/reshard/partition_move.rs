@@ -18,9 +18,12 @@ pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<BoundLiteral> {
     };
     let values = values.into_iter().enumerate();
     values
-        .map(|(n, value)| match is_number(n) {
-            true => BoundLiteral::Number(value.to_string()),
-            false => BoundLiteral::Text(value.to_string()),
+        .map(|(n, value)| {
+            if is_number(n) {
+                BoundLiteral::Number(value.to_string())
+            } else {
+                BoundLiteral::Text(value.to_string())
+            }
         })
         .collect()
 }
@@ -54,11 +57,12 @@ pub(super) fn with_partition_on(
                 .for_each(|p| visit(p.name.clone(), &mut p.shard));
         }
     }
-    match found {
-        true => Ok(f),
-        false => Err(format!(
+    if found {
+        Ok(f)
+    } else {
+        Err(format!(
             "partition {partition} does not exist; the partitions are {}",
             names.join(", ")
-        )),
+        ))
     }
 }

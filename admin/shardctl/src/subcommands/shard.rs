@@ -150,12 +150,13 @@ fn check_removable(names: &[String], known: &[ShardView]) -> Result<(), String> 
             return Err(format!("{name} is listed twice: name each shard once"));
         }
     }
-    match known
+    if known
         .iter()
         .any(|s| !s.disabled && !s.external && !names.contains(&s.name))
     {
-        true => Ok(()),
-        false => Err("no other shard accepts new tables: add or enable one first".to_string()),
+        Ok(())
+    } else {
+        Err("no other shard accepts new tables: add or enable one first".to_string())
     }
 }
 
@@ -221,9 +222,10 @@ async fn remove(
         let shard = name.clone();
         let is_dry_run = run_job(ReshardOperation::Remove { shard }, None).await?;
         if client.format == Format::Table && !is_dry_run {
-            match known.iter().any(|s| s.external && s.name == name) {
-                true => println!("Removed external server {name}."),
-                false => println!("Removed shard {name}. Its server can be stopped."),
+            if known.iter().any(|s| s.external && s.name == name) {
+                println!("Removed external server {name}.")
+            } else {
+                println!("Removed shard {name}. Its server can be stopped.")
             }
         }
     }

@@ -138,9 +138,10 @@ impl Catalog {
             return Err(Rejected::Missing(format!("database {database}")));
         }
         // The virtual database is read-only. A real database of the same name starts without grants.
-        let privileges = match self.databases.contains_key(database) || database == EVERYWHERE {
-            true => privileges,
-            false => privileges.expanded().only(Privilege::Read),
+        let privileges = if self.databases.contains_key(database) || database == EVERYWHERE {
+            privileges
+        } else {
+            privileges.expanded().only(Privilege::Read)
         };
         if privileges.is_empty() {
             let why =
@@ -183,9 +184,10 @@ impl Catalog {
         }
         let shard = self.with_new_ids(name, (host, port));
         let id = shard.id;
-        match self.start_join(&shard)? {
-            true => self.joining.insert(id, shard),
-            false => self.shards.insert(id, shard),
+        if self.start_join(&shard)? {
+            self.joining.insert(id, shard)
+        } else {
+            self.shards.insert(id, shard)
         };
         Ok(())
     }
@@ -287,13 +289,16 @@ impl Catalog {
     /// Fails if a resharding job moves one of the tables, or a table of one of the databases.
     pub fn check_not_resharding(&self, objects: &[TableName]) -> Result<(), Rejected> {
         for (id, reshard) in &self.reshards {
-            let moved = |o: &&TableName| match o.table.is_empty() {
-                true => reshard
-                    .spec
-                    .tables
-                    .iter()
-                    .any(|t| t.name.database == o.database),
-                false => reshard.moves(o),
+            let moved = |o: &&TableName| {
+                if o.table.is_empty() {
+                    reshard
+                        .spec
+                        .tables
+                        .iter()
+                        .any(|t| t.name.database == o.database)
+                } else {
+                    reshard.moves(o)
+                }
             };
             if let Some(o) = objects.iter().find(moved) {
                 let (object, text) = (o.to_string(), reshard.spec.text.clone());

@@ -27,9 +27,10 @@ impl Service {
             let list = this.0.lock().unwrap().clone();
             let down = this.1.load(Ordering::SeqCst);
             Box::pin(async move {
-                match down {
-                    true => Err(MetaError::Unavailable("it is down".into())),
-                    false => Ok(list),
+                if down {
+                    Err(MetaError::Unavailable("it is down".into()))
+                } else {
+                    Ok(list)
                 }
             })
         })

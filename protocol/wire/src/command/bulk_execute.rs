@@ -47,9 +47,10 @@ impl<'a> BulkExecute<'a> {
             _ => Some(r.bytes(params * 2, "parameter types")?),
         };
         let rows = r.rest();
-        match rows.is_empty() || params == 0 {
-            true => Err(Malformed("no parameters")),
-            false => Ok(Self { id, types, rows }),
+        if rows.is_empty() || params == 0 {
+            Err(Malformed("no parameters"))
+        } else {
+            Ok(Self { id, types, rows })
         }
     }
 }

@@ -109,9 +109,10 @@ fn value(bound: &BoundStatement<'_>, n: usize) -> Result<ParameterValue, ExecErr
             date_only,
         } => {
             let date = format!("{y:04}-{m:02}-{d:02}");
-            match date_only && param.kind[0] == column_type::DATE {
-                true => format!("DATE'{date}'"),
-                false => format!("TIMESTAMP'{date} {h:02}:{i:02}:{s:02}{}'", fraction(micros)),
+            if date_only && param.kind[0] == column_type::DATE {
+                format!("DATE'{date}'")
+            } else {
+                format!("TIMESTAMP'{date} {h:02}:{i:02}:{s:02}{}'", fraction(micros))
             }
             .into()
         }

@@ -50,13 +50,14 @@ impl FailedUsers {
     }
 
     fn into_result(self) -> Result<(), ExecError> {
-        match self.users.is_empty() {
-            true => Ok(()),
-            false => Err(PrivilegeError::UserOperationFailed {
+        if self.users.is_empty() {
+            Ok(())
+        } else {
+            Err(PrivilegeError::UserOperationFailed {
                 operation: self.operation,
                 users: self.users.join(","),
             }
-            .into()),
+            .into())
         }
     }
 }

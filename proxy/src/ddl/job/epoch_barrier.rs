@@ -28,10 +28,12 @@ impl DdlExecutor<'_> {
         let limit = self.lock_wait_timeout();
         // Statements blocked by this session's LOCK TABLES cannot finish until it unlocks. The routing of an
         // unsharded table does not depend on its schema, so its statements need not be awaited.
-        let reached = match self.is_under_locks() {
-            true if objects.iter().all(is_unsharded) => self.run_barrier(epoch, &[], limit),
-            true => self.run_barrier(epoch, objects, limit.min(self.ddl_timeout())),
-            false => self.run_barrier(epoch, objects, limit),
+        let reached = if !self.is_under_locks() {
+            self.run_barrier(epoch, objects, limit)
+        } else if objects.iter().all(is_unsharded) {
+            self.run_barrier(epoch, &[], limit)
+        } else {
+            self.run_barrier(epoch, objects, limit.min(self.ddl_timeout()))
         };
         let refused: ClientError = match reached.await? {
             Ok(()) => return Ok(()),
@@ -92,8 +94,9 @@ impl DdlExecutor<'_> {
 
 /// The name of a table or database for messages.
 fn display_name(object: &TableName) -> String {
-    match object.table.is_empty() {
-        true => object.database.clone(),
-        false => object.to_string(),
+    if object.table.is_empty() {
+        object.database.clone()
+    } else {
+        object.to_string()
     }
 }

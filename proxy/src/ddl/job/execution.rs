@@ -104,12 +104,11 @@ impl DdlExecutor<'_> {
             }
         }
         // A proxy that has not seen the job could plan against the old schema while it changes.
-        let mut ready = match job.resumed {
-            true => Ok(()),
-            false => {
-                self.await_epoch(self.worker.catalog().epoch, &job.objects)
-                    .await
-            }
+        let mut ready = if job.resumed {
+            Ok(())
+        } else {
+            self.await_epoch(self.worker.catalog().epoch, &job.objects)
+                .await
         };
         if ready.is_ok() {
             ready = self.disable_undo_logs(&job.objects, &job.shards).await;
@@ -194,9 +193,10 @@ impl DdlExecutor<'_> {
                 break;
             }
             // Once any shard has applied the statement, a client disconnect must not cancel it.
-            let cancel_on = match begun || job.resumed {
-                true => CancelOn::Kill,
-                false => CancelOn::DisconnectOrKill,
+            let cancel_on = if begun || job.resumed {
+                CancelOn::Kill
+            } else {
+                CancelOn::DisconnectOrKill
             };
             self.record_sent(job, i).await?;
             let response = self.run_on(job.shards[i].0, sql, cancel_on).await;
@@ -335,9 +335,10 @@ impl DdlExecutor<'_> {
             return;
         }
         sum.affected_rows = sum.affected_rows.saturating_add(ok.affected_rows);
-        sum.info = match begun {
-            false => add_info(&sum.info, &ok.info),
-            true => add_info(&sum.info, &with_warnings(&ok.info, row_warnings)),
+        sum.info = if begun {
+            add_info(&sum.info, &with_warnings(&ok.info, row_warnings))
+        } else {
+            add_info(&sum.info, &ok.info)
         };
     }
 
@@ -430,9 +431,10 @@ impl DdlExecutor<'_> {
 
     /// Abandons a job before anything is sent. A resumed job is kept until all shards have applied it.
     pub(crate) async fn abandon_unless_begun(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
-        match job.resumed {
-            true => Ok(()),
-            false => self.abandon_job(job).await,
+        if job.resumed {
+            Ok(())
+        } else {
+            self.abandon_job(job).await
         }
     }
 

@@ -71,9 +71,10 @@ impl ActiveJob {
 
     /// Returns all shards in execution order, or none if the job was resumed.
     pub(crate) fn pending(&self) -> Vec<ShardId> {
-        match self.resumed {
-            true => Vec::new(),
-            false => self.shards.iter().map(|(s, _)| *s).collect(),
+        if self.resumed {
+            Vec::new()
+        } else {
+            self.shards.iter().map(|(s, _)| *s).collect()
         }
     }
 
@@ -147,9 +148,10 @@ pub(crate) fn progress_of<T>(
         ShardError::Unusable(Unreachable { .. } | AccountRefused { .. } | Down { .. }) => was_sent,
         ShardError::Unusable(_) => was_sent || !error.is_exhaustion(),
     };
-    match is_in_doubt {
-        true => job.sent(n, &error.to_string()),
-        false => ShardProgress::Failed(error.to_string()),
+    if is_in_doubt {
+        job.sent(n, &error.to_string())
+    } else {
+        ShardProgress::Failed(error.to_string())
     }
 }
 

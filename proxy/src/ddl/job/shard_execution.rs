@@ -107,9 +107,10 @@ impl DdlExecutor<'_> {
         if let Some((definer, text)) = self.with_definer(run)? {
             self.ensure_definer(&definer, shard).await?;
             let text = String::from_utf8_lossy(&text);
-            let login = match self.is_only_stored(run) {
-                true => manager.clone(),
-                false => self.definitions_login(shard)?,
+            let login = if self.is_only_stored(run) {
+                manager.clone()
+            } else {
+                self.definitions_login(shard)?
             };
             return Ok(self
                 .run_as(&login, &text, CancelOn::DisconnectOrKill)
@@ -173,12 +174,11 @@ impl DdlExecutor<'_> {
         cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         if let Some(mut lock) = self.take_table_lock(shard) {
-            return match lock.runs_separately {
-                true => self.run_with_lock_handover(lock, sql, cancel_on).await,
-                false => {
-                    let (login, conn) = (&lock.login, &mut lock.conn);
-                    self.run_on_connection(conn, login, sql, cancel_on).await
-                }
+            return if lock.runs_separately {
+                self.run_with_lock_handover(lock, sql, cancel_on).await
+            } else {
+                let (login, conn) = (&lock.login, &mut lock.conn);
+                self.run_on_connection(conn, login, sql, cancel_on).await
             };
         }
         if self.branches.locked().any(|s| s == shard) {

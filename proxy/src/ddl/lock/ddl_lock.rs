@@ -49,9 +49,12 @@ fn lock_name(catalog: &Catalog, objects: &[TableName]) -> String {
 
 fn display_name(objects: &[TableName]) -> String {
     let object = objects.first();
-    object.map_or_else(String::new, |o| match o.table.is_empty() {
-        true => o.database.clone(),
-        false => o.to_string(),
+    object.map_or_else(String::new, |o| {
+        if o.table.is_empty() {
+            o.database.clone()
+        } else {
+            o.to_string()
+        }
     })
 }
 
@@ -61,9 +64,10 @@ fn lock_timeout(object: String) -> ExecError {
 
 /// Returns true if an object differs between two catalogs.
 fn has_changed(before: &Catalog, now: &Catalog, object: &TableName) -> bool {
-    match object.table.is_empty() {
-        true => before.databases.get(&object.database) != now.databases.get(&object.database),
-        false => before.tables.get(object) != now.tables.get(object),
+    if object.table.is_empty() {
+        before.databases.get(&object.database) != now.databases.get(&object.database)
+    } else {
+        before.tables.get(object) != now.tables.get(object)
     }
 }
 
@@ -198,9 +202,10 @@ impl DdlExecutor<'_> {
         };
         let deadline = Instant::now() + self.lock_wait_timeout();
         self.wait_for(&conflict, deadline).await?;
-        match self.is_plan_stale(objects) {
-            true => Err(lock_timeout(display_name(objects))),
-            false => Ok(true),
+        if self.is_plan_stale(objects) {
+            Err(lock_timeout(display_name(objects)))
+        } else {
+            Ok(true)
         }
     }
 
@@ -214,9 +219,10 @@ impl DdlExecutor<'_> {
         else {
             // The catalog update may still be on its way to this proxy.
             tokio::time::sleep(RESTART_PAUSE).await;
-            return match Instant::now() < deadline {
-                true => Ok(()),
-                false => Err(lock_timeout("the object".to_string())),
+            return if Instant::now() < deadline {
+                Ok(())
+            } else {
+                Err(lock_timeout("the object".to_string()))
             };
         };
         // The lock holder may be waiting for this session's LOCK TABLES.
@@ -233,9 +239,10 @@ impl DdlExecutor<'_> {
             }
             Ok(false)
         };
-        match cancellable(&self.worker, self.io, &self.client.info, waited).await?? {
-            true => Ok(()),
-            false => Err(lock_timeout(object.clone())),
+        if cancellable(&self.worker, self.io, &self.client.info, waited).await?? {
+            Ok(())
+        } else {
+            Err(lock_timeout(object.clone()))
         }
     }
 }

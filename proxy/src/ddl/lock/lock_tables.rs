@@ -65,9 +65,10 @@ impl DdlExecutor<'_> {
         let has_one_account = self.management_login(shard).is_none();
         let branch = self.branches.get(shard).filter(|b| b.pins.locked_tables);
         let account = branch.ok_or(WriteError::NotLocked)?.conn()?.class.account;
-        match has_one_account || account.is_ddl() {
-            true => Ok(()),
-            false => Err(DdlError::DdlUnderLockTables.into()),
+        if has_one_account || account.is_ddl() {
+            Ok(())
+        } else {
+            Err(DdlError::DdlUnderLockTables.into())
         }
     }
 }

@@ -99,9 +99,10 @@ impl DdlExecutor<'_> {
             let known = self.find(t);
             known.is_some_and(|t| !t.definition.foreign_keys.is_empty())
         };
-        let groups: Vec<Vec<TableName>> = match separate && !tables.iter().any(has_keys) {
-            true => tables.iter().map(|t| vec![t.clone()]).collect(),
-            false => vec![tables.to_vec()],
+        let groups: Vec<Vec<TableName>> = if separate && !tables.iter().any(has_keys) {
+            tables.iter().map(|t| vec![t.clone()]).collect()
+        } else {
+            vec![tables.to_vec()]
         };
         let timeout = self.lock_wait_timeout();
         match self
@@ -126,9 +127,10 @@ impl DdlExecutor<'_> {
         if shards.len() < 2 || self.is_under_locks() {
             return Ok(());
         }
-        let limit = match may_wait {
-            true => self.lock_wait_timeout(),
-            false => Duration::ZERO,
+        let limit = if may_wait {
+            self.lock_wait_timeout()
+        } else {
+            Duration::ZERO
         };
         let groups = [vec![table.clone()]];
         let found = self.lock_with_retries(&groups, (&shards, false), limit.min(PROBE_MAX));

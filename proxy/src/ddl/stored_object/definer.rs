@@ -99,9 +99,10 @@ impl DdlExecutor<'_> {
             return Ok(None);
         }
         let name = self.full_name(name)?.quoted();
-        Ok(Some(match c.eat_all(&["IF", "EXISTS"]) {
-            true => SchemaObject::Trigger.drop_if_exists(&name),
-            false => SchemaObject::Trigger.drop_existing(&name),
+        Ok(Some(if c.eat_all(&["IF", "EXISTS"]) {
+            SchemaObject::Trigger.drop_if_exists(&name)
+        } else {
+            SchemaObject::Trigger.drop_existing(&name)
         }))
     }
 

@@ -41,10 +41,12 @@ fn verb(run: Run<'_>) -> Option<(RoutineOperation, SchemaObject)> {
     let routine = [SchemaObject::Function, SchemaObject::Procedure]
         .into_iter()
         .find(|k| is(kind, k.word().as_bytes()))?;
-    let verb = match is(0, b"CREATE") {
-        true if is(1, b"OR") || is(kind + 1, b"IF") => RoutineOperation::CreateOrReplace,
-        true => RoutineOperation::Create,
-        false => RoutineOperation::AlterOrDrop,
+    let verb = if !is(0, b"CREATE") {
+        RoutineOperation::AlterOrDrop
+    } else if is(1, b"OR") || is(kind + 1, b"IF") {
+        RoutineOperation::CreateOrReplace
+    } else {
+        RoutineOperation::Create
     };
     Some((verb, routine))
 }

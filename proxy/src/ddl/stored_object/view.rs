@@ -94,12 +94,11 @@ impl DdlExecutor<'_> {
         self.finish_job(&job, Effect::put_table(&table)).await?;
         let mut before = old.map_or_else(Vec::new, |t| self.shards_of(&t));
         before.retain(|s| !shards.contains(s));
-        match before.is_empty() {
-            true => Ok(()),
-            false => {
-                let step = steps::drop_view(&name, before);
-                self.step(step, Effect::Nothing).await
-            }
+        if before.is_empty() {
+            Ok(())
+        } else {
+            let step = steps::drop_view(&name, before);
+            self.step(step, Effect::Nothing).await
         }
     }
 
@@ -221,9 +220,12 @@ impl DdlExecutor<'_> {
             self.step(step, Effect::DropTables(vec![name])).await?;
         }
         let mariadb = self.worker.flavor.get().mariadb;
-        self.report_missing(&missing, if_exists, |names| match mariadb {
-            true => NameError::UnknownViews { views: names },
-            false => NameError::UnknownTables { tables: names },
+        self.report_missing(&missing, if_exists, |names| {
+            if mariadb {
+                NameError::UnknownViews { views: names }
+            } else {
+                NameError::UnknownTables { tables: names }
+            }
         })
     }
 }

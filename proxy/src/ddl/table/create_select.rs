@@ -85,9 +85,10 @@ impl CreateSelect {
     pub(crate) fn splittable_text<'t>(&self, run: Run<'t>) -> Cow<'t, [u8]> {
         let without = without_version_delimiters(run.text, &run.lexed.tokens);
         // Comments that lie within the query are kept: they become part of column names.
-        match without.get(..self.query) == run.text.get(..self.query) {
-            true => run.text.into(),
-            false => without,
+        if without.get(..self.query) == run.text.get(..self.query) {
+            run.text.into()
+        } else {
+            without
         }
     }
 
@@ -276,13 +277,14 @@ fn without_parentheses<'a>(parts: &CreateSelect, run: Run<'a>) -> Cow<'a, [u8]> 
     let mut c = Cursor::new(run.text, tokens, LexMode::default());
     c.index = tokens.partition_point(|t| (t.start as usize) < parts.query);
     let open = c.index as u32;
-    match c.is_word_at(1, "WITH") && c.skip_group().is_some() && c.at_end() {
-        true => excerpt(
+    if c.is_word_at(1, "WITH") && c.skip_group().is_some() && c.at_end() {
+        excerpt(
             run.text,
             tokens,
             TokenRange::new(open + 1, c.index as u32 - 1),
-        ),
-        false => run.text.get(parts.query..).unwrap_or_default().into(),
+        )
+    } else {
+        run.text.get(parts.query..).unwrap_or_default().into()
     }
 }
 

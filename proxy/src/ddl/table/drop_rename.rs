@@ -107,9 +107,10 @@ impl DdlExecutor<'_> {
                 continue;
             };
             if entry.is_view() {
-                match mariadb {
-                    true => views.push(name),
-                    false => missing.push(name),
+                if mariadb {
+                    views.push(name)
+                } else {
+                    missing.push(name)
                 }
                 continue;
             }

@@ -101,9 +101,10 @@ impl DdlExecutor<'_> {
     /// the key is checked when the parent is created.
     fn check_missing_parent(&self, target: &TableName) -> Result<(), ExecError> {
         let checks = self.client.settings.all.get("foreign_key_checks");
-        match checks.is_none_or(is_on) {
-            true => Err(ClientError::no_such_table(&target.database, &target.table).into()),
-            false => Ok(()),
+        if checks.is_none_or(is_on) {
+            Err(ClientError::no_such_table(&target.database, &target.table).into())
+        } else {
+            Ok(())
         }
     }
 

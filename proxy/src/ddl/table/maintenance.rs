@@ -53,12 +53,11 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
     if let (Some(&shard), 1, true) = (shards.first(), shards.len(), same_shards) {
         return leased::run(s, shard, None, run).await;
     }
-    let list = match same_shards {
-        true => None,
-        false => {
-            let list = TableList::of(run.text, &run.lexed.tokens, names);
-            Some(list.ok_or(DdlError::AnalyzeAcrossShards)?)
-        }
+    let list = if same_shards {
+        None
+    } else {
+        let list = TableList::of(run.text, &run.lexed.tokens, names);
+        Some(list.ok_or(DdlError::AnalyzeAcrossShards)?)
     };
     let (mut all, mut warnings) = (ResultSet::default(), Diagnostics::default());
     // Rows for tables that are named after a clause that only the server parses.

@@ -146,9 +146,10 @@ pub(crate) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecErro
     if !run.plan.flags.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
         return Ok(());
     }
-    Err(match s.worker.flavor.get().mariadb {
-        true => WriteError::LocalInfile.into(),
-        false => WriteError::LocalData.into(),
+    Err(if s.worker.flavor.get().mariadb {
+        WriteError::LocalInfile.into()
+    } else {
+        WriteError::LocalData.into()
     })
 }
 
@@ -302,13 +303,14 @@ pub(crate) async fn acquire_all(
     let variables = flags.reads_user_variables;
     let acquiring = async {
         for shard in shards {
-            match flags.changes_nothing {
-                true => drop(
+            if flags.changes_nothing {
+                drop(
                     branches
                         .acquire_to_read(worker, client, *shard, variables)
                         .await?,
-                ),
-                false => drop(branches.acquire(worker, client, *shard, variables).await?),
+                )
+            } else {
+                branches.acquire(worker, client, *shard, variables).await?;
             }
         }
         Ok(())
@@ -327,13 +329,12 @@ pub(crate) async fn send(
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let variables = flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
     let queued = async {
-        let branch = match flags.changes_nothing {
-            true => {
-                branches
-                    .acquire_to_read(worker, client, shard, variables)
-                    .await?
-            }
-            false => branches.acquire(worker, client, shard, variables).await?,
+        let branch = if flags.changes_nothing {
+            branches
+                .acquire_to_read(worker, client, shard, variables)
+                .await?
+        } else {
+            branches.acquire(worker, client, shard, variables).await?
         };
         if let Some(time) = time {
             branch.conn()?.plan_clock(time);
@@ -432,9 +433,10 @@ pub(crate) async fn relay_on(
         Err(RelayError::Shard { error, resumable }) => {
             branch.lease.discard();
             let stop = s.branches.abort(error).await;
-            match resumable {
-                true => Err(stop),
-                false => Err(ExecError::Gone),
+            if resumable {
+                Err(stop)
+            } else {
+                Err(ExecError::Gone)
             }
         }
     }
@@ -515,7 +517,18 @@ pub(crate) async fn apply_response(
         let id = branch.conn()?.last_insert_id().await?;
         outcome.insert_id = id.or(outcome.insert_id);
     }
-    let conn = branch.conn()?;
+    sync_session_state(s, shard, &end, flags).await?;
+    Ok(outcome)
+}
+
+/// Reads back the session state that a successful statement has changed, or may have.
+async fn sync_session_state(
+    s: &mut Session,
+    shard: ShardId,
+    end: &RelayEnd,
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
+    let conn = s.branches.held(shard)?.conn()?;
     // MySQL reports state changes after a result set only if it ends in an OK packet.
     let unreported = flags.stored_code && end.ok.is_none() && !conn.tracks_all_variables();
     let changed = conn.state_is_unknown() || unreported && !conn.class.deprecate_eof;
@@ -525,7 +538,7 @@ pub(crate) async fn apply_response(
     if flags.stored_code || changed {
         after_stored_code(s, shard, flags.stored_code).await?;
     }
-    Ok(outcome)
+    Ok(())
 }
 
 /// Checks the transaction after an ERR packet. Variables assigned before the error stay on the connection.

@@ -158,9 +158,10 @@ impl Streams {
                 Poll::Pending => waits = true,
             }
         }
-        match waits {
-            true => Poll::Pending,
-            false => Poll::Ready(Ok(None)),
+        if waits {
+            Poll::Pending
+        } else {
+            Poll::Ready(Ok(None))
         }
     }
 

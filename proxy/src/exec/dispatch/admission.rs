@@ -54,9 +54,10 @@ async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -
 /// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause
 /// was probably forgotten.
 pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(), ClientError> {
-    match changes.lacks_where && !worker.shared.config.allow_writes_without_where {
-        true => Err(WriteError::MissingWhere.into()),
-        false => Ok(()),
+    if changes.lacks_where && !worker.shared.config.allow_writes_without_where {
+        Err(WriteError::MissingWhere.into())
+    } else {
+        Ok(())
     }
 }
 

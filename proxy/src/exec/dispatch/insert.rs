@@ -60,15 +60,13 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
             return Err(errors::ReadError::LastInsertId.into());
         }
         _ => {
+            let rows = (!route.replicated).then_some(&positions[..]);
             let write = Write {
                 parts,
                 replicated: route.replicated,
                 insert_id: route.insert_id,
                 inserts: (insert.row_count() > 1).then_some(Duplicates::of(insert.insert.ignore)),
-                rows: match route.replicated {
-                    true => Vec::new(),
-                    false => positions.clone(),
-                },
+                rows: rows.map(<[_]>::to_vec).unwrap_or_default(),
                 flags: run.plan.flags,
                 timestamp: now_text(),
                 existing: route.existing,

@@ -161,9 +161,10 @@ async fn prepare_on(
     plan: &CachedPlan,
     is_one_off: bool,
 ) -> Result<Prepared, ExecError> {
-    let key = match is_one_off {
-        true => ONCE,
-        false => statement_key(s, text, s.client.database.on_servers()),
+    let key = if is_one_off {
+        ONCE
+    } else {
+        statement_key(s, text, s.client.database.on_servers())
     };
     let epoch = s.worker.epoch();
     // Metadata that may depend on a session's temporary tables cannot be shared.

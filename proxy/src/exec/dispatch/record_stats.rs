@@ -61,9 +61,10 @@ impl Session {
         }
         let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
         let is_kept = recorder.has_room(recorder.now_ms(registry) / 1_000);
-        let plan = match is_kept && run.text.len() <= EXPLAIN_BYTES_MAX {
-            true => self.plan_lines(run),
-            false => Vec::new(),
+        let plan = if is_kept && run.text.len() <= EXPLAIN_BYTES_MAX {
+            self.plan_lines(run)
+        } else {
+            Vec::new()
         };
         if let Some(running) = &mut self.client.running {
             (running.is_logged, running.plan) = (Some(is_kept), plan);

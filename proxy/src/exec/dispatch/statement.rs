@@ -34,9 +34,10 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
     }
     let flags = run.plan.flags;
     // Sequences count as non-deterministic.
-    match (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
-        true => Box::pin(with_stored_objects(s, run)).await,
-        false => dispatch_plan(s, run).await,
+    if (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
+        Box::pin(with_stored_objects(s, run)).await
+    } else {
+        dispatch_plan(s, run).await
     }
 }
 

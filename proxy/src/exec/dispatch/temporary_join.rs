@@ -247,9 +247,10 @@ async fn gather_on_session(s: &mut Session, owner: ShardId, at: usize, run: Run<
     check_unlocked(query, &lexed)?;
     // Servers lock the rows read by a subquery in VALUES at every isolation level.
     let shares = at == 0 || locks_gaps(s);
-    let gather = match run.plan.flags.changes_rows {
-        true => gather_for_temporary_insert(ctx, (run.text, &run.lexed.tokens), at, shares)?,
-        false => gather_for_new_table(ctx, query, &lexed)?,
+    let gather = if run.plan.flags.changes_rows {
+        gather_for_temporary_insert(ctx, (run.text, &run.lexed.tokens), at, shares)?
+    } else {
+        gather_for_new_table(ctx, query, &lexed)?
     };
     let mut route = gather.route(&run.route_context(s))?;
     route.gather_shard = owner;

@@ -113,9 +113,10 @@ impl Returning<'_> {
             for row in raw {
                 let mut cut = Vec::with_capacity(row.len());
                 shape.put_first(row, visible, &mut cut)?;
-                let id = match self.with_ids {
-                    true => shape.cell(row, visible)?.and_then(|c| parse_id(c, format)),
-                    false => None,
+                let id = if self.with_ids {
+                    shape.cell(row, visible)?.and_then(|c| parse_id(c, format))
+                } else {
+                    None
                 };
                 ids.extend(id);
                 let matches_id =

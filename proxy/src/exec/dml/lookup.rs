@@ -43,9 +43,10 @@ pub(crate) async fn run(
             return write_and_commit(s, f, (route, shard), run).await;
         }
         s.branches.transaction.open_explicitly();
-        match lock_rows(s, route, shard).await? {
-            true => leased::run(s, shard, f.pin, run).await.map(Some),
-            false => Ok(None),
+        if lock_rows(s, route, shard).await? {
+            leased::run(s, shard, f.pin, run).await.map(Some)
+        } else {
+            Ok(None)
         }
     };
     done.await.transpose()

@@ -120,9 +120,10 @@ async fn run_once(
     check_read_only(s, route).await?;
     let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
     let (bytes, changing) = prepare_tables(s, &mut gather, route, run).await?;
-    let result = match run.plan.flags.loads {
-        true => load_data(s, &mut gather, run).await,
-        false => run_statement(s, &mut gather, &route.staged, run).await,
+    let result = if run.plan.flags.loads {
+        load_data(s, &mut gather, run).await
+    } else {
+        run_statement(s, &mut gather, &route.staged, run).await
     };
     let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
     if route.staged.upsert.is_some() {
@@ -156,9 +157,10 @@ async fn run_once(
                 let written = update_delete::write(s, &mut gather, staging, staged, run).await;
                 // Changes that cannot be rolled back are not retried.
                 response.cascaded += written.map_err(|error| {
-                    match changing.iter().all(|c| c.target.is_transactional) {
-                        true => error,
-                        false => error_mapping::refuse_if_ignored(&route.staged, error),
+                    if changing.iter().all(|c| c.target.is_transactional) {
+                        error
+                    } else {
+                        error_mapping::refuse_if_ignored(&route.staged, error)
                     }
                 })?;
             }

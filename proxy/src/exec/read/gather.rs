@@ -47,10 +47,11 @@ pub(crate) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> E
     }
     let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
     let mut work = async |s: &mut Session| copy_rows(s, &mut gather, route, run).await;
-    let bytes = match run.plan.flags.locking || route.locks_rows() {
+    let bytes = if run.plan.flags.locking || route.locks_rows() {
         // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
-        true => Box::pin(run_atomically(s, SAVEPOINT, work)).await?,
-        false => work(s).await?,
+        Box::pin(run_atomically(s, SAVEPOINT, work)).await?
+    } else {
+        work(s).await?
     };
     let mut outcome = run_statement(s, &mut gather, run).await?;
     outcome.bytes = bytes;

@@ -27,11 +27,13 @@ pub(crate) async fn run(
     run: Run<'_>,
     forward: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> ExecResult,
 ) -> Option<ExecResult> {
-    let is_own = match s.client.transactions.consistent_read {
+    let is_own = if s.client.transactions.consistent_read {
+        snapshot::open_for_read(s, f, run).await
+    } else if reads_uncommitted(s) {
         // The session has asked for uncommitted rows, which no read view shows.
-        false if reads_uncommitted(s) => Ok(false),
-        true => snapshot::open_for_read(s, f, run).await,
-        false => Ok(snapshot::open_hidden(s, f, false)),
+        Ok(false)
+    } else {
+        Ok(snapshot::open_hidden(s, f, false))
     };
     let is_own = match is_own {
         Ok(is_own) => is_own,

@@ -39,9 +39,12 @@ pub(crate) async fn run_with(
             warnings,
             ..OkPacket::default()
         };
-        s.io.put_with(|out| match s.client.class.deprecate_eof {
-            true => ok.encode(out, 0xfe, capabilities),
-            false => put_eof(out, warnings, status),
+        s.io.put_with(|out| {
+            if s.client.class.deprecate_eof {
+                ok.encode(out, 0xfe, capabilities)
+            } else {
+                put_eof(out, warnings, status)
+            }
         });
     }
     Ok(outcome)

@@ -136,10 +136,11 @@ fn check_parsing(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), E
             && words.iter().any(|w| text(&pair[0]).eq_ignore_ascii_case(w))
             && time.any(|b| matches!(b, b'+' | b'-'))
     };
-    match value("time_zone").is_some() && run.lexed.tokens.windows(2).any(has_offset) {
-        true => Err(unsupported(
+    if value("time_zone").is_some() && run.lexed.tokens.windows(2).any(has_offset) {
+        Err(unsupported(
             "time_zone only if no TIMESTAMP literal has an offset",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }

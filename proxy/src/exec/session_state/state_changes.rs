@@ -70,9 +70,10 @@ pub(crate) async fn sync_variables(
         on_conn = session.clone();
     }
     conn.settings = s.worker.intern(on_conn);
-    match is_known {
-        true => conn.mark_state_known(),
-        false => conn.mark_state_unknown(),
+    if is_known {
+        conn.mark_state_known()
+    } else {
+        conn.mark_state_unknown()
     }
     s.client.settings.put(&s.worker, session);
     Ok(())
@@ -86,9 +87,10 @@ async fn changed_variables(
 ) -> Result<Vec<String>, ExecError> {
     let mariadb = s.worker.flavor.get().mariadb;
     let conn = s.branches.held(shard)?.conn()?;
-    let reported = match state.is_empty() {
-        true => conn.unreported_changes().await?,
-        false => state.to_vec(),
+    let reported = if state.is_empty() {
+        conn.unreported_changes().await?
+    } else {
+        state.to_vec()
     };
     let entries = entries(&reported).map_err(|e| conn.broken(e))?;
     let mut names: Vec<String> = entries.iter().filter_map(variable).collect();

@@ -118,9 +118,10 @@ impl ServerSet {
 
     /// Adds SET SESSION TRANSACTION as the equivalent variable assignments.
     fn add_transaction(&mut self, s: &Session, isolation: Option<&str>, read_only: Option<bool>) {
-        let prefix = match s.worker.flavor.get().mariadb {
-            true => "tx",
-            false => "transaction",
+        let prefix = if s.worker.flavor.get().mariadb {
+            "tx"
+        } else {
+            "transaction"
         };
         if let Some(level) = isolation {
             let name = format!("{prefix}_isolation");
@@ -171,9 +172,10 @@ impl ServerSet {
 
 /// Returns the text of a value as it is sent to a server.
 pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, ExecError> {
-    let text = match run.lexed.version_comment && a.kind == SetValueKind::Expression {
-        true => without_version_delimiters(run.text, &run.lexed.tokens),
-        false => run.text.into(),
+    let text = if run.lexed.version_comment && a.kind == SetValueKind::Expression {
+        without_version_delimiters(run.text, &run.lexed.tokens)
+    } else {
+        run.text.into()
     };
     let value = text.get(a.value.clone()).unwrap_or_default();
     if a.kind != SetValueKind::Expression || !run.plan.flags.uses_session_values() {

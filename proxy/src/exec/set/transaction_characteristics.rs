@@ -29,9 +29,10 @@ pub(super) fn take_next(
 ) -> Result<(), ExecError> {
     if s.branches.in_transaction() {
         let is_for_next = |a: &Assignment| a.is_unscoped && characteristic(a).is_some();
-        return match list.iter().any(is_for_next) {
-            true => Err(SettingError::InTransaction.into()),
-            false => Ok(()),
+        return if list.iter().any(is_for_next) {
+            Err(SettingError::InTransaction.into())
+        } else {
+            Ok(())
         };
     }
     let (mut next, set) = (s.branches.next.take().unwrap_or_default(), after.clone());
@@ -49,9 +50,10 @@ pub(super) fn take_next(
             continue;
         };
         let value = set.get(name).filter(|_| a.is_unscoped);
-        match ISOLATION.contains(&name) {
-            true => next.isolation = value.map(level_of),
-            false => next.read_only = value.map(is_on),
+        if ISOLATION.contains(&name) {
+            next.isolation = value.map(level_of)
+        } else {
+            next.read_only = value.map(is_on)
         }
         if a.is_unscoped {
             after.restore(name, &s.client.settings.all);

@@ -92,8 +92,9 @@ fn rows_query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String
         format!("{keyword}({})", cells.join(", "))
     };
     let others: Vec<_> = others.iter().map(row).collect();
-    match others.is_empty() {
-        true => named(first),
-        false => format!("{} UNION ALL VALUES {}", named(first), others.join(", ")),
+    if others.is_empty() {
+        named(first)
+    } else {
+        format!("{} UNION ALL VALUES {}", named(first), others.join(", "))
     }
 }

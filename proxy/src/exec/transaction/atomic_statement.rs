@@ -12,9 +12,10 @@ pub(crate) async fn run_atomically<T>(
 ) -> Result<T, ExecError> {
     s.branches.check_aborted().await?;
     let implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
-    match implicit {
-        true => s.branches.transaction.open_explicitly(),
-        false => control::savepoint(s, savepoint).await?,
+    if implicit {
+        s.branches.transaction.open_explicitly()
+    } else {
+        control::savepoint(s, savepoint).await?
     }
     let done = writes(s).await;
     match (implicit, done) {

@@ -76,10 +76,11 @@ async fn begin(
         read_only,
     };
     s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
-    match begin.snapshot {
+    if begin.snapshot {
         // The snapshot is taken now, not when a shard is first read.
-        true => Box::pin(snapshot::open(s, run)).await,
-        false => Ok(()),
+        Box::pin(snapshot::open(s, run)).await
+    } else {
+        Ok(())
     }
 }
 

@@ -45,9 +45,10 @@ pub(crate) enum Duplicates {
 impl Duplicates {
     /// Returns the rule for a statement with or without IGNORE.
     pub(crate) fn of(ignores: bool) -> Self {
-        match ignores {
-            true => Self::Ignored,
-            false => Self::Changed,
+        if ignores {
+            Self::Ignored
+        } else {
+            Self::Changed
         }
     }
 }

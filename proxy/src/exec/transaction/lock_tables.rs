@@ -82,9 +82,10 @@ fn account_for(s: &Session, run: Run<'_>) -> AccountId {
         .tokens
         .iter()
         .any(|t| is_word(run.text, *t, b"WRITE"));
-    match writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
-        true => usual.ddl(),
-        false => usual,
+    if writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
+        usual.ddl()
+    } else {
+        usual
     }
 }
 

@@ -142,11 +142,12 @@ async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, Ex
         s.branches.rollback_all().await;
         s.branches.transaction = reopened.map(Transaction::Open).unwrap_or_default();
         s.branches.next = next;
-        return match was_paused {
-            true => in_recovery(),
-            false => Ok(Err(
+        return if was_paused {
+            in_recovery()
+        } else {
+            Ok(Err(
                 "the shards took too long to start the transaction".to_string()
-            )),
+            ))
         };
     }
     Ok(Ok(()))

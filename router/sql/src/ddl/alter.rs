@@ -324,11 +324,14 @@ fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
         return Vec::from_iter(unique_index(c, end));
     }
     // ADD (a INT KEY, UNIQUE (b))
-    let item = |(mut c, end): (Cursor<'_>, usize)| match is_non_column_definition(&c) {
-        true => unique_index(c, end),
-        false => column_name(&mut c)
-            .filter(|_| is_unique(c, end))
-            .map(|name| vec![name]),
+    let item = |(mut c, end): (Cursor<'_>, usize)| {
+        if is_non_column_definition(&c) {
+            unique_index(c, end)
+        } else {
+            column_name(&mut c)
+                .filter(|_| is_unique(c, end))
+                .map(|name| vec![name])
+        }
     };
     split_at_commas(c, end)
         .into_iter()

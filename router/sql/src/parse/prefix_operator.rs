@@ -125,9 +125,10 @@ fn end_of_name_or_call(tokens: &[Token], first: usize) -> Option<usize> {
             return None;
         }
     }
-    match is_op(tokens, end + 1, Op::LParen) {
-        true => closing_parenthesis(tokens, end + 1),
-        false => Some(end),
+    if is_op(tokens, end + 1, Op::LParen) {
+        closing_parenthesis(tokens, end + 1)
+    } else {
+        Some(end)
     }
 }
 

@@ -8,9 +8,10 @@ use std::fmt::{Display, Formatter, Result};
 fn name(name: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let begins = name.starts_with(|c: char| c.is_ascii_alphabetic());
-    match begins && name.chars().all(is_plain) {
-        true => name.to_string(),
-        false => quote_name(name),
+    if begins && name.chars().all(is_plain) {
+        name.to_string()
+    } else {
+        quote_name(name)
     }
 }
 

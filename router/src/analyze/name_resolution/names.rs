@@ -42,7 +42,8 @@ fn is_named_by_literal(item: &SelectedItem<'_>) -> bool {
     let ItemKind::Value(expression) = &item.kind else {
         return false;
     };
-    let number = matches!(expression.expr, Expr::Value(v) if matches!(v.value, Value::Number(..) | Value::Null));
+    let is_number = |value: &Value| matches!(value, Value::Number(..) | Value::Null);
+    let number = matches!(expression.expr, Expr::Value(v) if is_number(&v.value));
     let is_name_const = |name: String| name.trim_matches('`').eq_ignore_ascii_case("NAME_CONST");
     let names_itself =
         matches!(expression.expr, Expr::Function(f) if is_name_const(f.name.to_string()));
@@ -118,9 +119,10 @@ impl Names {
                 Binding::Item(_) => {}
                 Binding::Unknown => {
                     expression.has_unresolved = true;
-                    match used.is_empty() {
-                        true => expression.instances.extend(self.visible(block)),
-                        false => expression.instances.append(&mut used),
+                    if used.is_empty() {
+                        expression.instances.extend(self.visible(block))
+                    } else {
+                        expression.instances.append(&mut used)
                     }
                 }
             }
@@ -205,10 +207,12 @@ impl Named {
             return HasColumn::Maybe;
         };
         let is = |c: &Option<String>| c.as_ref().is_some_and(|c| c.is_name(name));
-        match columns.iter().any(is) {
-            true => HasColumn::Yes,
-            false if columns.iter().any(Option::is_none) => HasColumn::Maybe,
-            false => HasColumn::No,
+        if columns.iter().any(is) {
+            HasColumn::Yes
+        } else if columns.iter().any(Option::is_none) {
+            HasColumn::Maybe
+        } else {
+            HasColumn::No
         }
     }
 

@@ -97,9 +97,10 @@ impl<'a> Analysis<'a> {
             let grouped = self.own_column(block, p);
             grouped.is_some_and(|(i, name)| i == column.0 && name.is_name(column.1))
         };
-        let has_independent_groups = match block.group_by.is_empty() {
-            true => !self.combines_rows(block),
-            false => block.group_by.iter().any(is_match) && !block.has_rollup,
+        let has_independent_groups = if block.group_by.is_empty() {
+            !self.combines_rows(block)
+        } else {
+            block.group_by.iter().any(is_match) && !block.has_rollup
         };
         let is_limited = q.ast.limit_clause.is_some() || q.ast.fetch.is_some();
         let has_window = self

@@ -58,9 +58,10 @@ pub fn check_alter(
         actions.contains(&AlterAction::Converted)
             || actions.contains(&AlterAction::DefaultCollation) && is_redefined(column, actions)
     };
-    match key.any(|k| matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)) {
-        true => Err(DdlError::KeyCollation { table: name() }.into()),
-        false => Ok(()),
+    if key.any(|k| matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)) {
+        Err(DdlError::KeyCollation { table: name() }.into())
+    } else {
+        Ok(())
     }
 }
 

@@ -66,9 +66,10 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
 
 /// Refuses sequences in the definition of a table on several shards: a sequence exists on only one of them.
 pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
-    match crate::statement_flags::uses_sequences(text, tokens) {
-        true => Err(DdlError::SequenceDefault.into()),
-        false => Ok(()),
+    if crate::statement_flags::uses_sequences(text, tokens) {
+        Err(DdlError::SequenceDefault.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -80,9 +81,10 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
         return Ok(());
     }
     crate::routine::check(text, tokens)?;
-    match StatementFlags::of(text, tokens).named_locks {
-        true => Err(DdlError::LockInRoutine.into()),
-        false => Ok(()),
+    if StatementFlags::of(text, tokens).named_locks {
+        Err(DdlError::LockInRoutine.into())
+    } else {
+        Ok(())
     }
 }
 

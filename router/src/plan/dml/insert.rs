@@ -269,12 +269,13 @@ impl InsertPlan {
         let tokens = computed.flat_map(|v| v.tokens.clone());
         let mut names =
             tokens.filter_map(|at| name_of(planner.text, *planner.tokens.get(at as usize)?));
-        match names.any(|name| auto.column.is_name(&name)) {
-            true => Err(InsertError::AutoIncrementRead {
+        if names.any(|name| auto.column.is_name(&name)) {
+            Err(InsertError::AutoIncrementRead {
                 column: auto.column.clone(),
             }
-            .into()),
-            false => Ok(()),
+            .into())
+        } else {
+            Ok(())
         }
     }
 

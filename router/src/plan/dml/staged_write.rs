@@ -103,9 +103,10 @@ impl StagedWrite {
 
     /// The locking clause for fetching `table`, which takes the same locks as a single server would.
     pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
-        match self.changes_rows_of(table) {
-            true => b"FOR UPDATE",
-            false => b"LOCK IN SHARE MODE",
+        if self.changes_rows_of(table) {
+            b"FOR UPDATE"
+        } else {
+            b"LOCK IN SHARE MODE"
         }
     }
 }
@@ -309,9 +310,10 @@ impl Planner<'_> {
         insert: &Insert,
         table: &Arc<Table>,
     ) -> Result<Plan, Refusal> {
-        match self.has_subquery_on_duplicate(insert) && self.can_stage_subqueries(insert, table) {
-            true => self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery"),
-            false => self.staged_new_rows(insert, table),
+        if self.has_subquery_on_duplicate(insert) && self.can_stage_subqueries(insert, table) {
+            self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery")
+        } else {
+            self.staged_new_rows(insert, table)
         }
     }
 
@@ -529,9 +531,10 @@ impl Planner<'_> {
                 }
             }
         }
-        match out.is_empty() {
-            true => self.names.tables.to_vec(),
-            false => out,
+        if out.is_empty() {
+            self.names.tables.to_vec()
+        } else {
+            out
         }
     }
 }

@@ -67,9 +67,10 @@ impl Planner<'_> {
                 let mut found = own.iter().filter(|i| a.instances[**i].alias == *name);
                 found.next().filter(|_| found.next().is_none()).copied()
             };
-            let locked = match of.is_empty() {
-                true => own.clone(),
-                false => of.iter().map(called).collect::<Option<_>>()?,
+            let locked = if of.is_empty() {
+                own.clone()
+            } else {
+                of.iter().map(called).collect::<Option<_>>()?
             };
             if locked.into_iter().any(|i| locks[i].replace(lock).is_some()) {
                 return None;

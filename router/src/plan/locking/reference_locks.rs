@@ -105,9 +105,10 @@ impl<'a> Planner<'a> {
             Some(a) if has_limit => {
                 let is_one =
                     is_reference_only && a.instances.len() == 1 && !self.flags.calc_found_rows;
-                match is_one && a.limit_pushdown(0).is_some_and(|first| first.is_total) {
-                    true => Repeatability::WithGapLocks,
-                    false => Repeatability::Uncertain,
+                if is_one && a.limit_pushdown(0).is_some_and(|first| first.is_total) {
+                    Repeatability::WithGapLocks
+                } else {
+                    Repeatability::Uncertain
                 }
             }
             // A concurrently committed match can remove a row from an outer join.

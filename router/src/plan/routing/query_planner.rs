@@ -45,9 +45,10 @@ impl Planner<'_> {
             return Err(Refusal::no_such_table(&t.database, &t.table));
         }
         if let Some(t) = &names.unknown {
-            return Err(match self.ctx.flavor.mariadb {
-                true => Refusal::no_such_table(&t.database, &t.table),
-                false => Refusal::unknown_database(&t.database),
+            return Err(if self.ctx.flavor.mariadb {
+                Refusal::no_such_table(&t.database, &t.table)
+            } else {
+                Refusal::unknown_database(&t.database)
             });
         }
         let view = crate::views::changed_through(self, statement)?;
@@ -121,13 +122,14 @@ impl Planner<'_> {
             common,
             CommonPlacement::NoTables | CommonPlacement::OneShard(_)
         );
-        match self.ctx.mode.oracle_grammar
+        if self.ctx.mode.oracle_grammar
             && changes
             && is_cross_shard_view
             && self.has_word(b"ROWNUM")
         {
-            true => Err(self.unparsed(&ParseError::Syntax("ROWNUM in a DML statement".into()))),
-            false => Ok(()),
+            Err(self.unparsed(&ParseError::Syntax("ROWNUM in a DML statement".into())))
+        } else {
+            Ok(())
         }
     }
 
@@ -139,13 +141,15 @@ impl Planner<'_> {
         analysis: Option<&Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
         let plan = self.with_reference_locks(statement, plan, analysis)?;
-        let plan = match self.reads_information_schema(statement) {
-            true => self.with_information_schema(plan, analysis)?,
-            false => plan,
+        let plan = if self.reads_information_schema(statement) {
+            self.with_information_schema(plan, analysis)?
+        } else {
+            plan
         };
-        let plan = match self.flags.named_locks {
-            true => self.with_named_locks(plan, analysis)?,
-            false => plan,
+        let plan = if self.flags.named_locks {
+            self.with_named_locks(plan, analysis)?
+        } else {
+            plan
         };
         match &plan {
             Plan::Query(f) if f.flags.quoted_session_value => Err(ReadError::QuotedFunction.into()),
@@ -410,9 +414,10 @@ fn without_locking_clause<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let closed = !tokens[i..]
         .iter()
         .any(|t| t.kind == sql::TokenKind::Op(sql::Op::RParen));
-    match closed && (next(b"UPDATE") || next(b"SHARE") || next(b"IN")) {
-        true => &tokens[..i],
-        false => tokens,
+    if closed && (next(b"UPDATE") || next(b"SHARE") || next(b"IN")) {
+        &tokens[..i]
+    } else {
+        tokens
     }
 }
 
@@ -427,9 +432,10 @@ fn without_variables<'t>(text: &[u8], tokens: &'t [Token]) -> &'t [Token] {
     let Some(into) = tokens[..end].iter().rposition(|t| !is_listed(t)) else {
         return tokens;
     };
-    match into + 1 < end && is_word(text, tokens[into], b"INTO") {
-        true => &tokens[..into],
-        false => tokens,
+    if into + 1 < end && is_word(text, tokens[into], b"INTO") {
+        &tokens[..into]
+    } else {
+        tokens
     }
 }
 

@@ -242,11 +242,13 @@ impl Planner<'_> {
         let find = || planner::MergePlanner::new(a);
         let folds = |m: &Merge| m.fold.is_some();
         let merge = find()?.merge().filter(|m| !(flags.locking && folds(m)));
-        let merge = match flags.calc_found_rows {
+        let merge = if flags.calc_found_rows {
             // Shards can count their complete groups and send only the first ones.
-            true => find()?.whole_groups().or(merge)?.counting_all(),
-            false if merge.as_ref().is_some_and(folds) => find()?.whole_groups().or(merge),
-            false => merge.or_else(|| find()?.whole_groups()),
+            find()?.whole_groups().or(merge)?.counting_all()
+        } else if merge.as_ref().is_some_and(folds) {
+            find()?.whole_groups().or(merge)
+        } else {
+            merge.or_else(|| find()?.whole_groups())
         };
         let (merge, can_probe) = (merge?, self.can_probe_first(a));
         let locked = can_probe.then(|| self.locked_clauses(a)).flatten();

@@ -125,23 +125,10 @@ impl Local {
 
     /// A short description for EXPLAIN SHARD.
     pub fn describe(&self) -> String {
-        use Transaction::*;
         match self {
             Local::Comment => "nothing; the statement has only comments".into(),
             Local::Flush => "commit implicitly; there is nothing to flush".into(),
-            Local::Transaction(Begin { .. }) => {
-                "begin a transaction; each branch starts with its first statement".into()
-            }
-            Local::Transaction(Commit(_)) => "commit every branch of the transaction".into(),
-            Local::Transaction(Rollback(_)) => "roll back every branch of the transaction".into(),
-            Local::Transaction(Savepoint(name)) => format!("set savepoint {name} on every branch"),
-            Local::Transaction(RollbackTo(name)) => {
-                format!("roll back to savepoint {name} on every branch")
-            }
-            Local::Transaction(Release(name)) => {
-                format!("release savepoint {name} on every branch")
-            }
-            Local::Transaction(Xa) => "XA".into(),
+            Local::Transaction(statement) => describe_transaction(statement),
             Local::Set(list) => format!("set {} for the session", assigned(list)),
             Local::SetGlobal(list) => format!("set {} on every shard", assigned(list)),
             Local::SetStatement(_) => {
@@ -151,10 +138,14 @@ impl Local {
                 "run EXPLAIN on the shards that the statement is routed to".into()
             }
             Local::Use(database) => format!("change the current database to {database}"),
-            Local::Kill { query, target } => match query {
-                true => format!("kill the running statement of session {target}"),
-                false => format!("kill session {target}"),
-            },
+            Local::Kill { query, target } => {
+                let part = if *query {
+                    "the running statement of "
+                } else {
+                    ""
+                };
+                format!("kill {part}session {target}")
+            }
             Local::Resolve(_) => "resolve a transaction whose coordinator shard is lost".into(),
             Local::ExplainShard(_) => "show the plan of a statement".into(),
             Local::LockTables(lock) => {
@@ -181,9 +172,7 @@ impl Local {
                 "read the users from the catalog; a shard evaluates the query".into()
             }
             Local::VirtualListing(_) => {
-                "list virtual tables or their columns; a shard evaluates the \
-                query"
-                    .into()
+                "list virtual tables or their columns; a shard evaluates the query".into()
             }
             Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
             Local::ShowGrants { .. } => "read the grants from the catalog".into(),
@@ -204,6 +193,24 @@ impl Local {
                 "read the diagnostics area of the session".into()
             }
         }
+    }
+}
+
+fn describe_transaction(statement: &Transaction) -> String {
+    match statement {
+        Transaction::Begin { .. } => {
+            "begin a transaction; each branch starts with its first statement".into()
+        }
+        Transaction::Commit(_) => "commit every branch of the transaction".into(),
+        Transaction::Rollback(_) => "roll back every branch of the transaction".into(),
+        Transaction::Savepoint(name) => format!("set savepoint {name} on every branch"),
+        Transaction::RollbackTo(name) => {
+            format!("roll back to savepoint {name} on every branch")
+        }
+        Transaction::Release(name) => {
+            format!("release savepoint {name} on every branch")
+        }
+        Transaction::Xa => "XA".into(),
     }
 }
 

@@ -83,15 +83,16 @@ impl Planner<'_> {
             let next = self.tokens.get(i + 1).map(|t| t.kind);
             t.kind == TokenKind::UserVar && next == Some(TokenKind::Op(Op::Assign))
         };
-        match self
+        if self
             .tokens
             .iter()
             .enumerate()
             .filter(assigns)
             .any(is_evaluated_separately)
         {
-            true => Err(SettingError::NestedAssignment),
-            false => Ok(()),
+            Err(SettingError::NestedAssignment)
+        } else {
+            Ok(())
         }
     }
 

@@ -51,9 +51,10 @@ impl Planner<'_> {
                     .as_deref()
                     .filter(|_| !self.second_word_is(b"OPEN"));
                 listed.map_or(Ok(()), |d| self.check_database(d, None))?;
-                match self.second_word_is(b"CREATE") {
-                    true => self.ask(self.default_shard()?),
-                    false => self.list(database.as_deref()),
+                if self.second_word_is(b"CREATE") {
+                    self.ask(self.default_shard()?)
+                } else {
+                    self.list(database.as_deref())
                 }
             }
             Show::Routine(database) => {
@@ -119,10 +120,11 @@ impl Planner<'_> {
             .tokens
             .get(2)
             .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
-        let condition = match describes {
+        let condition = if describes {
             // DESCRIBE table column
-            true => Some(if has_database { 4 } else { 2 }),
-            false => self.tokens.iter().position(starts),
+            Some(if has_database { 4 } else { 2 })
+        } else {
+            self.tokens.iter().position(starts)
         };
         Some(Ok(local::virtual_listing(VirtualListing {
             columns_of,
@@ -204,15 +206,16 @@ impl Planner<'_> {
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
         let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
         let of_triggers = crate::undo_trigger_filter::is_listing(start);
-        match others.is_empty() && sizes_of.is_none() && unfilled.is_empty() && !of_triggers {
-            true => self.ask(default_shard),
-            false => Ok(Plan::List(ListPlan {
+        if others.is_empty() && sizes_of.is_none() && unfilled.is_empty() && !of_triggers {
+            self.ask(default_shard)
+        } else {
+            Ok(Plan::List(ListPlan {
                 default_shard,
                 others,
                 sizes_of,
                 unfilled,
                 of_triggers,
-            })),
+            }))
         }
     }
 }

@@ -48,9 +48,10 @@ pub fn temp_table_for_view(
             None => String::new(),
         };
         let quoted = quote_name(name);
-        let check = match view.json.contains(name) {
-            true => format!(" CHECK (json_valid({quoted}))"),
-            false => String::new(),
+        let check = if view.json.contains(name) {
+            format!(" CHECK (json_valid({quoted}))")
+        } else {
+            String::new()
         };
         parts.push(format!("{quoted} {kind}{collation}{null}{default}{check}"));
         columns.push(name.clone());
@@ -81,8 +82,9 @@ fn default_clause(column: &Column) -> Result<String, String> {
     let is_clock = default
         .to_ascii_lowercase()
         .starts_with("current_timestamp");
-    Ok(match !is_text && !is_clock && default.contains('(') {
-        true => format!(" DEFAULT ({default}){on_update}"),
-        false => format!(" DEFAULT {default}{on_update}"),
+    Ok(if !is_text && !is_clock && default.contains('(') {
+        format!(" DEFAULT ({default}){on_update}")
+    } else {
+        format!(" DEFAULT {default}{on_update}")
     })
 }

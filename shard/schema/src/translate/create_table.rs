@@ -54,9 +54,10 @@ impl TranslatedTable {
         [from, to]: [Flavor; 2],
         chosen: &CollationMap,
     ) -> Option<TranslatedTable> {
-        let text = &match to.mariadb {
-            true => without_introducers(&without_foreign_keys(create)?, from)?,
-            false => without_foreign_keys(create)?,
+        let text = &if to.mariadb {
+            without_introducers(&without_foreign_keys(create)?, from)?
+        } else {
+            without_foreign_keys(create)?
         };
         let lexed = Lexed::new(text.as_bytes(), LexMode::default(), from).ok()?;
         let tokens = &lexed.tokens;

@@ -66,10 +66,11 @@ fn check(
         return Err("and assigns its sharding key");
     }
     let mut ids = definition.columns.iter().filter(|c| c.auto_increment);
-    match ids.any(|id| {
+    if ids.any(|id| {
         rows.access == RowAccess::Adds || rows.assigns.iter().any(|c| c.is_name(&id.name))
     }) {
-        true => Err("whose AUTO_INCREMENT values each shard would generate independently"),
-        false => Ok(()),
+        Err("whose AUTO_INCREMENT values each shard would generate independently")
+    } else {
+        Ok(())
     }
 }

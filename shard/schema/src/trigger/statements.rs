@@ -131,9 +131,10 @@ impl<'a> Statements<'a> {
         self.eat(&mut at, "INTO");
         let mut rows = self.table(&mut at, RowAccess::Adds)?;
         let end = self.find(at..tokens.end, "ON").unwrap_or(tokens.end);
-        let values = match self.eat(&mut at, "SET") {
-            true => self.assignments(at..end)?,
-            false => self.row(at..end)?,
+        let values = if self.eat(&mut at, "SET") {
+            self.assignments(at..end)?
+        } else {
+            self.row(at..end)?
         };
         for (n, (column, value)) in values.iter().enumerate() {
             // Some SQL modes allow a column to be listed twice.

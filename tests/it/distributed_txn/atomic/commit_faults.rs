@@ -239,10 +239,11 @@ async fn inject_on_three_shards(mut bed: Testbed) {
 
 /// Number of matching requests to let through before a fault fires.
 pub fn after(text: &str, round: u32) -> u32 {
-    match text.starts_with("DELETE") {
+    if text.starts_with("DELETE") {
         // Undo logs are purged for many transactions at once.
-        true => round % 3,
-        false => 4 + round * 7 % 19,
+        round % 3
+    } else {
+        4 + round * 7 % 19
     }
 }
 

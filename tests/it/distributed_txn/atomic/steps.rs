@@ -220,9 +220,10 @@ impl Rig {
             self.decide(&gid).await;
         }
         let what = format!("{}, {fault:?}, transfer {tx}", step.name);
-        let outcome = match self.ledger.audit(&mut self.bed, &what).await.contains(&tx) {
-            true => Outcome::Committed,
-            false => Outcome::Absent,
+        let outcome = if self.ledger.audit(&mut self.bed, &what).await.contains(&tx) {
+            Outcome::Committed
+        } else {
+            Outcome::Absent
         };
         let resolved = fired_at.elapsed();
         if count == 0 || fault != Fault::Message {

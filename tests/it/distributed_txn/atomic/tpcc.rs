@@ -110,9 +110,10 @@ async fn new_order(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
         let left: Option<i64> = c.query_first(read).await?;
         // Update by a delta: without XA only relative updates can be undone after another order has changed
         // the row.
-        let change = match left.unwrap() >= quantity as i64 + 10 {
-            true => format!("- {quantity}"),
-            false => format!("+ {}", 91 - quantity),
+        let change = if left.unwrap() >= quantity as i64 + 10 {
+            format!("- {quantity}")
+        } else {
+            format!("+ {}", 91 - quantity)
         };
         let stock = format!(
             "UPDATE stock SET ytd = ytd + {quantity}, quantity = quantity {change} WHERE {row}"

@@ -63,7 +63,8 @@ fn corpus(is_mariadb: bool) -> String {
     let two: Vec<_> = (1..=ROWS).map(two).collect();
     let (t, two) = (t.join(", "), two.join(", "));
     let rows = format!("INSERT INTO t VALUES {t}\nINSERT INTO two VALUES {two}");
-    let all = include_str!("../../../compare/folded.sql").replace("-- rows of t and two", &rows);
+    let all = include_str!("../../../compare/folded_aggregates.sql")
+        .replace("-- rows of t and two", &rows);
     let (both, rest) = all.split_once("-- MariaDB alone").unwrap();
     let (own, rest) = rest.split_once("-- both again").unwrap();
     let text = [both, if is_mariadb { own } else { "" }, rest].concat();

@@ -18,9 +18,12 @@ pub fn corpus() -> String {
 /// Returns INSERTs of 1,000 rows for each large table. INSERT ... SELECT would exceed the gather limit.
 fn rows() -> String {
     let text = |i: u32| ["'a'", "'A'", "'b '", "'é'", "NULL", "'b'", "'E'"][i as usize % 7];
-    let or_null = |is_null: bool, v: u32| match is_null {
-        true => "NULL".to_string(),
-        false => v.to_string(),
+    let or_null = |is_null: bool, v: u32| {
+        if is_null {
+            "NULL".to_string()
+        } else {
+            v.to_string()
+        }
     };
     let t = |i: u32| {
         let (g, v) = (

@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 /// Returns the corpus with rows in place of `ROWS`: more than the first pass of a join with LIMIT fetches.
 pub fn corpus() -> String {
     let rows = Vec::from_iter((1..=300).map(|n| format!("({n}, {}, {})", 301 - n, n % 7)));
-    include_str!("../../../compare/sent_ahead.sql")
+    include_str!("../../../compare/predicate_pushdown.sql")
         .replace("VALUES ROWS", &format!("VALUES {}", rows.join(", ")))
 }
 

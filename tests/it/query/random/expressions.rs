@@ -132,12 +132,13 @@ impl Reads {
                 "LAST_VALUE(#)",
                 "NTH_VALUE(#, 2)",
             ];
-            let (function, frame) = match self.rng.chance(50) {
-                true => (self.fill(&counting, scope, 0), ""),
-                false => (
+            let (function, frame) = if self.rng.chance(50) {
+                (self.fill(&counting, scope, 0), "")
+            } else {
+                (
                     self.fill(&framed, scope, 0),
                     " ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING",
-                ),
+                )
             };
             return format!("{function} OVER ({partition}ORDER BY {key}{frame})");
         }
@@ -164,9 +165,10 @@ impl Reads {
             3 => {
                 let not = *self.rng.pick(&["", "NOT "]);
                 let (a, b) = (self.value(class), self.value(class));
-                match self.rng.chance(50) {
-                    true => format!("{column} {not}IN ({a}, {b})"),
-                    false => format!("{column} {not}BETWEEN {a} AND {b}"),
+                if self.rng.chance(50) {
+                    format!("{column} {not}IN ({a}, {b})")
+                } else {
+                    format!("{column} {not}BETWEEN {a} AND {b}")
                 }
             }
             4 | 5 => {

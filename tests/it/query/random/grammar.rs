@@ -260,9 +260,10 @@ impl Grammar {
 
     pub fn comparison(&mut self, from: From) -> String {
         let on_key = self.rng.chance(65);
-        let c = match on_key {
-            true => from.table.column(self.rng.pick::<&str>(from.table.key)),
-            false => self.rng.pick(from.table.columns),
+        let c = if on_key {
+            from.table.column(self.rng.pick::<&str>(from.table.key))
+        } else {
+            self.rng.pick(from.table.columns)
         };
         let (column, kind) = (from.column(c), c.kind);
         let odd = 25;
@@ -356,9 +357,10 @@ impl Grammar {
     }
 
     pub fn filter(&mut self, from: From) -> String {
-        let mut out = match self.rng.chance(70) {
-            true => self.on_key(from),
-            false => self.condition(&[from], 2),
+        let mut out = if self.rng.chance(70) {
+            self.on_key(from)
+        } else {
+            self.condition(&[from], 2)
         };
         if self.rng.chance(25) {
             let more = self.condition(&[from], 1);
@@ -424,13 +426,13 @@ impl Grammar {
             .copied()
             .collect();
         let (a, b) = (from.table.name, other.table.name);
-        let on = match both.is_empty() || self.rng.chance(20) {
-            true => format!("t.v = u.{}", other.table.key[0]),
-            false => both
-                .iter()
+        let on = if both.is_empty() || self.rng.chance(20) {
+            format!("t.v = u.{}", other.table.key[0])
+        } else {
+            both.iter()
                 .map(|k| format!("t.{k} = u.{k}"))
                 .collect::<Vec<_>>()
-                .join(" AND "),
+                .join(" AND ")
         };
         let filter = match self.rng.below(4) {
             0 => self.condition(&[from, other], 2),

@@ -133,9 +133,10 @@ impl Reads {
             parts.push(format!("{name} AS ({query})"));
             self.named.push((name, classes));
         }
-        match parts.is_empty() {
-            true => String::new(),
-            false => format!("WITH {recursive}{} ", parts.join(", ")),
+        if parts.is_empty() {
+            String::new()
+        } else {
+            format!("WITH {recursive}{} ", parts.join(", "))
         }
     }
 
@@ -171,9 +172,10 @@ impl Reads {
         while self.rng.chance(15) {
             let how = ["UNION", "UNION ALL", "UNION ALL", "EXCEPT", "INTERSECT"];
             let (how, next) = (*self.rng.pick(&how), self.block(classes, &Vec::new(), 0));
-            text += &match !next.ends_with("ROLLUP") && self.rng.chance(25) {
-                true => format!(" {how} ({next}{})", self.order(classes.len())),
-                false => format!(" {how} {next}"),
+            text += &if !next.ends_with("ROLLUP") && self.rng.chance(25) {
+                format!(" {how} ({next}{})", self.order(classes.len()))
+            } else {
+                format!(" {how} {next}")
             };
         }
         text

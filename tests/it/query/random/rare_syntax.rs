@@ -66,9 +66,10 @@ impl Grammar {
     /// deterministic.
     fn staged_write(&mut self, from: From, other: &str) -> Sql {
         let (name, key) = (from.table.name, from.key());
-        let order = match from.table.unique {
-            true => format!(" ORDER BY {key}"),
-            false => String::new(),
+        let order = if from.table.unique {
+            format!(" ORDER BY {key}")
+        } else {
+            String::new()
         };
         let limit = order.len().min(1) * (1 + self.rng.below(3));
         let limited = match limit {
@@ -112,9 +113,10 @@ impl Grammar {
             alias: "u",
         };
         let (name, key, second) = (from.table.name, from.table.key[0], other.table.name);
-        let order = match from.table.unique {
-            true => format!(" ORDER BY {} LIMIT 1", from.key()),
-            false => String::new(),
+        let order = if from.table.unique {
+            format!(" ORDER BY {} LIMIT 1", from.key())
+        } else {
+            String::new()
         };
         let aliased = From {
             table: from.table,
@@ -159,11 +161,12 @@ impl Grammar {
             8 if from.table.columns.len() == 2 => {
                 let kind = from.table.column(key).kind;
                 let (value, max) = (self.value(kind, 0), format!("(SELECT MAX(v) FROM {name})"));
-                match self.rng.chance(50) {
-                    true => format!("INSERT INTO {name} VALUES ({value}, {max})"),
-                    false => format!(
+                if self.rng.chance(50) {
+                    format!("INSERT INTO {name} VALUES ({value}, {max})")
+                } else {
+                    format!(
                         "INSERT INTO {name} VALUES ({value}, 1) ON DUPLICATE KEY UPDATE v = {max}"
-                    ),
+                    )
                 }
             }
             8 => format!(

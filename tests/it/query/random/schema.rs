@@ -40,9 +40,10 @@ impl Table {
             .map(|c| format!("{} {}", c.name, c.definition))
             .collect();
         // No index where values repeat: with one, MariaDB finds `k = 1` for `k = 1.4`.
-        let key = match self.unique {
-            true => format!(", PRIMARY KEY ({})", self.key.join(", ")),
-            false => String::new(),
+        let key = if self.unique {
+            format!(", PRIMARY KEY ({})", self.key.join(", "))
+        } else {
+            String::new()
         };
         format!(
             "CREATE TABLE {} ({}{key}) COMMENT '{}'",

@@ -58,9 +58,10 @@ fn without_ties(sql: &str, columns: usize) -> String {
         _ => (sql, String::new()),
     };
     let all: Vec<String> = (1..=columns).map(|n| n.to_string()).collect();
-    match has_order(&query.to_uppercase()) {
-        true => format!("{query}, {}{limit}", all.join(", ")),
-        false => format!("{query} order by {}{limit}", all.join(", ")),
+    if has_order(&query.to_uppercase()) {
+        format!("{query}, {}{limit}", all.join(", "))
+    } else {
+        format!("{query} order by {}{limit}", all.join(", "))
     }
 }
 

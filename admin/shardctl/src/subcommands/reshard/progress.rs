@@ -136,9 +136,10 @@ async fn check_completed(client: &Client, finished: Vec<u64>) -> Result<(), CliE
         }
     };
     let failures: Vec<_> = finished.iter().filter_map(failure).collect();
-    match failures.is_empty() {
-        true => Ok(()),
-        false => Err(failures.join("; ").into()),
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        Err(failures.join("; ").into())
     }
 }
 

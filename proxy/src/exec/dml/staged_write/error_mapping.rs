@@ -64,12 +64,11 @@ pub(super) fn refuse_if_trigger(
                 || codes.any(|code| code.is_ok_and(|code| CHECKED_AFTER_TRIGGERS.contains(&code)))
         }
     };
-    match differs {
-        true => {
-            let table = table.name.to_string();
-            Err(WriteError::StagedTrigger { table }.into())
-        }
-        false => result,
+    if differs {
+        let table = table.name.to_string();
+        Err(WriteError::StagedTrigger { table }.into())
+    } else {
+        result
     }
 }
 

@@ -111,10 +111,12 @@ async fn set_by_tail(
     of_tail: StatementFlags,
     last_row_decides: bool,
 ) -> Result<Option<u64>, ExecError> {
-    match of_tail.sets_last_insert_id {
-        false => Ok(None),
-        true if writer.has_one_order() || last_row_decides => writer.last_insert_id().await,
-        true => Err(ReadError::LastInsertId.into()),
+    if !of_tail.sets_last_insert_id {
+        Ok(None)
+    } else if writer.has_one_order() || last_row_decides {
+        writer.last_insert_id().await
+    } else {
+        Err(ReadError::LastInsertId.into())
     }
 }
 
@@ -150,9 +152,10 @@ async fn report_id(
         .map_or(run.lexed.tokens.len() as u32, |tail| tail.start);
     let is_set_by_rows = || flags_of(TokenRange::new(0, rows_end), run).sets_last_insert_id;
     // The temporary table's ids have overwritten the value of LAST_INSERT_ID(expr).
-    match run.plan.flags.sets_last_insert_id && response.insert_id.is_none() && is_set_by_rows() {
-        true => Err(ReadError::LastInsertId.into()),
-        false => Ok(()),
+    if run.plan.flags.sets_last_insert_id && response.insert_id.is_none() && is_set_by_rows() {
+        Err(ReadError::LastInsertId.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -165,16 +168,15 @@ async fn check_timestamps(
     let timestamps = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
     let timestamps = Vec::from_iter(timestamps.map(|c| &*c.name));
     let new = (ROW_COLUMN, staging.copied);
-    match gather
+    if gather
         .conn()?
         .has_ambiguous_timestamp(&staging.table.name, &timestamps, new)
         .await?
     {
-        false => Ok(()),
-        true => {
-            let table = staging.table.name.to_string();
-            Err(errors::WriteError::AmbiguousTimestamp { table }.into())
-        }
+        let table = staging.table.name.to_string();
+        Err(errors::WriteError::AmbiguousTimestamp { table }.into())
+    } else {
+        Ok(())
     }
 }
 
@@ -334,9 +336,10 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
 pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     let counts = text.trim_end_matches(|c: char| c.is_ascii_digit());
-    match counts.ends_with("Warnings: ") {
-        true => format!("{counts}{warnings}").into_bytes(),
-        false => info.to_vec(),
+    if counts.ends_with("Warnings: ") {
+        format!("{counts}{warnings}").into_bytes()
+    } else {
+        info.to_vec()
     }
 }
 

@@ -89,10 +89,12 @@ impl<'a> Classifier<'a> {
             return ChangeKind::Deleted;
         }
         let differs = |i: usize| old[i].1 != new[i].1;
-        match (0..old.len()).any(differs) {
-            false => ChangeKind::Unchanged,
-            true if self.moving.iter().any(|i| differs(*i)) => ChangeKind::Moved,
-            true => ChangeKind::Updated,
+        if !(0..old.len()).any(differs) {
+            ChangeKind::Unchanged
+        } else if self.moving.iter().any(|i| differs(*i)) {
+            ChangeKind::Moved
+        } else {
+            ChangeKind::Updated
         }
     }
 
@@ -200,16 +202,15 @@ pub(super) async fn write(
         // A rewritten row counts as two affected rows.
         let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
         let expected = applier.expected;
-        match found == [expected[REWRITE], expected[INSERT]] {
-            true => cascaded(
+        if found == [expected[REWRITE], expected[INSERT]] {
+            cascaded(
                 order,
                 &staging.table,
                 (expected[DELETE], sums[DELETE].affected),
-            ),
-            false => {
-                let table = staging.table.name.to_string();
-                Err(WriteError::StagedRowsMissing { table }.into())
-            }
+            )
+        } else {
+            let table = staging.table.name.to_string();
+            Err(WriteError::StagedRowsMissing { table }.into())
         }
     };
     let result = steps.wait((worker, &s.io, client), thread, work).await;

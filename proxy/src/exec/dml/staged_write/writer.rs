@@ -168,9 +168,10 @@ impl<'s> Writer<'s> {
         }
         self.wait_for(at).await?;
         let conn = self.sources.conn(shard).await?;
-        match self.queues[at].batches[kind].is_full_for(conn).await? {
-            true => self.send(at, kind).await,
-            false => Ok(()),
+        if self.queues[at].batches[kind].is_full_for(conn).await? {
+            self.send(at, kind).await
+        } else {
+            Ok(())
         }
     }
 
@@ -294,9 +295,10 @@ impl<'s> Writer<'s> {
 impl Totals {
     fn add(&mut self, ok: &OkPacket, duplicates: Duplicates) {
         self.affected += ok.affected_rows;
-        self.info = match ok.info.is_empty() {
-            true => add_info(&self.info, &single_row_info(ok, duplicates)),
-            false => add_info(&self.info, &ok.info),
+        self.info = if ok.info.is_empty() {
+            add_info(&self.info, &single_row_info(ok, duplicates))
+        } else {
+            add_info(&self.info, &ok.info)
         };
         if self.insert_id == 0 {
             self.insert_id = ok.last_insert_id;

@@ -57,9 +57,10 @@ pub(in crate::exec) async fn load_aggregates(
         Ok(true)
     };
     let has_no_warnings = work.await?;
-    match has_no_warnings {
-        true => sources.close().await?,
-        false => sources.abandon().await,
+    if has_no_warnings {
+        sources.close().await?
+    } else {
+        sources.abandon().await
     }
     Ok(has_no_warnings.then_some(budget.bytes))
 }

@@ -380,9 +380,10 @@ impl GatherConn {
 
     /// Drops any existing tables so that they can be recreated.
     pub(super) async fn clear(&mut self, worker: &Worker) -> Result<(), ShardError> {
-        match self.tables.is_empty() {
-            true => Ok(()),
-            false => self.drop_tables(worker).await,
+        if self.tables.is_empty() {
+            Ok(())
+        } else {
+            self.drop_tables(worker).await
         }
     }
 

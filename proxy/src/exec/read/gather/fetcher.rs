@@ -149,9 +149,10 @@ impl<'r> Fetcher<'r> {
     }
 
     fn lock_of(&self, read: &TableRead<'r>) -> &'r [u8] {
-        match self.locking.is_dry_run {
-            true => b"",
-            false => lock_of(read.copied, self.locking.staged),
+        if self.locking.is_dry_run {
+            b""
+        } else {
+            lock_of(read.copied, self.locking.staged)
         }
     }
 
@@ -174,9 +175,10 @@ impl<'r> Fetcher<'r> {
             let create = sources.definition(*shard, &table.name).await?;
             known = indexes(&create, sources.worker.flavor.get());
         }
-        match needs_session {
-            true => sources.use_predicate_settings(),
-            false => sources.use_session_settings(table.has_computed_columns),
+        if needs_session {
+            sources.use_predicate_settings()
+        } else {
+            sources.use_session_settings(table.has_computed_columns)
         }
         let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
         let locks = !is_estimate && !lock.is_empty();

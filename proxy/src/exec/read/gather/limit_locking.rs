@@ -36,12 +36,15 @@ pub(super) async fn lock(
     ))
     .await
     {
-        Some(Err(error)) if is_expression_error(&error) => match s.branches.in_transaction() {
-            // The read that copies the rows hits the same error and handles it.
-            true => Ok(None),
-            // Another shard has rolled the transaction back in the meantime.
-            false => Err(TransactionError::Deadlock.into()),
-        },
+        Some(Err(error)) if is_expression_error(&error) => {
+            if s.branches.in_transaction() {
+                // The read that copies the rows hits the same error and handles it.
+                Ok(None)
+            } else {
+                // Another shard has rolled the transaction back in the meantime.
+                Err(TransactionError::Deadlock.into())
+            }
+        }
         locked => Ok(locked.transpose()?.flatten()),
     }
 }

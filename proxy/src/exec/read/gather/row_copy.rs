@@ -22,10 +22,12 @@ pub(in crate::exec) async fn copy(
     (route, staged): (&GatherRoute, Option<&StagedWrite>),
     run: Run<'_>,
 ) -> Result<Gathered, ExecError> {
-    let locks = match staged.is_some() || run.plan.flags.locking || route.locks_rows() {
-        false => LockScope::Nothing,
-        true if locks_gaps(s) => LockScope::RowsRead(s.worker.shared.pool.gather_keys_max as u64),
-        true => LockScope::RowsFound,
+    let locks = if !(staged.is_some() || run.plan.flags.locking || route.locks_rows()) {
+        LockScope::Nothing
+    } else if locks_gaps(s) {
+        LockScope::RowsRead(s.worker.shared.pool.gather_keys_max as u64)
+    } else {
+        LockScope::RowsFound
     };
     let locking = Locking {
         locks,

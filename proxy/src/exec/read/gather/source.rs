@@ -68,9 +68,10 @@ impl<'s> Sources<'s> {
         // Other connections would wait for the session's own locks.
         let in_session = branches.in_transaction() || branches.locked().next().is_some();
         // Changing autocommit would end the transaction.
-        let mut settings = adjust_for_copy(match in_session {
-            true => (*client.settings.plain).clone(),
-            false => Settings::default(),
+        let mut settings = adjust_for_copy(if in_session {
+            (*client.settings.plain).clone()
+        } else {
+            Settings::default()
         });
         if filtered {
             // Reads are not validated, and predicates must evaluate under the client's SQL mode.
@@ -233,18 +234,15 @@ impl<'s> Sources<'s> {
                 return Err(WriteError::NotLocked.into());
             }
             let (worker, client, variables) = (self.worker, self.client, self.variables);
-            match self.writes {
-                true => {
-                    self.branches
-                        .acquire(worker, client, shard, variables)
-                        .await?
-                }
-                false => {
-                    let reads = self
-                        .branches
-                        .acquire_to_read(worker, client, shard, variables);
-                    reads.await?
-                }
+            if self.writes {
+                self.branches
+                    .acquire(worker, client, shard, variables)
+                    .await?
+            } else {
+                let reads = self
+                    .branches
+                    .acquire_to_read(worker, client, shard, variables);
+                reads.await?
             };
             let (session, database) = (self.client.info.id, self.database());
             self.branches

@@ -142,9 +142,10 @@ pub(in crate::exec) async fn read_table_ddl(
     name: &TableName,
 ) -> Result<String, ExecError> {
     let shown = sources.definition(shard, name).await?;
-    match schema::exact_definition::may_be_inexact(&shown) {
-        true => exact_ddl(sources, shard, name, &shown).await,
-        false => Ok(shown),
+    if schema::exact_definition::may_be_inexact(&shown) {
+        exact_ddl(sources, shard, name, &shown).await
+    } else {
+        Ok(shown)
     }
 }
 
@@ -155,12 +156,10 @@ async fn exact_ddl(
     name: &TableName,
     shown: &str,
 ) -> Result<String, ExecError> {
-    let read = match schema::show_create::is_temporary_table(shown) {
-        true => schema::exact_definition::definition(sources.conn(shard).await?, name).await,
-        false => {
-            exact_definition::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown))
-                .await
-        }
+    let read = if schema::show_create::is_temporary_table(shown) {
+        schema::exact_definition::definition(sources.conn(shard).await?, name).await
+    } else {
+        exact_definition::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown)).await
     };
     read.map_err(|e| inexact_ddl_error(name, &e))
 }
@@ -189,9 +188,10 @@ async fn read_only_definition(
         };
         let shown = sources.definition(shard, name).await?;
         let shadow = derive(&shown)?;
-        return match schema::exact_definition::may_be_inexact(&shadow.create) {
-            true => derive(&exact_ddl(sources, shard, name, &shown).await?),
-            false => Ok(shadow),
+        return if schema::exact_definition::may_be_inexact(&shadow.create) {
+            derive(&exact_ddl(sources, shard, name, &shown).await?)
+        } else {
+            Ok(shadow)
         };
     }
     let (conn, view) = (sources.conn(shard).await?, name.quoted());
@@ -221,9 +221,10 @@ async fn read_only_definition(
     let json = conn.ignoring_state_changes(async |conn| conn.json_columns(&view, &texts).await);
     let json = json.await?;
     let read = async |conn: &mut ServerConn| schema::read::table(conn, name).await;
-    let defined = match table.shows_defaults {
-        true => conn.ignoring_state_changes(read).await?,
-        false => None,
+    let defined = if table.shows_defaults {
+        conn.ignoring_state_changes(read).await?
+    } else {
+        None
     };
     let columns = ViewColumns {
         shown: &rows,

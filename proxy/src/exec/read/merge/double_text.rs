@@ -17,9 +17,10 @@ pub(super) fn text(number: f64, decimals: u8) -> String {
         }
         return format!("{sign}{}e{}", plain(&digits, 1, 0), point - 1);
     }
-    match fraction_digits > i32::from(decimals) {
-        true => format!("{number:.*}", usize::from(decimals)),
-        false => format!("{sign}{}", plain(&digits, point, decimals.into())),
+    if fraction_digits > i32::from(decimals) {
+        format!("{number:.*}", usize::from(decimals))
+    } else {
+        format!("{sign}{}", plain(&digits, point, decimals.into()))
     }
 }
 
@@ -32,9 +33,10 @@ fn shortest(number: f64) -> (String, i32) {
     let found = parts(&format!("{number:e}"));
     // Of two equally close candidates, servers choose the even one.
     let even = format!("{number:.*e}", found.0.len().saturating_sub(1));
-    match even.parse() == Ok(number) {
-        true => parts(&even),
-        false => found,
+    if even.parse() == Ok(number) {
+        parts(&even)
+    } else {
+        found
     }
 }
 
@@ -46,9 +48,10 @@ fn plain(digits: &str, point: i32, decimals: usize) -> String {
         Some((whole, fraction)) => (whole.to_string(), fraction.to_string()),
         None => (format!("{digits:0<places$}"), String::new()),
     };
-    match fraction.is_empty() && decimals == 0 {
-        true => whole,
-        false => format!("{whole}.{fraction:0<decimals$}"),
+    if fraction.is_empty() && decimals == 0 {
+        whole
+    } else {
+        format!("{whole}.{fraction:0<decimals$}")
     }
 }
 

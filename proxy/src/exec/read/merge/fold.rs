@@ -130,9 +130,10 @@ impl Folds {
                 }
             }
         }
-        match buffered_bytes > CONCAT_BYTES_MAX {
-            true => Err(FoldError::Inexact(ReadError::InexactAggregate)),
-            false => Ok(()),
+        if buffered_bytes > CONCAT_BYTES_MAX {
+            Err(FoldError::Inexact(ReadError::InexactAggregate))
+        } else {
+            Ok(())
         }
     }
 

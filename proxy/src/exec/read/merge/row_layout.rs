@@ -135,9 +135,10 @@ fn parse_constant(digits: &[u8], decimals: u8) -> Option<(f64, Option<f64>)> {
     let digits = std::str::from_utf8(digits).ok()?;
     let own = digits.split_once('.').map_or(0, |(_, behind)| behind.len());
     let decimals = own.max(decimals.into());
-    let tolerance = match decimals < DECIMALS_FLOATING.into() {
-        true => Some(5.0 / 10u128.pow(decimals as u32 + 1) as f64),
-        false => None,
+    let tolerance = if decimals < DECIMALS_FLOATING.into() {
+        Some(5.0 / 10u128.pow(decimals as u32 + 1) as f64)
+    } else {
+        None
     };
     Some((digits.parse().ok()?, tolerance))
 }

@@ -28,9 +28,10 @@ pub(super) async fn lock_plan(
     run: Run<'_>,
 ) -> Result<Option<LockPlan>, ExecError> {
     let Some(table) = first.table.as_deref() else {
-        return match route.keys.is_empty() {
-            true => shard_by_shard(s, (route, first), run).await.map(Some),
-            false => Ok(None),
+        return if route.keys.is_empty() {
+            shard_by_shard(s, (route, first), run).await.map(Some)
+        } else {
+            Ok(None)
         };
     };
     let mut claims = Claims {

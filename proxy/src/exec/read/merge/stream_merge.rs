@@ -372,9 +372,10 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             .map(|r| group.value(r, columns, &shape));
         let keys = keys.collect::<Result<Vec<_>, _>>();
         let keys = self.checked(0, keys)?;
-        match sorted.add(keys, row) {
-            true => Ok(()),
-            false => Err(Abort::Unsupported),
+        if sorted.add(keys, row) {
+            Ok(())
+        } else {
+            Err(Abort::Unsupported)
         }
     }
 
@@ -408,14 +409,13 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         if !more && limit == Some(&self.taken.counts[n]) && !self.at_limit() {
             return Err(Abort::Unproven);
         }
-        self.heads[n] = match more {
-            false => None,
-            true => {
-                let (row, shape) = (self.streams.get(n).1.row(), layout.shape());
-                let values = layout.keys.iter().map(|k| k.value(&shape, row));
-                let values = values.collect::<Result<Vec<_>, Malformed>>();
-                Some(self.checked(n, values)?)
-            }
+        self.heads[n] = if more {
+            let (row, shape) = (self.streams.get(n).1.row(), layout.shape());
+            let values = layout.keys.iter().map(|k| k.value(&shape, row));
+            let values = values.collect::<Result<Vec<_>, Malformed>>();
+            Some(self.checked(n, values)?)
+        } else {
+            None
         };
         Ok(())
     }
@@ -491,11 +491,14 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         };
         let row = streams.get(n).1.row();
         let mut cut = Ok(());
-        io.put_packets(|out, seq| match layout.visible == layout.columns.len() {
-            true => writer.row(out, seq, row),
-            false => writer.row_with(out, seq, |b| {
-                cut = layout.shape().put_first(row, layout.visible, b);
-            }),
+        io.put_packets(|out, seq| {
+            if layout.visible == layout.columns.len() {
+                writer.row(out, seq, row)
+            } else {
+                writer.row_with(out, seq, |b| {
+                    cut = layout.shape().put_first(row, layout.visible, b);
+                })
+            }
         });
         self.checked(n, cut)?;
         self.flush_some().await
@@ -519,13 +522,15 @@ impl<'s, C: ServerConns> Merge<'s, C> {
 
     async fn flush_some(&mut self) -> Result<(), Abort> {
         // Until rows are sent, a group that cannot be folded can still fall back to a gather.
-        let bytes_max = match self.is_flushed || self.folds.is_empty() {
-            true => OUT_BYTES_MAX,
-            false => BUFFERED_BYTES_MAX,
+        let bytes_max = if self.is_flushed || self.folds.is_empty() {
+            OUT_BYTES_MAX
+        } else {
+            BUFFERED_BYTES_MAX
         };
-        match self.io.queued() > bytes_max {
-            true => self.flush().await,
-            false => Ok(()),
+        if self.io.queued() > bytes_max {
+            self.flush().await
+        } else {
+            Ok(())
         }
     }
 

@@ -148,9 +148,10 @@ impl ColumnReader {
             (Value::Bytes(a), Value::Bytes(b)) => self.compare_bytes(a, b),
             _ => Ordering::Equal,
         };
-        match self.is_descending {
-            true => ascending.reverse(),
-            false => ascending,
+        if self.is_descending {
+            ascending.reverse()
+        } else {
+            ascending
         }
     }
 

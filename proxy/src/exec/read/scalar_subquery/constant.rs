@@ -15,9 +15,10 @@ pub(super) fn constant(
     column: &ResultColumn,
     values: &[String],
 ) -> Option<String> {
-    match subquery.is_temporal {
-        true => temporal(function, column, values),
-        false => number((subquery, function), column, values),
+    if subquery.is_temporal {
+        temporal(function, column, values)
+    } else {
+        number((subquery, function), column, values)
     }
 }
 

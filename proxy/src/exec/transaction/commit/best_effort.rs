@@ -18,9 +18,10 @@ use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
 /// Commits the branches without preparing them.
 pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let several = branches.len() > 1;
-    let _gate_permit = match several {
-        true => Some(s.worker.shared.commits.pass().await),
-        false => None,
+    let _gate_permit = if several {
+        Some(s.worker.shared.commits.pass().await)
+    } else {
+        None
     };
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
     // With a single branch, KILL is forwarded to its server, which then reports the COMMIT's outcome.

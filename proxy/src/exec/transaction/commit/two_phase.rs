@@ -45,19 +45,7 @@ pub(super) async fn run(
     gid: Gid,
     branches: &mut [Branch],
 ) -> Result<bool, ExecError> {
-    let coordinator = gid.coordinator();
-    let state = |b: &Branch| txn::commit::Branch {
-        shard: b.shard,
-        wrote: b.wrote,
-    };
-    let participants = branches
-        .iter()
-        .filter(|b| b.shard != coordinator)
-        .map(state);
-    let coordinator_branch = branches.iter().find(|b| b.shard == coordinator).map(state);
-    // The coordinator's branch was lost, and the transaction with it.
-    let coordinator_branch = coordinator_branch.ok_or(TransactionError::LostBranch)?;
-    let (mut commit, mut step) = Commit::begin(coordinator_branch, participants.collect());
+    let (mut commit, mut step) = begin(gid.coordinator(), branches)?;
     // Consistent snapshots are taken only while no commit holds a `gate_permit`.
     let (mut ended, mut gate_permit) = (None, None);
     // Participants that committed before the coordinator, and are compensated if it does not commit.
@@ -77,7 +65,7 @@ pub(super) async fn run(
                 if gate_permit.is_none() {
                     gate_permit = Some(s.worker.shared.commits.pass().await);
                 }
-                (vec![coordinator], CommitRequest::Decide(gid))
+                (vec![gid.coordinator()], CommitRequest::Decide(gid))
             }
             CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => {
                 (list, CommitRequest::Commit)
@@ -88,14 +76,8 @@ pub(super) async fn run(
                     // Recovery keeps their rows locked while the coordinator is unreachable.
                     s.worker.shared.recovery.expedite(gid);
                 }
-                step = Box::pin(resolve_lost_commit(
-                    s,
-                    gid,
-                    &mut commit,
-                    began,
-                    ended.is_some(),
-                ))
-                .await;
+                let resolved = resolve_lost_commit(s, gid, &mut commit, began, ended.is_some());
+                step = Box::pin(resolved).await;
                 continue;
             }
         };
@@ -104,14 +86,10 @@ pub(super) async fn run(
         }
         let (responses, ended_now) = run_round(s, branches, &list, request).await;
         ended = ended.or(ended_now);
-        match request {
-            CommitRequest::Prepare => {
-                provisional = compensation::retain_committed(branches, provisional, &responses);
-            }
-            CommitRequest::RollBack => {
-                undone = Box::pin(compensation::undo(s, gid, &provisional)).await
-            }
-            CommitRequest::Decide(_) | CommitRequest::Commit => {}
+        if matches!(request, CommitRequest::Prepare) {
+            provisional = compensation::retain_committed(branches, provisional, &responses);
+        } else if matches!(request, CommitRequest::RollBack) {
+            undone = Box::pin(compensation::undo(s, gid, &provisional)).await;
         }
         step = commit.next(&responses);
     };
@@ -122,11 +100,28 @@ pub(super) async fn run(
     }
     drop(gate_permit);
     s.branches.calls.begin_step(CallStep::Statement);
-    if matches!(verdict, CommitVerdict::Committed { .. }) {
+    let mut is_complete = false;
+    if let CommitVerdict::Committed { late } = &verdict {
         compensation::release_undo_log(s, gid, branches);
+        is_complete = late.is_empty();
     }
-    let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
     conclude(s, gid, verdict, (ended, undone)).map(|()| is_complete)
+}
+
+/// Creates the commit state machine, and returns its first step.
+fn begin(coordinator: ShardId, branches: &[Branch]) -> Result<(Commit, CommitStep), ExecError> {
+    let state = |b: &Branch| txn::commit::Branch {
+        shard: b.shard,
+        wrote: b.wrote,
+    };
+    let participants = branches
+        .iter()
+        .filter(|b| b.shard != coordinator)
+        .map(state);
+    let coordinator_branch = branches.iter().find(|b| b.shard == coordinator).map(state);
+    // The coordinator's branch was lost, and the transaction with it.
+    let coordinator_branch = coordinator_branch.ok_or(TransactionError::LostBranch)?;
+    Ok(Commit::begin(coordinator_branch, participants.collect()))
 }
 
 /// Determines the next step after the coordinator's response to a COMMIT started at `began` was lost.
@@ -137,9 +132,10 @@ async fn resolve_lost_commit(
     began: Instant,
     is_ended: bool,
 ) -> CommitStep {
-    let response = match is_ended {
-        false => query_decision(s, gid).await,
-        true => BranchResponse::Lost(SESSION_ENDED.to_string()),
+    let response = if is_ended {
+        BranchResponse::Lost(SESSION_ENDED.to_string())
+    } else {
+        query_decision(s, gid).await
     };
     // While this proxy was stalled, others may have completed the transaction and purged its decision. The
     // coordinator then also reports "aborted", now or on any later query. Branches that are still in doubt

@@ -132,9 +132,10 @@ async fn find_open_moves(worker: &Worker, shards: &[ShardId]) -> Result<Vec<Open
 /// Forgets the key moves that no proxy is committing and that have no in-doubt branch on any shard.
 async fn settle(worker: &Worker, open: &[OpenMove]) -> Result<(), String> {
     let is_announced = |m: &OpenMove| matches!(m, OpenMove::Announced(_));
-    let committing = match open.iter().any(is_announced) {
-        true => committing_moves(worker).await?,
-        false => Vec::new(),
+    let committing = if open.iter().any(is_announced) {
+        committing_moves(worker).await?
+    } else {
+        Vec::new()
     };
     for open_move in open {
         let (gid, shards) = match open_move {

@@ -29,9 +29,10 @@ pub(in crate::plan) fn check_on_duplicate(
     table: &Table,
     insert: &Insert,
 ) -> Result<(), Refusal> {
-    match assigns_given(planner, table, insert)? {
-        true => Err(explicit_id_refusal(table)),
-        false => Ok(()),
+    if assigns_given(planner, table, insert)? {
+        Err(explicit_id_refusal(table))
+    } else {
+        Ok(())
     }
 }
 

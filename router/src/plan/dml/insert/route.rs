@@ -157,9 +157,10 @@ impl InsertPlan {
         let part = |(shard, rows): (ShardId, Vec<usize>)| {
             let named = replicated || !self.lists_no_columns();
             let unchanged = named && ids.generate == 0 && (replicated || is_alone);
-            let sql = match unchanged {
-                true => PartSql::AsSent,
-                false => self.split(cx, ids, generated, &rows),
+            let sql = if unchanged {
+                PartSql::AsSent
+            } else {
+                self.split(cx, ids, generated, &rows)
             };
             InsertPart { shard, rows, sql }
         };

@@ -35,9 +35,10 @@ pub(in crate::plan) fn source_column_rewrites(
         let inserted = analysis.and_then(|a| inserted_as(a, (insert, table), &column));
         let Some(inserted) = inserted.filter(|_| !column.in_default) else {
             let name = column.table.map(|t| t + ".").unwrap_or_default() + &column.name;
-            let column = match column.in_default {
-                true => format!("DEFAULT({name})"),
-                false => name,
+            let column = if column.in_default {
+                format!("DEFAULT({name})")
+            } else {
+                name
             };
             let table = table.name.to_string();
             return Err(InsertError::DuplicateFromSource { column, table }.into());
@@ -88,28 +89,24 @@ fn named(
     let column = |at: usize| {
         let is_part = matches!(kind(at + 1), Some(TokenKind::Op(Op::Dot | Op::LParen)));
         let own = name(at).filter(|_| !is_part)?;
-        let (start, of) = match is_dot(at - 1) {
-            true => {
-                let of = name(at - 2)?;
-                let database = name(at - 4).filter(|_| is_dot(at - 3));
-                // A table of the SELECT may have the same name as the target.
-                let is_written = of.is_name(&table.name.table)
-                    && database.is_none_or(|d| d == table.name.database)
-                    && (table.has_column(&own) || !is_of_query(&own));
-                if is_written {
-                    return None;
-                }
-                (if is_dot(at - 3) { at - 4 } else { at - 2 }, Some(of))
+        let (start, of) = if is_dot(at - 1) {
+            let of = name(at - 2)?;
+            let database = name(at - 4).filter(|_| is_dot(at - 3));
+            // A table of the SELECT may have the same name as the target.
+            let is_written = of.is_name(&table.name.table)
+                && database.is_none_or(|d| d == table.name.database)
+                && (table.has_column(&own) || !is_of_query(&own));
+            if is_written {
+                return None;
             }
-            false => {
-                // A unit such as the one in `INTERVAL 1 DAY`.
-                let is_keyword = matches!(
-                    kind(at - 1),
-                    Some(TokenKind::Int | TokenKind::Param | TokenKind::Op(Op::RParen))
-                );
-                (!is_keyword && !table.has_column(&own) && is_of_query(&own))
-                    .then_some((at, None))?
-            }
+            (if is_dot(at - 3) { at - 4 } else { at - 2 }, Some(of))
+        } else {
+            // A unit such as the one in `INTERVAL 1 DAY`.
+            let is_keyword = matches!(
+                kind(at - 1),
+                Some(TokenKind::Int | TokenKind::Param | TokenKind::Op(Op::RParen))
+            );
+            (!is_keyword && !table.has_column(&own) && is_of_query(&own)).then_some((at, None))?
         };
         let is_in = |function: &[u8]| {
             kind(start - 1) == Some(TokenKind::Op(Op::LParen))

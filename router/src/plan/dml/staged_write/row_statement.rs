@@ -79,10 +79,11 @@ impl RowStatement {
 /// The condition that matches a row's primary key against parameters.
 pub(super) fn equals_key(staging: &StagingTable) -> String {
     let equals = staging.target.primary.iter().map(|c| {
-        let value = match is_bits(&staging.table, c) {
+        let value = if is_bits(&staging.table, c) {
             // A BIT value is sent as bytes but compared as a number.
-            true => "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)",
-            false => "?",
+            "CAST(CONV(HEX(?), 16, 10) AS UNSIGNED)"
+        } else {
+            "?"
         };
         format!("{} = {value}", quote_name(c))
     });

@@ -174,8 +174,9 @@ impl StagingTable {
 
 /// The condition that a row has no explicit id.
 fn is_missing(id: &str, zero_is_value: bool) -> String {
-    match zero_is_value {
-        true => format!("{id} IS NULL"),
-        false => format!("({id} IS NULL OR {id} = 0)"),
+    if zero_is_value {
+        format!("{id} IS NULL")
+    } else {
+        format!("({id} IS NULL OR {id} = 0)")
     }
 }

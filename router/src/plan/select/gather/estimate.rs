@@ -35,9 +35,10 @@ impl ReadEstimate {
 
     /// The estimated number of rows returned.
     pub fn rows(self) -> u64 {
-        match self.scans && self.filters {
-            true => self.read / UNINDEXED_ONE_OF,
-            false => self.read,
+        if self.scans && self.filters {
+            self.read / UNINDEXED_ONE_OF
+        } else {
+            self.read
         }
     }
 }

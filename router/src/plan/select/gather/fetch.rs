@@ -227,28 +227,35 @@ impl TableUse {
 
 /// The condition that selects the first row of each set of duplicates among the rows that match `filter`.
 fn first_of_each(rows: &DistinctPushdown, table: &str, filter: Option<FilterText>) -> FilterText {
-    let value = |(name, is_text): &(String, bool)| match is_text {
-        true => format!("CAST({} AS BINARY)", quote_name(name)),
-        false => quote_name(name),
+    let value = |(name, is_text): &(String, bool)| {
+        if *is_text {
+            format!("CAST({} AS BINARY)", quote_name(name))
+        } else {
+            quote_name(name)
+        }
     };
     let values = Vec::from_iter(rows.columns.iter().map(value)).join(", ");
     let key = Vec::from_iter(rows.key.iter().map(|c| quote_name(c))).join(", ");
-    let by = |words: &str| match values.is_empty() {
-        true => String::new(),
-        false => format!("{words} BY {values}"),
+    let by = |words: &str| {
+        if values.is_empty() {
+            String::new()
+        } else {
+            format!("{words} BY {values}")
+        }
     };
-    let (items, tail) = match rows.has_integer_key {
-        true => (
+    let (items, tail) = if rows.has_integer_key {
+        (
             format!("MIN({key}) AS {key}"),
             format!("{}) AS first_rows", by(" GROUP")),
-        ),
-        false => (
+        )
+    } else {
+        (
             format!(
                 "{key}, ROW_NUMBER() OVER ({} ORDER BY {key}) AS __shardwright_n",
                 by("PARTITION")
             ),
             ") AS first_rows WHERE __shardwright_n = 1".to_string(),
-        ),
+        )
     };
     let mut out = FilterText::plain(format!(
         "({key}) IN (SELECT {key} FROM (SELECT {items} FROM {table}"
@@ -276,8 +283,9 @@ pub(super) fn order_and_limit(order: &[(String, bool)], rows: u64) -> String {
         quote_name(column) + if *is_descending { " DESC" } else { "" }
     };
     let order: Vec<String> = order.iter().map(item).collect();
-    match order.is_empty() {
-        true => format!("LIMIT {rows}"),
-        false => format!("ORDER BY {} LIMIT {rows}", order.join(", ")),
+    if order.is_empty() {
+        format!("LIMIT {rows}")
+    } else {
+        format!("ORDER BY {} LIMIT {rows}", order.join(", "))
     }
 }

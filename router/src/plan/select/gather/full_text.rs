@@ -81,9 +81,10 @@ impl Planner<'_> {
             .filter(is_alone)
             .flat_map(|i| a.pushdown_predicates(i));
         let sent: Vec<PushdownPredicate> = sent.filter(|r| inside(r) > 0).collect();
-        match sent.iter().map(inside).sum::<usize>() == all {
-            true => Ok(FullTextPredicates(sent)),
-            false => Err(NOT_PUSHED_DOWN.to_string()),
+        if sent.iter().map(inside).sum::<usize>() == all {
+            Ok(FullTextPredicates(sent))
+        } else {
+            Err(NOT_PUSHED_DOWN.to_string())
         }
     }
 }

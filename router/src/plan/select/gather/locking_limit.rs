@@ -32,9 +32,10 @@ impl TableRead<'_> {
         let literals = KeyLiterals::of_primary_key(&name.table, definition)?;
         let is_sorted = first.starts_with("ORDER");
         // If only the key were selected, the server could use any index and start with different rows.
-        let others = match is_sorted {
-            true => String::new(),
-            false => format!(", {}.*", quote_name(&name.table)),
+        let others = if is_sorted {
+            String::new()
+        } else {
+            format!(", {}.*", quote_name(&name.table))
         };
         let table = self.copied.table.name.quoted();
         let mut text = format!("SELECT {}{others} FROM {table} ", literals.expression).into_bytes();

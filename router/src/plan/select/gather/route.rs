@@ -57,9 +57,10 @@ impl GatherTableRoute {
     /// The query for the lookup keys of `link` in the temporary table, and the maximum number of keys. The
     /// query returns one extra row if there are too many.
     pub fn lookup_keys_query(&self, link: &SemiJoin, keys_max: usize) -> (String, usize) {
-        let (which, max) = match link.is_scalar {
-            true => ("ALL", 1),
-            false => ("DISTINCT", keys_max),
+        let (which, max) = if link.is_scalar {
+            ("ALL", 1)
+        } else {
+            ("DISTINCT", keys_max)
         };
         let (column, table) = (quote_name(&link.from.1), self.lookup_source(&link.from.1));
         let limit = max.saturating_add(1);
@@ -261,9 +262,10 @@ impl GatherTable {
             table: self.clone(),
             shards,
             fetches: fetches(true),
-            lock: match self.is_shared {
-                true => b"LOCK IN SHARE MODE".to_vec(),
-                false => lock.unwrap_or_default(),
+            lock: if self.is_shared {
+                b"LOCK IN SHARE MODE".to_vec()
+            } else {
+                lock.unwrap_or_default()
             },
             fallback_fetches: None,
             pushdown_failed: false,

@@ -99,9 +99,10 @@ impl<'r> TableRead<'r> {
             .iter()
             .filter(|(_, c)| text.contains(&quote_name(c).to_lowercase()));
         let names = Vec::from_iter(fitting.map(|(name, _)| quote_name(name))).join(", ");
-        match names.is_empty() {
-            true => String::new(),
-            false => format!("FORCE INDEX ({names}) "),
+        if names.is_empty() {
+            String::new()
+        } else {
+            format!("FORCE INDEX ({names}) ")
         }
     }
 
@@ -124,9 +125,10 @@ impl<'r> TableRead<'r> {
 
     fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
         let own = &self.copied.table;
-        let columns = match own.has_computed_columns || self.copied.needs_session() {
-            true => own.encoding.select_list("", columns),
-            false => own.encoding.in_utc().select_list("", columns),
+        let columns = if own.has_computed_columns || self.copied.needs_session() {
+            own.encoding.select_list("", columns)
+        } else {
+            own.encoding.in_utc().select_list("", columns)
         };
         self.select_list(&columns, order, index)
     }

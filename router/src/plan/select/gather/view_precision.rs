@@ -63,9 +63,10 @@ impl Planner<'_> {
             return Some(any);
         };
         let a = Analysis::of(self.ctx, self.text, self.tokens, &parsed);
-        match a.is_understood {
-            true => self.computes_with(&a, selected),
-            false => Some(any),
+        if a.is_understood {
+            self.computes_with(&a, selected)
+        } else {
+            Some(any)
         }
     }
 

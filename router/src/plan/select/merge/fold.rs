@@ -140,9 +140,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }
         let call = self.only_aggregate(expression)?;
         let wrapped = self.wrapped(call, e)?;
-        let (combine, order) = match call.name.eq_ignore_ascii_case("GROUP_CONCAT") {
-            true => self.folded_concat(expression, call, &wrapped, item?)?,
-            false => self.folded_double(expression, call, &wrapped)?,
+        let (combine, order) = if call.name.eq_ignore_ascii_case("GROUP_CONCAT") {
+            self.folded_concat(expression, call, &wrapped, item?)?
+        } else {
+            self.folded_double(expression, call, &wrapped)?
         };
         self.row_orders.push(order);
         Some(combine)

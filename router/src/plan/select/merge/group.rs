@@ -142,19 +142,17 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let aggregates = self.calls().any(Call::is_aggregate);
         let block = self.block;
         let mut expressions = Vec::new();
-        match block.is_distinct() {
-            true if aggregates || !block.group_by.is_empty() => return None,
-            true => {
-                for n in 0..block.items.len() {
-                    expressions.push(self.item(n)?);
-                }
+        if !block.is_distinct() {
+            for expression in &block.group_by {
+                // The meaning of `GROUP BY 2` depends on the value of the literal.
+                let is_value = matches!(expression.expr, Expr::Value(_));
+                expressions.push(self.resolve_alias(expression).filter(|_| !is_value)?);
             }
-            false => {
-                for expression in &block.group_by {
-                    // The meaning of `GROUP BY 2` depends on the value of the literal.
-                    let is_value = matches!(expression.expr, Expr::Value(_));
-                    expressions.push(self.resolve_alias(expression).filter(|_| !is_value)?);
-                }
+        } else if aggregates || !block.group_by.is_empty() {
+            return None;
+        } else {
+            for n in 0..block.items.len() {
+                expressions.push(self.item(n)?);
             }
         }
         let mut out = Vec::new();
@@ -214,9 +212,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         if groups.is_empty() && !self.query.order_by.iter().all(is_there) {
             return None;
         }
-        let items = match groups.is_empty() {
-            true => &[][..],
-            false => &self.query.order_by,
+        let items = if groups.is_empty() {
+            &[][..]
+        } else {
+            &self.query.order_by
         };
         for item in items {
             let resolved = self.resolve_alias(&item.value);

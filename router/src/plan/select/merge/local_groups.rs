@@ -19,14 +19,13 @@ impl MergePlanner<'_, '_> {
         }
         self.has_whole_groups = is_sorted && shard_local.has_whole_groups;
         let last_item = self.read_items()?;
-        let (keys, sort) = match is_sorted || is_distinct {
-            true => (self.order_keys()?, Vec::new()),
-            false => {
-                let groups = self.groups()?;
-                let sort = groups.iter().map(|g| (g.tokens, false)).collect();
-                let keys = groups.into_iter().map(|g| (g.key, false));
-                (keys.collect(), sort)
-            }
+        let (keys, sort) = if is_sorted || is_distinct {
+            (self.order_keys()?, Vec::new())
+        } else {
+            let groups = self.groups()?;
+            let sort = groups.iter().map(|g| (g.tokens, false)).collect();
+            let keys = groups.into_iter().map(|g| (g.key, false));
+            (keys.collect(), sort)
         };
         // Rows that differ only in a hidden column would both be returned.
         let is_exact = !is_distinct || self.hidden.is_empty();

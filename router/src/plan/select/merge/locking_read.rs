@@ -112,9 +112,10 @@ impl LockingRead {
             c if c.is_nullable => format!("({name} <= {last} OR {name} IS NULL)"),
             _ => format!("{name} <= {last}"),
         };
-        let (behind, direction) = match self.sorted()?.is_descending {
-            true => ('<', "ASC"),
-            false => ('>', "DESC"),
+        let (behind, direction) = if self.sorted()?.is_descending {
+            ('<', "ASC")
+        } else {
+            ('>', "DESC")
         };
         if let Some(after) = after {
             range = format!("{range} AND {name} {behind} {after}");
@@ -138,12 +139,11 @@ impl Planner<'_> {
             return None;
         }
         let (table, alias) = (instance.table().filter(|t| !t.is_view())?, &instance.label);
-        let (literals, sorted) = match self.flags.skips_locked {
-            true => (KeyLiterals::of_primary_key(alias, &table.definition)?, None),
-            false => {
-                let (literals, sorted) = sorted_column(a, block, (alias, &table.definition))?;
-                (literals, Some(sorted))
-            }
+        let (literals, sorted) = if self.flags.skips_locked {
+            (KeyLiterals::of_primary_key(alias, &table.definition)?, None)
+        } else {
+            let (literals, sorted) = sorted_column(a, block, (alias, &table.definition))?;
+            (literals, Some(sorted))
         };
         let mut name = quote_qualified(&table.name.database, &table.name.table);
         if **alias != *table.name.table {

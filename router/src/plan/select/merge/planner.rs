@@ -498,9 +498,11 @@ pub(super) fn chars_of(column: &Column) -> u32 {
     let data_type = &column.data_type;
     let length = data_type.split(['(', ')']).nth(1);
     let is = |kinds: &[&str]| kinds.iter().any(|k| data_type.starts_with(k));
-    match is(&["char", "varchar", "binary", "varbinary"]) {
-        true => length.and_then(|n| n.parse().ok()).unwrap_or(CHARS_MAX + 1),
-        false if is(&long) => CHARS_MAX + 1,
-        false => 0,
+    if is(&["char", "varchar", "binary", "varbinary"]) {
+        length.and_then(|n| n.parse().ok()).unwrap_or(CHARS_MAX + 1)
+    } else if is(&long) {
+        CHARS_MAX + 1
+    } else {
+        0
     }
 }

@@ -288,9 +288,10 @@ impl Merge {
         }
         items.extend(self.fold.iter().map(|f| f.order_by.clone().into_bytes()));
         items.extend(self.tail.sort_also.map(text_of));
-        match items.is_empty() {
-            true => Vec::new(),
-            false => [&b" ORDER BY "[..], &items.join(&b", "[..])].concat(),
+        if items.is_empty() {
+            Vec::new()
+        } else {
+            [&b" ORDER BY "[..], &items.join(&b", "[..])].concat()
         }
     }
 

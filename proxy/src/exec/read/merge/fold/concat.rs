@@ -201,9 +201,10 @@ impl GroupConcat {
             self.truncated_at = Some(number);
         }
         self.length += more.min(room);
-        match self.length > params.known_max {
-            true => Err(FoldError::Inexact(ReadError::InexactAggregate)),
-            false => Ok(true),
+        if self.length > params.known_max {
+            Err(FoldError::Inexact(ReadError::InexactAggregate))
+        } else {
+            Ok(true)
         }
     }
 

@@ -157,8 +157,9 @@ fn rounded(number: f64, digits: u32, zero: f64) -> f64 {
     if rounded.is_infinite() {
         return number;
     }
-    match rounded == 0.0 && rounded.is_sign_negative() {
-        true => zero,
-        false => rounded,
+    if rounded == 0.0 && rounded.is_sign_negative() {
+        zero
+    } else {
+        rounded
     }
 }

@@ -58,22 +58,25 @@ impl<'a> MergePlanner<'_, 'a> {
         if is_sorted && self.uses_column(expression, |c| c.base_type() == "bit") {
             return None;
         }
-        let order = match call.is_distinct {
-            true => self.order_of_values(expression, list, columns)?,
-            false => self.order_of_rows(columns)?,
+        let order = if call.is_distinct {
+            self.order_of_values(expression, list, columns)?
+        } else {
+            self.order_of_rows(columns)?
         };
         let places = self.places(call)?;
         // With DISTINCT, one row from a shard represents many.
-        let of_row = match call.is_distinct {
-            true => "GROUP_CONCAT(DISTINCT ",
-            false => "GROUP_CONCAT(",
+        let of_row = if call.is_distinct {
+            "GROUP_CONCAT(DISTINCT "
+        } else {
+            "GROUP_CONCAT("
         };
         let mut around =
             |before, after| self.add_column(Hidden::Around(before, places.values, after));
         let folded = FoldedConcat {
-            text: match wrapped.is_bare && places.limit.is_none() {
-                true => ColumnAt::Visible(item),
-                false => ColumnAt::Hidden(around(of_row, ")")),
+            text: if wrapped.is_bare && places.limit.is_none() {
+                ColumnAt::Visible(item)
+            } else {
+                ColumnAt::Hidden(around(of_row, ")"))
             },
             length: around("MAX(OCTET_LENGTH(CONCAT(", ")))"),
             charset: around("MAX(CHARSET(CONCAT(", ")))"),

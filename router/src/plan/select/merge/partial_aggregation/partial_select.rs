@@ -157,9 +157,10 @@ impl PartialSelect {
             self.source.bytes(args.tokens),
             format!("FROM {name} AS {alias}"),
         );
-        let group_by = match groups.is_empty() {
-            true => " ".to_string(),
-            false => format!(" GROUP BY {} ", groups.join(", ")),
+        let group_by = if groups.is_empty() {
+            " ".to_string()
+        } else {
+            format!(" GROUP BY {} ", groups.join(", "))
         };
         let select = |source: &[u8], tail: &str| {
             let tail = format!("{group_by}{tail}");

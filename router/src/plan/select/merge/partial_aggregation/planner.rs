@@ -121,9 +121,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let aggregates = expression.calls.iter().map(|c| &self.a.calls[*c]);
         for call in aggregates.filter(|c| c.is_aggregate()) {
             places.push(call.tokens?);
-            match call.is_distinct {
-                true => self.add_counted(call, expression, definition, out)?,
-                false => calls.push(self.aggregate_of(call, expression, definition)?),
+            if call.is_distinct {
+                self.add_counted(call, expression, definition, out)?
+            } else {
+                calls.push(self.aggregate_of(call, expression, definition)?)
             }
         }
         let is_inside = |t: &TokenRange| places.iter().any(|o| o != t && o.holds(*t));

@@ -1,4 +1,4 @@
--- Changes of structure that concern the session's own connections.
+-- Schema changes that affect the session's own connections.
 CREATE TABLE one (id INT PRIMARY KEY, n INT)
 CREATE TABLE many (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE other (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
@@ -7,7 +7,7 @@ INSERT INTO many VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 ANALYZE TABLE many, same
 CHECK TABLE many, same
 OPTIMIZE TABLE many
--- Tables of all placements in one statement, and names that no table has.
+-- Tables of all placements in one statement, and nonexistent tables.
 INSERT INTO one VALUES (1, 1)
 INSERT INTO same VALUES (1, 2)
 CREATE VIEW seen AS SELECT id FROM many
@@ -36,7 +36,7 @@ TRUNCATE TABLE many
 DROP TABLE same
 CREATE TEMPORARY TABLE mine (id INT PRIMARY KEY, w VARCHAR(9))
 UNLOCK TABLES
--- The connection that had the locks is still the session's.
+-- The session keeps the connection that held the locks.
 INSERT INTO many VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3), (4, 4, 4)
 SELECT * FROM many ORDER BY id
 SHOW CREATE TABLE one
@@ -55,7 +55,7 @@ RENAME TABLE numbers TO figures
 DO NEXTVAL(figures)
 DROP TABLE figures
 
--- What counts or draws from row to row does so over all shards.
+-- Per-row counters and generators continue across all shards.
 SELECT id, ROWNUM() FROM many
 SELECT id, RAND(7) FROM many
 UPDATE many SET n = ROWNUM()

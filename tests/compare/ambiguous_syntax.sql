@@ -1,4 +1,4 @@
--- Words that are not what they look like, and values that are no constants.
+-- Ambiguous keywords and identifiers, and values that are not constants.
 CREATE TABLE t (id INT PRIMARY KEY, a INT, `returning` INT DEFAULT 0) COMMENT 'shard by hash(id)'
 CREATE TABLE o (id INT PRIMARY KEY)
 INSERT INTO t (id, a) VALUES (0, 8), (1, 7), (2, 6), (3, 5), (4, 4), (5, 3), (6, 2), (7, 1), (8, 0)

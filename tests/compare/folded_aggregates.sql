@@ -1,4 +1,4 @@
--- Aggregates that the proxy folds from all rows; none of these may need copies. With GROUP BY, a server joins rows that tie in any order, so there GROUP_CONCAT has a whole order.
+-- Aggregates computed in the proxy from all rows; none may need temporary tables. With GROUP BY, a server concatenates tied rows in any order, so GROUP_CONCAT uses a total order there.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, w VARCHAR(8) COLLATE utf8mb4_general_ci, v INT, p DECIMAL(10,3), d DOUBLE, f FLOAT, m DOUBLE(12,2), s VARCHAR(20) COLLATE utf8mb4_unicode_ci, l VARCHAR(20) CHARACTER SET latin1, b VARBINARY(20), e ENUM('z','a','m'), at DATETIME(2), tx TEXT, nil DOUBLE) COMMENT 'shard by hash(id)'
 CREATE TABLE two (k VARCHAR(8) COLLATE utf8mb4_general_ci NOT NULL, n INT NOT NULL, d DOUBLE, PRIMARY KEY (k, n)) COMMENT 'shard by hash(n)'
@@ -54,7 +54,7 @@ SELECT GROUP_CONCAT(DISTINCT f) FROM t
 SELECT g, GROUP_CONCAT(s ORDER BY v DESC, id LIMIT 3), GROUP_CONCAT(v ORDER BY v DESC, id LIMIT 0) FROM t WHERE v >= 0 GROUP BY g
 SELECT GROUP_CONCAT(s LIMIT 5) FROM t
 -- both again
--- cuts
+-- Truncation
 SET group_concat_max_len = 41
 SELECT GROUP_CONCAT(s), GROUP_CONCAT(l), GROUP_CONCAT(b), GROUP_CONCAT(v SEPARATOR '🙂é'), GROUP_CONCAT(v) FROM t
 SHOW WARNINGS
@@ -71,7 +71,7 @@ SET group_concat_max_len = DEFAULT
 SELECT g, COUNT(DISTINCT d), COUNT(*) FROM t GROUP BY g ORDER BY g
 SELECT g, COUNT(DISTINCT p), SUM(DISTINCT p), AVG(DISTINCT t.p), AVG(p) FROM t GROUP BY g ORDER BY g
 SELECT AVG(DISTINCT id) FROM t
--- changes of the session's own transaction count
+-- The transaction's own writes are visible
 BEGIN
 UPDATE t SET d = d * 3 WHERE id IN (1, 2, 3, 4, 5)
 SELECT g, SUM(d) FROM t GROUP BY g ORDER BY g

@@ -1,4 +1,4 @@
--- Changes through views of one table with rows on several shards.
+-- DML through views of one sharded table.
 CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL DEFAULT 7, w VARCHAR(5), hidden INT DEFAULT 3) COMMENT 'shard by hash(id)'
 CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL DEFAULT 2, v INT) COMMENT 'shard by hash(tenant)'
 CREATE TABLE k (id INT AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
@@ -50,7 +50,7 @@ DELETE FROM swapped WHERE v = 1
 DELETE FROM plain WHERE id = 2 RETURNING w
 SELECT * FROM t ORDER BY id
 
--- Ids are those of the table.
+-- Ids come from the base table.
 INSERT INTO a (tenant, v) VALUES (1, 1)
 INSERT INTO of_a (owner, n) VALUES (1, 2), (2, 3), (3, 4), (4, 5)
 SELECT LAST_INSERT_ID()
@@ -60,7 +60,7 @@ INSERT INTO a (tenant, v) VALUES (1, 8)
 UPDATE of_a SET n = n * 2 WHERE nr > 2
 SELECT * FROM a ORDER BY id
 SELECT id FROM a WHERE tenant = 2 ORDER BY id
--- In a view a server takes a dotted capital I for an i.
+-- In a view, the server treats a dotted capital I as i.
 CREATE VIEW of_i (tid, v) AS SELECT k, v FROM d
 INSERT INTO of_i (`tİd`, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 SELECT v FROM d WHERE k = 2

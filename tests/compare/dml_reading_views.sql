@@ -1,4 +1,4 @@
--- UPDATE and DELETE of tables that read views over several shards.
+-- UPDATE and DELETE statements that read cross-shard views.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT) COMMENT 'shard by hash(id)'
 CREATE TABLE o (t_id INT NOT NULL, n INT NOT NULL, w INT, PRIMARY KEY (t_id, n)) COMMENT 'shard by hash(t_id)'
@@ -30,14 +30,14 @@ UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
 UPDATE t SET v = v + 1000 WHERE g IN (SELECT t_id FROM nested) ORDER BY v DESC LIMIT 2
 UPDATE t SET v = v + (SELECT most FROM top_r) WHERE g IN (SELECT id FROM mixed)
 SELECT * FROM t ORDER BY id
--- single and reference tables
+-- Unsharded and reference tables
 UPDATE IGNORE s JOIN totals ON t_id = id SET y = total
 UPDATE s SET y = y - 1 WHERE id IN (SELECT id FROM squares)
 UPDATE r SET x = x + (SELECT COUNT(*) FROM large)
 UPDATE r JOIN by_n ON n = id SET x = x + many
 SELECT * FROM s ORDER BY id
 SELECT * FROM r ORDER BY id
--- views of the table that changes
+-- Views of the target table
 UPDATE t JOIN of_g ON of_g.g = t.g SET t.v = most - t.v
 UPDATE t SET v = v + 5 WHERE v = (SELECT MAX(most) FROM of_g)
 UPDATE t JOIN own ON own.id = t.id + 1 SET t.v = own.v
@@ -46,7 +46,7 @@ MariaDB: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
 refused: DELETE t FROM t JOIN r ON r.id = t.g WHERE t.id IN (SELECT g FROM own)
 UPDATE t SET id = id + 100 WHERE id IN (SELECT many + 2 FROM by_n)
 SELECT * FROM t ORDER BY id
--- the transaction's own rows count
+-- The transaction's own writes are visible
 BEGIN
 INSERT INTO o VALUES (6, 1, 5)
 DELETE FROM t WHERE id IN (SELECT w + 1 FROM large)
@@ -63,7 +63,7 @@ refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
 refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
 refused: UPDATE t SET v = 30000 * (SELECT third FROM thirds WHERE t_id = 3)
 refused: UPDATE t JOIN (SELECT * FROM thirds) d ON d.t_id = t.id + 1 SET v = third * 30000
--- other statements lack those digits too
+-- Other statements lose the same precision
 CREATE TABLE fine (id INT NOT NULL PRIMARY KEY, d DECIMAL(20, 8)) COMMENT 'shard by hash(id)'
 CREATE VIEW means AS SELECT n, AVG(w) AS mean FROM o GROUP BY n
 refused: INSERT INTO fine SELECT t_id, third * 3 FROM thirds WHERE t_id = 3
@@ -75,7 +75,7 @@ INSERT INTO fine SELECT n, mean FROM means
 INSERT INTO fine SELECT DISTINCT t_id + 10, 1 FROM thirds
 INSERT INTO fine SELECT id + 20, 2 FROM r WHERE EXISTS (SELECT * FROM thirds WHERE t_id = x)
 SELECT * FROM fine ORDER BY id
--- these change a view
+-- DML that targets a view
 refused: UPDATE t JOIN large ON large.t_id = t.id SET w = 0
 refused: UPDATE t JOIN large ON large.t_id = t.id SET t.v = 0, large.w = 0
 refused: UPDATE t JOIN squares ON squares.id = t.g SET x = 0 WHERE t.id = 1
@@ -89,7 +89,7 @@ DO @one := (SELECT v FROM t WHERE id = 1)
 SELECT CONCAT_WS(' ', @one) AS assigned
 refused: DO (SELECT COUNT(*) FROM t)
 refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
--- CHECKSUM TABLE of what is not there
+-- CHECKSUM TABLE on a nonexistent table
 CHECKSUM TABLE nowhere, t, no_database.t, s
 SHOW WARNINGS
 CHECKSUM TABLE no_database.t

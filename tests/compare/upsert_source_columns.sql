@@ -1,4 +1,4 @@
--- Columns of the query in ON DUPLICATE KEY UPDATE.
+-- Source query columns in ON DUPLICATE KEY UPDATE.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT DEFAULT 3) COMMENT 'shard by hash(id)'
 CREATE TABLE s (id INT NOT NULL PRIMARY KEY, a INT DEFAULT 5) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)

@@ -1,18 +1,18 @@
--- What a server does, and the text of the statement hardly shows.
+-- Server behavior that is not apparent from the statement text.
 CREATE TABLE t (id INT PRIMARY KEY, a INT) COMMENT 'shard by hash(id)'
 CREATE TABLE r (id INT PRIMARY KEY) COMMENT 'shard by reference'
 INSERT INTO t VALUES (0, 0), (1, 1), (2, 0), (3, 1), (4, 0), (5, NULL), (6, 2), (7, 2), (8, 3)
 INSERT INTO r VALUES (1)
--- An aggregate of the query around it
+-- An aggregate that belongs to the outer query
 SELECT (SELECT SUM(a)) FROM t
 SELECT (SELECT MAX(a) FROM r LIMIT 1) FROM t
 SELECT (SELECT COUNT(t.id) FROM r) FROM t ORDER BY 1
--- Other words for DISTINCT
+-- Synonyms for DISTINCT
 sorted: SELECT UNIQUE a FROM t
 sorted: SELECT SQL_NO_CACHE UNIQUE a FROM t
 sorted: SELECT DISTINCTROW a FROM t
 SELECT COUNT(*) FROM (SELECT UNIQUE a FROM t) x
--- Names that are not what they look like
+-- Ambiguous names
 SELECT -id AS ` a` FROM t ORDER BY a, id LIMIT 3
 SELECT -id ' a' FROM t ORDER BY a, id LIMIT 3
 CREATE TABLE k (`utc_date` INT PRIMARY KEY) COMMENT 'shard by hash(`utc_date`)'
@@ -20,7 +20,7 @@ INSERT INTO k VALUES (1), (2), (3), (4), (5)
 SET timestamp = 1000000000
 SELECT COUNT(*) FROM k WHERE utc_date = 20010909
 SELECT COUNT(*) FROM k WHERE k.utc_date = 2
--- Columns that are computed when they are read. Clocks went back between the second and the third row.
+-- Virtual generated columns. Daylight saving time ended between the second and third rows.
 CREATE TABLE ev (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL)
 CREATE TABLE sv (id INT PRIMARY KEY, n INT, ts TIMESTAMP NULL, h INT AS (HOUR(ts)) VIRTUAL) COMMENT 'shard by hash(id)'
 CREATE TABLE got (id INT PRIMARY KEY, h INT) COMMENT 'shard by hash(id)'
@@ -42,7 +42,7 @@ ROLLBACK
 SET sql_mode = 'TRADITIONAL'
 sorted: SELECT /* any join order */ ve.id, ve.ts FROM ve JOIN t USING (id)
 SET sql_mode = DEFAULT
--- Variables that are assigned on the way
+-- Variables assigned during execution
 CREATE FUNCTION assigns(x TEXT) RETURNS INT DETERMINISTIC BEGIN SELECT x INTO @assigned; RETURN 1; END
 SET @assigned = 'before'
 SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
@@ -61,7 +61,7 @@ INSERT INTO t VALUES (3, @old := 14)
 SELECT @old
 INSERT INTO t VALUES (1, @old := 15)
 SELECT @old
--- What SHOW COLUMNS does not say of a view
+-- View properties that SHOW COLUMNS does not report
 CREATE TABLE doc (id INT PRIMARY KEY, j JSON, s TEXT) COMMENT 'shard by hash(id)'
 INSERT INTO doc VALUES (1, '{"a": 1}', '[1]'), (2, '[1]', 'x'), (3, '2', NULL)
 CREATE VIEW vd AS SELECT id, j, s, JSON_OBJECT('id', id) o FROM doc
@@ -69,7 +69,7 @@ SELECT JSON_ARRAYAGG(j ORDER BY id), JSON_ARRAYAGG(s ORDER BY id), JSON_ARRAYAGG
 CREATE VIEW vt AS SELECT id, a FROM t
 SET sql_select_limit = 1
 SELECT /* any join order */ vt.a, sv.n FROM vt JOIN sv ON sv.n = vt.id WHERE sv.id = 1
--- Answers that do not say LAST_INSERT_ID()
+-- Responses that do not report LAST_INSERT_ID()
 DO LAST_INSERT_ID(7)
 SELECT LAST_INSERT_ID()
 DELETE FROM t WHERE id = 8 AND LAST_INSERT_ID(a)
@@ -78,7 +78,7 @@ SELECT LAST_INSERT_ID(9) INTO @id
 SELECT LAST_INSERT_ID()
 UPDATE t SET a = LAST_INSERT_ID(0) WHERE id = 7
 SELECT LAST_INSERT_ID()
--- The spaces that fill a CHAR up count when it is sorted, also without padding
+-- The trailing spaces of a CHAR affect sorting, even under a NO PAD collation
 CREATE TABLE nn (k CHAR(5) COLLATE utf8mb4_nopad_bin, g INT, PRIMARY KEY (k, g)) COMMENT 'shard by hash(g)'
 INSERT INTO nn VALUES ('a', 1), ('a\t', 2), ('a', 3), ('a\t', 4), ('a', 5), ('a\t', 6)
 SELECT g FROM nn ORDER BY k, g LIMIT 3

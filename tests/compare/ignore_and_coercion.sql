@@ -1,4 +1,4 @@
--- Rows that a server leaves out, mends or changes instead of refusing them.
+-- Rows that a server skips, coerces or updates instead of rejecting.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, n INT NOT NULL, v VARCHAR(9) NOT NULL DEFAULT 'd') COMMENT 'shard by hash(id)'
 CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, n INT NOT NULL) COMMENT 'shard by hash(id)'
@@ -14,12 +14,12 @@ UPDATE IGNORE t SET id = id + 3 WHERE id IN (1, 2, 4)
 SHOW WARNINGS
 COMMIT
 SELECT * FROM t ORDER BY id
--- columns of the query in ON DUPLICATE KEY UPDATE
+-- Source query columns in ON DUPLICATE KEY UPDATE
 INSERT INTO s VALUES (1, 10, 'x'), (3, 30, 'y'), (6, 60, 'z'), (7, 70, 'w')
 INSERT INTO t SELECT id, m, w FROM s ON DUPLICATE KEY UPDATE n = n + m, v = CONCAT(v, s.w)
 INSERT INTO t (v, id, n) SELECT q.w, q.id, 0 FROM s q ON DUPLICATE KEY UPDATE n = q.id*2,v=w
 SELECT * FROM t ORDER BY id
--- NULL for NOT NULL
+-- NULL in a NOT NULL column
 INSERT INTO t VALUES (20, NULL, 'a'), (21, 1, 'a'), (22, 1, 'a')
 SET sql_mode = ''
 INSERT INTO t VALUES (20, NULL, 'a')

@@ -1,4 +1,4 @@
--- PREPARE and EXECUTE as statements, of texts that no single server can keep.
+-- SQL-level PREPARE and EXECUTE of statements that cannot be prepared on a single shard.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT, name VARCHAR(20), raw VARBINARY(9)) COMMENT 'shard by hash(id)'
 PREPARE fill FROM 'INSERT INTO t VALUES (?, ?, ?, ?), (?, 0, NULL, NULL)'
 SET @id = 1, @v = -5, @name = 'it''s \\ é', @raw = x'ff275c00', @other = CAST(2 AS UNSIGNED)
@@ -16,22 +16,22 @@ EXECUTE page USING @name, @low, @high, @skip, @take
 MariaDB: EXECUTE page USING @name, @low, @high, @text, @decimal
 DEALLOCATE PREPARE page
 same code: EXECUTE page USING @name, @low, @high, @skip, @take
--- Mistakes are found when the text is prepared, and the name is free then.
+-- Errors are reported by PREPARE, which leaves the statement name unallocated.
 same code: PREPARE fill FROM 'SELECT nothing FROM t'
 same code: EXECUTE fill
--- What scripts of migrations do to add a column unless it is there.
+-- The migration script idiom for adding a column if it does not exist.
 SET @ddl = IF((SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = 't' AND column_name = 'w') = 0, 'ALTER TABLE t ADD w INT DEFAULT 7', 'DO 0')
 PREPARE step FROM @ddl
 EXECUTE step
 DROP PREPARE step
 SELECT * FROM t ORDER BY id
--- It is a part of the transaction.
+-- EXECUTE takes part in the current transaction.
 PREPARE bump FROM 'UPDATE t SET v = v + 1 WHERE id > ?'
 BEGIN
 EXECUTE bump USING @skip
 ROLLBACK
 EXECUTE bump USING @take
--- It is read as it was when it was prepared, and in the database of then.
+-- The statement is parsed with the settings and default database in effect at PREPARE.
 PREPARE sums FROM 'SELECT SUM(v), MAX("name") FROM t'
 SET @mode = @@sql_mode
 SET sql_mode = 'ANSI_QUOTES'
@@ -40,11 +40,11 @@ SET sql_mode = @mode
 PREPARE setting FROM 'SET @copy = ?'
 EXECUTE setting USING @name
 SELECT CONCAT(@copy) = 'ARGER'
--- Bytes stay bytes.
+-- Binary strings are preserved.
 SET @bytes = x'c3a9'
 PREPARE bytes FROM 'UPDATE t SET raw = ?'
 EXECUTE bytes USING @bytes
--- A variable keeps its letters in a session of another character set.
+-- A variable keeps its characters in a session with a different character set.
 SET NAMES latin1
 SET @letter = _utf8mb4 x'C3A9'
 SET @query = CONVERT('UPDATE t SET name = ''x'' WHERE id > 2' USING utf16)

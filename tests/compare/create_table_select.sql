@@ -1,4 +1,4 @@
--- CREATE TABLE with a query that does not begin with SELECT, and tables of unusual shapes on copies.
+-- CREATE TABLE with a query that does not start with SELECT, and gathering tables with unusual definitions.
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6)
 CREATE TABLE twice ((SELECT * FROM t))
@@ -10,7 +10,7 @@ INSERT INTO hidden (k, e) VALUES (1, 1), (2, 2), (3, 1)
 UPDATE hidden SET k = k + 1
 SELECT k, e, ROW_NUMBER() OVER (ORDER BY k) FROM hidden ORDER BY k
 refused: ALTER TABLE t ADD n INT DEFAULT NEXTVAL(numbers)
--- A sharding key may get more room.
+-- A sharding key column may be widened.
 CREATE TABLE wide (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO wide (v) VALUES (1), (2), (3), (4)
 ALTER TABLE wide MODIFY id BIGINT NOT NULL AUTO_INCREMENT COMMENT 'was INT'
@@ -31,11 +31,11 @@ refused: ALTER IGNORE TABLE words ADD PRIMARY KEY (k)
 ALTER TABLE words CHANGE k k VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'x' AFTER n, ADD note TEXT COLLATE latin1_bin
 INSERT INTO words (n, k) VALUES (4, 'longer'), (5, DEFAULT)
 SELECT n, k FROM words WHERE k IN ('A', 'longer', 'x') ORDER BY n
--- A default may name a column that the statement does not.
+-- A default may reference a column that the statement does not.
 CREATE TABLE follows (id INT NOT NULL PRIMARY KEY, a INT, b INT DEFAULT (a + 1)) COMMENT 'shard by hash(id)'
 INSERT INTO follows (id, a) VALUES (1, 1), (2, 2), (3, 3)
 SELECT b, ROW_NUMBER() OVER (ORDER BY b) FROM follows ORDER BY b
--- The columns of a view have the defaults of its tables; a new table gets them if the view is not merged.
+-- View columns have the defaults of their base tables; a new table inherits them if the view is not merged.
 CREATE TABLE preset (id INT NOT NULL PRIMARY KEY, n INT DEFAULT -7, s VARCHAR(9) DEFAULT 'it''s (x)', word VARCHAR(9) DEFAULT 'NULL', d DATE NOT NULL DEFAULT '2020-02-02') COMMENT 'shard by hash(id)'
 INSERT INTO preset VALUES (1, 1, 'a', 'a', '2021-01-01'), (2, 2, 'b', 'b', '2021-01-02'), (3, 3, 'c', 'c', '2021-01-03')
 CREATE VIEW presets AS SELECT * FROM preset

@@ -1,4 +1,4 @@
--- Conditions that shards judge with the session's settings and time; the statement warns and fails as on one server.
+-- Predicate pushdown: shards use the session's settings and timestamp; warnings and errors must match a single server.
 -- reads: cross-shard
 SET time_zone = '+00:00', timestamp = 1780000000, sql_mode = ''
 CREATE TABLE a (id INT PRIMARY KEY, n INT, z INT, big BIGINT UNSIGNED, s VARCHAR(9), at TIMESTAMP(3) NULL, d DATETIME, doc TEXT) COMMENT 'shard by hash(id)'
@@ -28,7 +28,7 @@ SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any join order */
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE d < NOW() AND HOUR(at) < 12 ORDER BY a.id LIMIT 2
 SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any join order */
--- other settings
+-- Non-default settings
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE n + z > 6 ORDER BY a.id /* any join order */
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE a.id % 3 = 1 ORDER BY a.id /* any join order */
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE JSON_EXTRACT(doc, '$.k') = 1 ORDER BY a.id /* any join order */
@@ -56,7 +56,7 @@ SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n / z > 2 ORDER BY a.id
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n DIV z < 3 ORDER BY a.id LIMIT 2
 SHOW WARNINGS
 SELECT a.id FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id
--- A shard fails at a row that the statement does not come to.
+-- A shard fails on a row that the statement never reaches.
 SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 /* MariaDB */
 BEGIN
 UPDATE b SET v = 0 WHERE id IN (7, 8)
@@ -98,7 +98,7 @@ UPDATE a JOIN b ON b.id = a.n SET z = 9 WHERE at > NOW() - INTERVAL 1 DAY
 SELECT id, n, z FROM a ORDER BY id
 ROLLBACK
 SET sql_mode = DEFAULT
--- LIMIT of a join
+-- Limit pushdown in joins
 CREATE TABLE x (id INT PRIMARY KEY, n INT, g INT) COMMENT 'shard by hash(id)'
 CREATE TABLE y (id INT PRIMARY KEY, n INT, g INT, KEY (g)) COMMENT 'shard by hash(id)'
 INSERT INTO x VALUES ROWS
@@ -125,7 +125,7 @@ DELETE FROM x WHERE n IN (SELECT id FROM y WHERE n % 50 = 0) ORDER BY id LIMIT 3
 INSERT INTO b SELECT x.id, y.id FROM x JOIN y ON y.id = x.n WHERE y.n > 99 ORDER BY x.id LIMIT 3
 SELECT * FROM b ORDER BY id
 SELECT SUM(id) FROM x
--- MariaDB compares a number with an ENUM or SET in one way in a SELECT, and in another in a change.
+-- MariaDB compares a number with an ENUM or SET differently in SELECT and in DML.
 CREATE TABLE states (id INT PRIMARY KEY, n INT, g INT, e ENUM('7', '8', '9'), s SET('7', '8')) COMMENT 'shard by hash(id)'
 CREATE TABLE codes (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE taken (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
@@ -136,7 +136,7 @@ INSERT INTO taken SELECT id FROM states WHERE NOT EXISTS (SELECT 1 FROM codes WH
 DELETE FROM states WHERE NOT EXISTS (SELECT 1 FROM codes WHERE codes.n = s) ORDER BY id LIMIT 30
 SELECT COUNT(*), SUM(id) FROM taken
 SELECT COUNT(*), SUM(id) FROM states
--- The session sorts by more of a text than servers usually do.
+-- The session sorts by a longer string prefix than the server default.
 CREATE TABLE l (id INT PRIMARY KEY, n INT, s VARCHAR(1200)) COMMENT 'shard by hash(id)'
 INSERT INTO l SELECT id, n, CONCAT(REPEAT('a', 1100), 900 - id) FROM y
 SET max_sort_length = 9000
@@ -151,7 +151,7 @@ INSERT INTO p VALUES (1, 8), (2, 7), (3, 6), (4, 5), (5, 4), (6, 3), (7, 2), (8,
 SELECT id, n FROM p PARTITION (low) WHERE id = 2
 SELECT id, n FROM p PARTITION (mid, high) ORDER BY id
 SELECT * FROM p ORDER BY id
--- A search keeps its own index.
+-- A full-text search keeps its own index.
 CREATE TABLE f (id INT PRIMARY KEY, n INT, body TEXT, FULLTEXT (body)) COMMENT 'shard by hash(id)'
 INSERT INTO f VALUES (1, 1, 'apple'), (2, 2, 'cherry'), (3, 3, 'apple pie'), (4, 4, 'apple'), (5, 5, 'apple')
 sorted: SELECT f.id + 0 FROM f JOIN b ON b.v = f.id WHERE b.id < 4 AND MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) FOR UPDATE

@@ -1,4 +1,4 @@
--- Statements whose ORDER BY or GROUP BY shards do not get as it is; a server may refuse them all the same.
+-- Statements whose ORDER BY or GROUP BY is rewritten for the shards; a server may still reject the original.
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, v INT, d DOUBLE) COMMENT 'shard by hash(id)'
 INSERT INTO t VALUES (1, 1, 10, 0.5), (2, 1, 10, 1.5), (3, 2, 20, 2.5), (4, 2, 20, 3.5), (5, 3, 30, 4.5), (6, 3, 30, 5.5)
@@ -8,7 +8,7 @@ SELECT STD(d) FROM t ORDER BY id
 SELECT DISTINCT g FROM t ORDER BY v /* prepared once, under this mode */
 SELECT g AS x, v AS x, COUNT(*) FROM t GROUP BY g, v ORDER BY x
 SELECT COUNT(*) AS x, MAX(v) AS x FROM t ORDER BY x
--- the same plans under another sql_mode
+-- The same plans under a different sql_mode
 SET sql_mode = 'ONLY_FULL_GROUP_BY'
 SELECT COUNT(*) FROM t ORDER BY id
 SELECT STD(d) FROM t ORDER BY id
@@ -20,22 +20,22 @@ SELECT GROUP_CONCAT(id ORDER BY id) FROM t ORDER BY id
 SELECT g, COUNT(DISTINCT v) FROM t GROUP BY g ORDER BY v
 SELECT g, SUM(d) FROM t GROUP BY g ORDER BY v
 SELECT DISTINCT g FROM t ORDER BY v LIMIT 2
--- and with other literals
+-- The same plans with different literals
 SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
 SELECT DISTINCT g + 2 FROM t ORDER BY g + 2
 SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
--- valid, with a table that the first shard of the subquery may not have
+-- Valid, with a table that may not exist on the subquery's first shard
 CREATE TABLE one (id INT NOT NULL PRIMARY KEY) COMMENT 'shard by single on s2'
 INSERT INTO one VALUES (5), (15)
 SELECT id FROM one WHERE id > (SELECT MIN(v) FROM t) ORDER BY id
--- what the proxy's parser takes and no server does
+-- Syntax that the proxy's parser accepts and servers reject
 SELECT id FROM t ORDER BY id LIMIT ALL
 SELECT id FROM t ORDER BY id LIMIT (2)
 SELECT id FROM t ORDER BY id LIMIT 2 OFFSET 1 ROWS
 SELECT g, COUNT(*) FROM t GROUP BY g ORDER BY T.g
 SELECT id FROM t WHERE v > (SELECT HIGH_PRIORITY MIN(v) FROM t) ORDER BY id
 SELECT id FROM t WHERE v > (SELECT MIN(v) FROM t LIMIT ALL) ORDER BY id
--- the error leaves a transaction as it is
+-- The error does not affect an open transaction
 BEGIN
 UPDATE t SET v = v + 1
 SELECT MIN(v) FROM t ORDER BY id FOR UPDATE

@@ -1,4 +1,4 @@
--- UPDATE and DELETE with WITH in front, which MySQL knows.
+-- UPDATE and DELETE with a leading WITH clause, which MySQL supports.
 CREATE TABLE t (id INT PRIMARY KEY, g INT, v INT, up INT, UNIQUE KEY (id, v)) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT PRIMARY KEY, t_id INT, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE r (id INT PRIMARY KEY, n INT) COMMENT 'shard by reference'

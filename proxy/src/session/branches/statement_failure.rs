@@ -1,0 +1,107 @@
+//! Determines what a failed statement has left of the transaction on each shard.
+
+use super::{Branches, DEADLOCK};
+use crate::session::client_state::ClientState;
+use crate::session::exec_error::{ExecError, ExecResult};
+use crate::session::transaction::Transaction;
+use crate::worker::lock_waits;
+use catalog::ShardId;
+use errors::Retry::AfterCheck;
+use errors::{SessionError, TransactionError};
+
+impl Branches {
+    /// After an error, asks the server whether a transaction is open. If the branch was rolled back (by a
+    /// deadlock, for example), rolls back all others. Under autocommit=0 the failed statement may also have
+    /// opened a transaction.
+    pub(crate) async fn check_after_error(&mut self, shard: ShardId, autocommit: bool) {
+        let Some(branch) = self.get(shard) else {
+            return;
+        };
+        let was_open = branch.open;
+        if !was_open && autocommit {
+            return;
+        }
+        let open = match branch.idle_conn() {
+            Ok(conn) => conn.is_transaction_open().await,
+            Err(e) => Err(e),
+        };
+        let is_lost = open.is_err();
+        branch.open = open.unwrap_or(false) || branch.conn().is_ok_and(|c| c.begun_under_locks());
+        if !branch.open && was_open {
+            self.rollback_all().await;
+            if is_lost {
+                // The server did not roll back, so the current error does not tell the client.
+                self.transaction = Transaction::Aborted;
+            }
+        }
+    }
+
+    /// Checks all branches after a statement has failed with `failure`. A deadlock rolls back one shard's
+    /// branch; the others are then rolled back too, and the returned error tells the client.
+    pub(crate) async fn check_transaction(
+        &mut self,
+        client: &ClientState,
+        failure: &ExecError,
+    ) -> Result<(), ExecError> {
+        let open: Vec<ShardId> = self.iter().filter(|b| b.open).map(|b| b.shard).collect();
+        for shard in open {
+            // Flush a queued savepoint first, because the check below would discard it.
+            let confirmed = match self.held(shard)?.idle_conn() {
+                Ok(conn) => conn.confirm().await,
+                // The check below detects this too.
+                Err(_) => Ok(()),
+            };
+            if let Err(e) = confirmed {
+                return Err(self.abort(e).await);
+            }
+            let is_final =
+                matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
+            let autocommit = client.settings.autocommit;
+            self.check_after_error(shard, autocommit).await;
+            if self.get(shard).is_none_or(|b| !b.open) {
+                // The error returned below reports the rollback and its cause.
+                self.rollback_all().await;
+                let (code, cause) = match failure {
+                    ExecError::Server(err) if is_final => {
+                        return Err(ExecError::Server(err.clone()));
+                    }
+                    ExecError::Server(err) => (err.code, err.message.clone()),
+                    ExecError::Error(error) => (error.code().number, error.to_string()),
+                    ExecError::Gone => (0, String::new()),
+                };
+                return Err(match code {
+                    DEADLOCK => TransactionError::Deadlock.into(),
+                    _ => TransactionError::RolledBack { cause }.into(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Releases idle connections after a statement. If it failed and a branch was lost, reports the loss.
+    pub(crate) async fn finish_statement(&mut self, done: ExecResult) -> ExecResult {
+        let was_victim = lock_waits::was_victim(self.watch.take()).await;
+        if was_victim && done.is_err() {
+            self.rollback_all().await;
+        }
+        self.release_idle();
+        match done {
+            Ok(outcome) => Ok(outcome),
+            Err(ExecError::Gone) => Err(ExecError::Gone),
+            Err(failure) => {
+                let lost = self.check_aborted().await.err();
+                // An in-doubt outcome takes precedence: the client must learn of it first.
+                let is_in_doubt =
+                    matches!(&failure, ExecError::Error(e) if e.retry() == AfterCheck);
+                if self.lost_locks && !is_in_doubt {
+                    return Err(SessionError::SessionStateLost.into());
+                }
+                Err(if was_victim {
+                    TransactionError::Deadlock.into()
+                } else {
+                    lost.unwrap_or(failure)
+                })
+            }
+        }
+    }
+}
