@@ -58,7 +58,7 @@ pub(crate) enum Command {
         --join 127.0.0.1:7001"
     )]
     Meta(MetaArgs),
-    /// Read a password from standard input and print its verifiers for the configuration file.
+    /// Read a password from standard input and print its hashes for the configuration file.
     #[command(after_help = "Example:\n  printf %s secret | shardwright hash-password")]
     HashPassword,
 }
@@ -111,7 +111,7 @@ pub(crate) struct QuickstartArgs {
     /// Enable TLS with a generated self-signed certificate.
     #[arg(long, conflicts_with = "tls_cert")]
     pub(crate) tls_self_signed: bool,
-    /// Run this many metadata nodes (1, 3 or 5) as separate processes instead of one inside the proxy.
+    /// Run this many metadata nodes (1, 3 or 5) as separate processes; 0 runs one inside the proxy.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=5))]
     pub(crate) meta: u16,
     /// Number of worker threads; 0 means one per core.
@@ -126,7 +126,7 @@ pub(crate) struct QuickstartArgs {
     /// Server option for every shard, such as innodb-buffer-pool-size=4G; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::quickstart::servers::option)]
     pub(crate) shard_option: Vec<String>,
-    /// Connections to each shard, summed over all workers [default: from the server's max_connections].
+    /// Maximum connections from the proxy to each shard [default: from the server's max_connections].
     #[arg(long)]
     pub(crate) connections: Option<usize>,
 }

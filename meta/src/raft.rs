@@ -41,7 +41,7 @@ const RETAINED_ENTRIES: u64 = 1_000;
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
 
 /// Returns the Raft configuration.
-pub fn config() -> Result<openraft::Config, openraft::ConfigError> {
+pub fn config() -> Result<openraft::Config, Box<openraft::ConfigError>> {
     openraft::Config {
         cluster_name: "shardwright".to_string(),
         heartbeat_interval: HEARTBEAT.as_millis() as u64,
@@ -55,4 +55,5 @@ pub fn config() -> Result<openraft::Config, openraft::ConfigError> {
         ..Default::default()
     }
     .validate()
+    .map_err(Box::new)
 }

@@ -85,8 +85,7 @@ SELECT * FROM t ORDER BY id
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY t_id, n
 -- DO runs on a single shard only
-DO @one := (SELECT v FROM t WHERE id = 1)
-SELECT CONCAT_WS(' ', @one) AS assigned
+DO (SELECT v FROM t WHERE id = 1)
 refused: DO (SELECT COUNT(*) FROM t)
 refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
 -- CHECKSUM TABLE on a nonexistent table

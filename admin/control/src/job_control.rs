@@ -1,7 +1,7 @@
 //! Translates `shardctl job pause`, `resume` and `cancel` into the catalog command for the job's type.
 
 use admin_types::job::JobRequest;
-use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
+use catalog::reshard::{ReshardLimits, ReshardStep};
 use catalog::{Catalog, Command, Job, JobId, JobTransition, Rejected, Reshard};
 use router::plan::ddl::create_select::is_filling;
 
@@ -18,8 +18,13 @@ pub(crate) fn command(
             transition,
         });
     }
-    let missing = || Rejected::Missing(format!("an unfinished job {}", id.0));
-    let step = reshard_step(catalog.reshards.get(&id).ok_or_else(missing)?, id, request)?;
+    let missing = || {
+        Rejected::Invalid(format!(
+            "job {} has ended or does not exist; see shardctl job list",
+            id.0
+        ))
+    };
+    let step = reshard_step(catalog.reshards.get(&id).ok_or_else(missing)?, request);
     Ok(Command::Reshard {
         job: id,
         driver: 0,
@@ -50,21 +55,12 @@ fn transition(
     })
 }
 
-fn reshard_step(
-    reshard: &Reshard,
-    id: JobId,
-    request: JobRequest,
-) -> Result<ReshardStep, Rejected> {
+fn reshard_step(reshard: &Reshard, request: JobRequest) -> ReshardStep {
     match request {
-        JobRequest::Pause | JobRequest::Resume => Ok(ReshardStep::SetLimits(ReshardLimits {
+        JobRequest::Pause | JobRequest::Resume => ReshardStep::SetLimits(ReshardLimits {
             paused: request == JobRequest::Pause,
             ..reshard.spec.limits.clone()
-        })),
-        _ if reshard.phase.is_cut_over() => Err(Rejected::Invalid(format!(
-            "resharding job {0} has already cut over: revert it with shardctl reshard rollback {0}, or \
-             complete it with shardctl reshard finish {0}",
-            id.0
-        ))),
-        JobRequest::Cancel | JobRequest::ForceCancel => Ok(ReshardStep::SetGoal(Goal::Finished)),
+        }),
+        JobRequest::Cancel | JobRequest::ForceCancel => ReshardStep::Cancel,
     }
 }

@@ -55,7 +55,7 @@ pub(crate) struct ChangeOptions {
     /// Skip the confirmation prompt for changes that are hard to reverse.
     #[arg(long, short)]
     pub(crate) yes: bool,
-    /// Apply the change only if the catalog is at this epoch (see `shardctl version`).
+    /// Apply the change only if the catalog is at this version (the epoch, see `shardctl version`).
     #[arg(long)]
     pub(crate) expected_epoch: Option<u64>,
 }
@@ -159,7 +159,7 @@ pub(crate) enum Command {
         #[arg(long)]
         markdown: bool,
     },
-    /// Show the shardctl and proxy versions and the catalog epoch.
+    /// Show the shardctl and proxy versions and the catalog version (epoch).
     Version,
     /// Print a shell completion script.
     #[command(

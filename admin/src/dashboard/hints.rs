@@ -48,7 +48,7 @@ pub(super) fn hints(d: &DigestView, slow: Option<&SlowStatement>, catalog: &Cata
                 formatting::percent(f.wait_us, f.total_us)
             ),
             "Check the Running page for long transactions that hold connections. If there are none, raise \
-             max_connections on the shards.",
+             max_connections on the shards, or pool.connections_per_shard if it is set.",
         ));
     }
     if formatting::percent(f.client_us, f.total_us) >= SHARE {
@@ -128,7 +128,7 @@ fn cross_shard_hint(
     let shards = super::statements::shards(d.totals.shards, d.totals.count);
     let finding = match kind {
         "gather" => {
-            format!("Rows from {shards} shards are gathered on one shard to compute the result")
+            format!("Rows from {shards} shards are gathered in temporary tables on one shard")
         }
         _ => format!("Each statement runs on {shards} shards"),
     };
@@ -148,8 +148,8 @@ fn cross_shard_hint(
         "Filter by a constant sharding key to route the statement to a single shard.".to_string()
     } else {
         format!(
-            "The WHERE clause has no value for the sharding key ({}). Add one to route the statement to a \
-             single shard. If most statements cannot, consider a different sharding key.",
+            "To route the statement to a single shard, restrict the sharding key ({}) to one value. \
+             If most statements cannot, consider a different sharding key.",
             keys.join("; ")
         )
     };

@@ -5,7 +5,8 @@ use super::page::{Layout, html};
 use super::settings::AUDIT_USER;
 use super::{Dashboard, formatting};
 use admin_types::command::{AdminCommand, CommandRequest};
-use admin_types::reshard::{LimitChange, ReshardView};
+use admin_types::job::JobRequest;
+use admin_types::reshard::ReshardView;
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::{IntoResponse, Response};
@@ -81,7 +82,7 @@ fn reshard(view: &ReshardView) -> ReshardRow {
         facts.push(("Cutover pause", formatting::duration(ms * 1_000)));
     }
     if !view.driver.is_empty() {
-        facts.push(("Driver", view.driver.clone()));
+        facts.push(("Owner", view.driver.clone()));
     }
     ReshardRow {
         percent: formatting::percent(copied, total),
@@ -121,6 +122,7 @@ enum JobAction {
     Cutover,
     Rollback,
     Finish,
+    Cancel,
     Pause,
     Resume,
 }
@@ -137,19 +139,14 @@ pub(super) async fn update(
     Form(JobForm { job, job_action }): Form<JobForm>,
 ) -> Response {
     let set_goal = |goal| AdminCommand::SetReshardGoal { job, goal };
-    let pause = |paused| {
-        let limits = LimitChange {
-            paused: Some(paused),
-            ..Default::default()
-        };
-        AdminCommand::SetReshardLimits { job, limits }
-    };
+    let control = |request| AdminCommand::ControlJob { job, request };
     let command = match job_action {
         JobAction::Cutover => set_goal(Goal::CutOver),
         JobAction::Rollback => set_goal(Goal::RolledBack),
         JobAction::Finish => set_goal(Goal::Finished),
-        JobAction::Pause => pause(true),
-        JobAction::Resume => pause(false),
+        JobAction::Pause => control(JobRequest::Pause),
+        JobAction::Resume => control(JobRequest::Resume),
+        JobAction::Cancel => control(JobRequest::Cancel),
     };
     let request = CommandRequest {
         command,

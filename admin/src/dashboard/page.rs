@@ -12,7 +12,7 @@ pub(super) const PAGES: [(&str, &str); 11] = [
     ("/", "Overview"),
     ("/statements", "Slow SQL"),
     ("/running", "Running"),
-    ("/rules", "Rules"),
+    ("/rules", "Traffic rules"),
     ("/alerts", "Alerts"),
     ("/topology", "Topology"),
     ("/partitions", "Partitions"),

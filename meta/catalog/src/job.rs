@@ -27,10 +27,8 @@ pub struct NewJob {
     /// The kind of job.
     pub kind: NewJobKind,
     /// The incarnation of the proxy that starts the job; 0 if it is not registered yet.
-    #[serde(default)]
     pub owner: u64,
     /// What another proxy needs to continue the job.
-    #[serde(default)]
     pub origin: Arc<JobOrigin>,
 }
 

@@ -119,7 +119,9 @@ impl JobHistory {
     }
 
     pub(crate) fn record_error(&mut self, job: JobId, error: &str) {
-        if let Some(record) = self.record_mut(job) {
+        // A former owner may report its own failure after the job has completed.
+        let is_completed = |r: &JobRecord| matches!(r.ended, Some((_, JobOutcome::Completed)));
+        if let Some(record) = self.record_mut(job).filter(|r| !is_completed(r)) {
             record.error = shortened(error);
         }
     }

@@ -255,6 +255,8 @@ pub enum ReshardStep {
     Remove,
     /// Changes the job's goal.
     SetGoal(Goal),
+    /// Finishes the job without a cutover. Rejected once the job has cut over.
+    Cancel,
     /// Changes the job's limits.
     SetLimits(ReshardLimits),
 }
@@ -274,6 +276,7 @@ impl ReshardStep {
                 Goal::RolledBack => "was told to roll back".to_string(),
                 Goal::Finished => "was told to finish".to_string(),
             },
+            ReshardStep::Cancel => "was cancelled".to_string(),
             ReshardStep::SetLimits(l) if l.paused => "was paused".to_string(),
             ReshardStep::SetLimits(_) => "was given new limits".to_string(),
         };

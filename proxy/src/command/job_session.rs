@@ -57,7 +57,17 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
         return Err(JobError::Permanent(why));
     };
     let mut s = open(worker, entry.info.clone(), user, job.database.clone()).await;
-    resume(&mut s, job).await
+    let done = resume(&mut s, job).await;
+    if let Err(error) = &done {
+        if matches!(error, JobError::Permanent(_)) && s.client.ddl.lease.is_some() {
+            ownership::abandon_if_unapplied(&s, lease).await;
+        }
+        // The job runner no longer waits for a job that has ended.
+        if !shared.catalog().jobs.contains_key(&job.id) {
+            jobs::record_failure(&*shared.meta, lease, error).await;
+        }
+    }
+    done
 }
 
 async fn open(

@@ -1,6 +1,6 @@
 //! Dispatches a DDL statement, either to a single connection or to a job.
 
-use super::alter::force;
+use super::alter::{force, revert};
 use super::job::ownership;
 use super::lock::{ddl_lock, lock_tables};
 use super::stored_object::routine;
@@ -81,7 +81,9 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
         return Err(DdlError::DdlNotUtf8.into());
     }
     check_syntax(s, ddl, run).await?;
-    s.client.ddl.origin = Some(Box::new(ownership::origin(s, ddl, run)));
+    let origin = ownership::origin(s, ddl, run, is_repeatable(ddl, run));
+    s.client.ddl.origin = Some(Box::new(origin));
+    s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());
@@ -116,6 +118,17 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     executor.run(ddl, run).await?;
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
+}
+
+/// Returns false if the statement discards data and may leave the schema as it was, so that nobody can tell
+/// afterwards whether a shard has applied it.
+fn is_repeatable(ddl: &Ddl, run: Run<'_>) -> bool {
+    match ddl {
+        Ddl::Truncate(_) => false,
+        Ddl::CreateTable(t) => !t.or_replace,
+        Ddl::AlterTable { actions, .. } => revert::is_revertible(actions, run),
+        _ => true,
+    }
 }
 
 /// Refuses a query that reads a table that is still being created, which the shard itself would allow.

@@ -31,6 +31,8 @@ pub(crate) struct DdlState {
     pub filling: Option<Box<Command>>,
     /// What a new job records about the statement.
     pub origin: Option<Box<JobOrigin>>,
+    /// The statement is DROP TABLE or DROP VIEW, which starts one job for each object.
+    pub is_drop: bool,
     /// The job that the statement started or resumed last.
     pub lease: Option<JobLease>,
     /// A shard has rejected the statement for a reason that retrying does not remove.

@@ -241,7 +241,7 @@ async fn with_values(
     let (mut stream, mut rows) = (start(conn, text, (params, Some(bound))).await?, Vec::new());
     while stream.next(conn).await? {
         if stream.bytes() > RESULT_BYTES_MAX {
-            return Err(conn.broken("EXPLAIN result exceeds 16 MiB").into());
+            return Err(conn.broken("the EXPLAIN result exceeds 16 MiB").into());
         }
         let (columns, format) = (stream.columns(), RowFormat::Binary);
         let mut row = Vec::new();

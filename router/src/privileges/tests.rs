@@ -239,7 +239,10 @@ fn sql_cache_is_a_function_on_mysql() {
             ..Flavor::default()
         };
         let lexed = Lexed::new(text, LexMode::default(), flavor).unwrap();
-        assert_eq!(stored_call(text, &lexed.tokens, flavor).is_none(), mariadb);
+        assert_eq!(
+            crate::analyze::unknown_call::stored_call(text, &lexed.tokens, flavor).is_none(),
+            mariadb
+        );
     }
 }
 

@@ -123,7 +123,7 @@ async fn background_tasks_report_their_last_success() {
         "transaction_recovery",
         "health_check",
         "shard_accounts",
-        "reshard_scheduler",
+        "job_runner",
     ] {
         let metric = |name: &str| {
             let (page, series) = (

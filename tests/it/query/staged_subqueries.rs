@@ -339,7 +339,6 @@ async fn dml_reads_only_what_its_user_may_read() {
         for sql in [
             format!("UPDATE t SET v = {sum}"),
             format!("DELETE FROM t WHERE {sum} > 0"),
-            format!("DO @sum := {sum}"),
         ] {
             let (code, text) = error_of(&mut c, &sql).await;
             assert!(

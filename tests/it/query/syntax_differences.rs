@@ -1,13 +1,17 @@
 //! Unusual syntax that the proxy must parse as the server does, or refuse. When it was misparsed, each of
 //! these statements reached the rows of only one shard, or rows that it does not name.
 
-use crate::harness::cluster::{connect, database, error_of};
+use crate::harness::cluster::{Cluster, connect, database, error_of};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 /// Creates a new database with a table that has rows on both shards.
 async fn table() -> (Conn, String) {
-    let (mut c, db) = database().await;
+    let (c, db) = database().await;
+    (with_table(c).await, db)
+}
+
+async fn with_table(mut c: Conn) -> Conn {
     let rows: Vec<_> = (1..=20).map(|i| format!("({i}, {i})")).collect();
     for sql in [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)".to_string(),
@@ -15,7 +19,7 @@ async fn table() -> (Conn, String) {
     ] {
         c.query_drop(sql).await.unwrap();
     }
-    (c, db)
+    c
 }
 
 /// Runs `sql`, given as raw bytes, and returns the single number in its result.
@@ -26,7 +30,11 @@ async fn number(c: &mut Conn, sql: &[u8]) -> i64 {
 
 #[tokio::test]
 async fn whitespace_and_names_in_other_character_sets() {
-    let (mut c, db) = table().await;
+    // A table with a non-ASCII name in any database changes what is refused.
+    let (cluster, db) = (Cluster::start("latin1-names", 2, &[]), "d");
+    let mut c = connect(cluster.port).await;
+    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
+    let mut c = with_table(c).await;
     c.query_drop("SET NAMES latin1").await.unwrap();
     // In latin1, a no-break space separates words.
     assert_eq!(number(&mut c, b"SELECT COUNT(*) FROM\xa0t").await, 20);
@@ -46,7 +54,7 @@ async fn whitespace_and_names_in_other_character_sets() {
         assert!(message(refused).contains("SET NAMES utf8mb4"));
     }
     // A sharded table with a non-ASCII name is not overlooked.
-    let mut other = connect(crate::harness::cluster::shared().port).await;
+    let mut other = connect(cluster.port).await;
     for sql in [
         format!("CREATE TABLE {db}.käse (id INT PRIMARY KEY) SHARD BY HASH (id)"),
         format!("INSERT INTO {db}.käse VALUES (1), (2), (3), (4), (5), (6)"),
@@ -58,7 +66,7 @@ async fn whitespace_and_names_in_other_character_sets() {
     c.query_drop("SET NAMES utf8mb4").await.unwrap();
     let count = "SELECT COUNT(*) FROM käse".as_bytes();
     assert_eq!(number(&mut c, count).await, 6);
-    c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
+    cluster.stop();
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 //! definition that a single server would create.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
-use crate::harness::wait::DEADLINE;
+use crate::harness::wait::{DEADLINE, eventually};
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
@@ -97,7 +97,7 @@ async fn table_is_hidden_until_all_its_rows_are_inserted() {
     assert_eq!(job(&mut c).await, None);
     assert_eq!(error_of(&mut c, "SELECT * FROM cc").await.0, 1146);
 
-    // After a crash, the DDL job hides the table until the statement is retried or the job is cancelled.
+    // After a crash, the DDL job hides the table until the job runner has dropped it.
     let sharded = "CREATE TABLE cc (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 50 \
                    COMMENT 'shard by hash(id)' SELECT k FROM u";
     for sql in [single, sharded] {
@@ -108,11 +108,8 @@ async fn table_is_hidden_until_all_its_rows_are_inserted() {
         c = session(cluster.port).await;
         assert_eq!(error_of(&mut c, "SELECT * FROM cc").await.0, 1146);
         run(&mut c, &columns).await;
-        if sql == single {
-            let cancel = format!("CANCEL DDL JOB {}", job(&mut c).await.unwrap());
-            run(&mut c, &[&cancel]).await;
-            assert_eq!(error_of(&mut c, "SELECT * FROM cc").await.0, 1146);
-        }
+        eventually("the job is cancelled", async || job(&mut c).await.is_none()).await;
+        assert_eq!(error_of(&mut c, "SELECT * FROM cc").await.0, 1146);
     }
     let compensating = "SET shardwright_transaction_mode = 'compensating'";
     run(

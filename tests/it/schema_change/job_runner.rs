@@ -12,7 +12,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
-/// Two shards with the sharded table `bank.t`, and the user `dev`, who may change it.
+/// Two shards with the sharded table `bank.t`, the table `bank.u` on the second, and the user `dev`.
 struct Fixture {
     proxies: MultiProxy,
     client: Conn,
@@ -28,10 +28,11 @@ impl Fixture {
         );
         let mut client = connect(proxies.first.port).await;
         let setup = [
-            "CREATE DATABASE bank",
+            "CREATE DATABASE bank DEFAULT SHARD s2",
             "USE bank",
             "CREATE TABLE t (k INT PRIMARY KEY, x INT) SHARD BY HASH (k)",
             "INSERT INTO t VALUES (1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1), (7, 1), (8, 1)",
+            "CREATE TABLE u (k INT, x INT)",
             "CREATE USER dev IDENTIFIED BY 'secret'",
             "GRANT ALL ON bank.* TO dev",
         ];
@@ -51,15 +52,19 @@ impl Fixture {
         &self.proxies.first
     }
 
-    /// Starts another proxy, in which `dev` runs `statements`. Returns when the last one waits for `t`, which
-    /// an open transaction on the second shard uses until [`Self::unblock`].
+    /// Starts another proxy, in which `dev` runs `statements`. Returns when the last one waits for a table,
+    /// which an open transaction on the second shard uses until [`Self::unblock`].
     async fn blocked(
         &mut self,
         proxy: &str,
         statements: &[&str],
     ) -> (ProxyProcess, JoinHandle<u16>) {
         let proxy = self.proxies.add_with(proxy, "", true);
-        run(&mut self.shards[1], &["BEGIN", "SELECT 1 FROM bank.t"]).await;
+        run(
+            &mut self.shards[1],
+            &["BEGIN", "SELECT 1 FROM bank.t, bank.u"],
+        )
+        .await;
         let mut c = connect_as(proxy.port, "dev", "secret").await;
         let (last, first) = statements.split_last().unwrap();
         run(&mut c, &["USE bank"]).await;
@@ -157,6 +162,38 @@ async fn former_owner_that_wakes_up_cannot_end_the_job() {
     f.unblock().await;
     f.until_state("completed").await;
     assert_eq!(f.indexes().await, [1, 1]);
+    f.proxies.first.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn takeover_repeats_nothing_that_discards_later_writes_and_reports_failures() {
+    let mut f = Fixture::start("jobs-in-doubt").await;
+    let statements = [
+        "CREATE OR REPLACE TABLE u (k INT, x INT)",
+        "ALTER TABLE u DROP x, ADD x INT",
+        "CREATE TRIGGER g BEFORE INSERT ON u FOR EACH ROW SET NEW.nosuch = 1",
+    ];
+    for (n, sql) in statements.into_iter().enumerate() {
+        let (proxy, _) = f.blocked(&format!("owner{n}"), &[sql]).await;
+        // The shard runs the statement, but the owner never learns the result.
+        signal("-STOP", proxy.pid());
+        f.unblock().await;
+        run(
+            &mut f.shards[1],
+            &["DELETE FROM bank.u", "INSERT INTO bank.u VALUES (1, 99)"],
+        )
+        .await;
+        signal("-KILL", proxy.pid());
+        if sql.contains("TRIGGER") {
+            f.until_state("failed").await;
+        } else {
+            f.until_state("paused").await;
+            let id = f.job()["job"].to_string();
+            ctl_ok(f.cluster(), &["job", "cancel", &id, "--force", "--yes"]);
+        }
+        let x: Option<u32> = f.client.query_first("SELECT x FROM u").await.unwrap();
+        assert_eq!(x, Some(99), "{sql}");
+    }
     f.proxies.first.stop();
 }
 

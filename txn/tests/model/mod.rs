@@ -168,9 +168,12 @@ impl Shards {
         }
         let (lies, mode) = (self.bug == Some(Bug::PreparesNothing), self.mode);
         let shard = self.at(xid.shard);
-        Self::respond(delivery, || match lies {
-            true if shard.open.contains(&xid.gid) => BranchResponse::Done,
-            _ => shard.prepare(xid.gid, mode),
+        Self::respond(delivery, || {
+            if lies && shard.open.contains(&xid.gid) {
+                BranchResponse::Done
+            } else {
+                shard.prepare(xid.gid, mode)
+            }
         })
     }
 

@@ -24,6 +24,7 @@ pub(crate) enum Verb {
     /// Use this to bring a standalone server into the cluster. The tables stay where they are; distribute
     /// their rows afterwards with `shardctl reshard start`.
     #[command(after_help = "Examples:\n  shardctl shard add old db1.example.com\n  \
+        mysql -h proxy -e 'CREATE DATABASE IF NOT EXISTS shop DEFAULT SHARD old'\n  \
         shardctl database import shop --from old\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto --wait")]
     Import {

@@ -102,7 +102,12 @@ async fn await_cancellation(client: &Client, job: u64) -> CliResult {
     loop {
         let view = find(client, job).await?;
         let why = match view.state.as_str() {
-            "cancelled" | "failed" | "rolled back" => return Ok(0),
+            "cancelled" | "failed" | "rolled back" => {
+                if client.format == Format::Table {
+                    println!("Job {job} has ended: {}.", view.state);
+                }
+                return Ok(0);
+            }
             "completed" => "it completed first".to_string(),
             "paused" => view.last_error,
             _ if Instant::now() < deadline => {

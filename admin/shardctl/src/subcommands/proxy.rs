@@ -12,7 +12,7 @@ use meta_client::ProxyView;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// List the running proxies with their catalog epoch and heartbeat age.
+    /// List the running proxies with their catalog version (epoch) and heartbeat age.
     List,
     /// Show each proxy's counters since it started.
     Counters,
@@ -30,7 +30,7 @@ pub(crate) enum Verb {
     },
     /// Drain a proxy, for example before an upgrade: refuse new connections and close idle ones.
     Drain {
-        /// Incarnation of the proxy, from `shardctl proxy list`.
+        /// Id of the proxy process (its incarnation, new at each restart), from `shardctl proxy list`.
         incarnation: u64,
         /// Accept connections again.
         #[arg(long)]
@@ -38,9 +38,11 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Permanently fence a proxy incarnation; a proxy that is still running registers again.
+    /// Declare a proxy process dead: revoke its shard accounts and reassign its jobs.
+    ///
+    /// If the process is still running, it rejoins under a new id.
     Fence {
-        /// Incarnation of the proxy, from `shardctl proxy list`.
+        /// Id of the proxy process (its incarnation, new at each restart), from `shardctl proxy list`.
         incarnation: u64,
         #[command(flatten)]
         options: ChangeOptions,

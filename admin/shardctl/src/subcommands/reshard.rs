@@ -12,6 +12,7 @@ use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, or_dash, table};
 use admin_types::command::AdminCommand;
+use admin_types::job::JobRequest;
 use admin_types::reshard::{
     ExternalServerOptions, LimitChange, ReshardOperation, ReshardView, TableRule,
 };
@@ -154,13 +155,13 @@ pub(crate) struct LimitArgs {
     /// Maximum rows copied per second; 0 for no limit.
     #[arg(long)]
     rows_per_second: Option<u64>,
-    /// Throttle the backfill while a server has more running statements than this; 0 for no limit.
+    /// Throttle the backfill while a server's Threads_running exceeds this; 0 for no limit.
     #[arg(long)]
     threads_running_max: Option<u32>,
     /// Throttle the backfill while a replica lags by more seconds than this; 0 for no limit.
     #[arg(long)]
     replica_lag_s_max: Option<u32>,
-    /// Throttle the backfill while a small commit takes more milliseconds than this; 0 for no limit.
+    /// Throttle the backfill while a probe commit takes more milliseconds than this; 0 for no limit.
     #[arg(long)]
     commit_ms_max: Option<u32>,
     /// Percentage of the time spent copying rows (1 to 100); the backfill sleeps for the rest.
@@ -238,7 +239,7 @@ pub(crate) enum Verb {
     Status {
         /// Show only this job.
         job: Option<u64>,
-        /// Show progress until every job has reached its goal.
+        /// Show progress until every job is ready for cutover, has cut over or has ended, as requested.
         #[arg(long, short)]
         watch: bool,
     },
@@ -346,14 +347,9 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
         }
         Verb::Cancel { job, options } => {
-            if find(client, *job).await?.is_cut_over() {
-                let text = format!(
-                    "resharding job {job} has already cut over: use `rollback` to revert it or `finish` to \
-                     complete it"
-                );
-                return Err(text.into());
-            }
-            set_goal(client, *job, Goal::Finished, options, None).await
+            let (job, request) = (find(client, *job).await?.job, JobRequest::Cancel);
+            let command = AdminCommand::ControlJob { job, request };
+            client.execute(command, options, None).await
         }
         Verb::Pause { job, options } => set_limits(client, *job, paused(true), options).await,
         Verb::Resume { job, options } => set_limits(client, *job, paused(false), options).await,

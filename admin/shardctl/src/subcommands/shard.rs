@@ -21,6 +21,8 @@ pub(crate) enum Verb {
         name: String,
     },
     /// Add a shard or an external server, or change its address; the server is checked first.
+    ///
+    /// An external server is of the other flavor (MySQL or MariaDB), and is used only to migrate tables.
     #[command(
         after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
         legacy 10.0.0.20 --external"

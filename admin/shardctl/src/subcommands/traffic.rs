@@ -10,9 +10,9 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// List the active traffic rules and their hit counts.
+    /// List the active traffic rules and how many statements each has rejected (hits).
     List,
-    /// Create a rule that throttles matching statements, or blocks them if no limit is given.
+    /// Create a rule that rejects matching statements over a limit, or all of them if no limit is given.
     #[command(
         after_help = "Examples:\n  shardctl traffic limit --digest 5f2c81d09ab3e477 --concurrency-max 2 \
             --minutes 60 --reason 'full scans of orders'\n  shardctl traffic limit --user report \
@@ -51,7 +51,7 @@ pub(crate) struct LimitRuleArgs {
     /// Expire the rule after this many minutes.
     #[arg(long)]
     minutes: Option<u32>,
-    /// Only count hits; do not block or throttle.
+    /// Only count the statements that the rule would reject.
     #[arg(long)]
     only_count: bool,
     /// Reason, included in the error that clients receive.

@@ -13,7 +13,7 @@ use clap::Subcommand;
 #[command(
     after_help = "Examples:\n  shardctl user add app\n  shardctl user grant app shop read,write\n  shardctl \
         user grant dba '*' admin\n\nPrivileges: read, write, ddl (schema changes), admin (all of these, \
-        plus the database itself; on '*', also the cluster)."
+        and CREATE and DROP DATABASE; on '*', also managing users, sessions and the cluster)."
 )]
 pub(crate) enum Verb {
     /// List the cluster's users; users defined in a proxy's configuration file are not included.

@@ -187,7 +187,10 @@ impl Catalog {
     /// Fails unless the DDL or import job exists and belongs to `owner`.
     pub(crate) fn check_job_owner(&self, id: JobId, owner: u64) -> Result<(), Rejected> {
         match self.jobs.get(&id) {
-            None => Err(Rejected::Missing(format!("job {}", id.0))),
+            None => Err(Rejected::Invalid(format!(
+                "job {0} has already ended; shardctl job show {0} has its outcome",
+                id.0
+            ))),
             Some(job) if job.owner == owner => Ok(()),
             Some(_) => Err(Rejected::Invalid(format!(
                 "job {0} was taken over by another proxy; follow it with shardctl job show {0}",

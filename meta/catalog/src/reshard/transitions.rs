@@ -17,21 +17,18 @@ impl Catalog {
         let missing = || Rejected::Missing(format!("resharding job {}", id.0));
         let known = self.reshards.get(&id).ok_or_else(missing)?.clone();
         let mut next = Reshard::clone(&known);
-        let is_admin_command = matches!(step, ReshardStep::SetGoal(_) | ReshardStep::SetLimits(_));
-        if let ReshardStep::TakeOver { by, instead_of } = step {
-            if known.driver != *instead_of {
-                return Err(not_the_driver(id, known.driver));
-            }
-            next.driver = *by;
-        } else if !is_admin_command && known.driver != driver {
-            return Err(not_the_driver(id, known.driver));
-        }
+        next.driver = driver_after(id, &known, driver, step)?;
         check_cutover_wanted(id, &known, step)?;
         next.phase = match (step, known.phase) {
             (ReshardStep::TakeOver { .. } | ReshardStep::SetLimits(_), phase) => phase,
             (ReshardStep::SetGoal(goal), phase) => {
                 check_goal(*goal, phase)?;
                 next.spec.goal = *goal;
+                phase
+            }
+            (ReshardStep::Cancel, phase) => {
+                check_cancellable(id, phase)?;
+                next.spec.goal = Goal::Finished;
                 phase
             }
             (ReshardStep::StartBuffering, Copying) => Buffering,
@@ -97,11 +94,40 @@ impl Catalog {
     }
 }
 
-fn not_the_driver(id: JobId, driver: u64) -> Rejected {
-    Rejected::Invalid(format!(
-        "resharding job {} is run by incarnation {driver}",
-        id.0
-    ))
+/// Returns the job's driver after a step that `driver` proposes. Only an operator's steps need no driver.
+fn driver_after(
+    id: JobId,
+    known: &Reshard,
+    driver: u64,
+    step: &ReshardStep,
+) -> Result<u64, Rejected> {
+    let (expected, next) = match step {
+        ReshardStep::TakeOver { by, instead_of } => (*instead_of, *by),
+        ReshardStep::SetGoal(_) | ReshardStep::SetLimits(_) | ReshardStep::Cancel => {
+            return Ok(known.driver);
+        }
+        _ => (driver, driver),
+    };
+    if known.driver != expected {
+        let why = format!(
+            "resharding job {} is run by incarnation {}",
+            id.0, known.driver
+        );
+        return Err(Rejected::Invalid(why));
+    }
+    Ok(next)
+}
+
+/// After the cutover, finishing the job would drop the old tables instead of the new ones.
+fn check_cancellable(id: JobId, phase: ReshardPhase) -> Result<(), Rejected> {
+    if phase.is_cut_over() {
+        return Err(Rejected::Invalid(format!(
+            "resharding job {0} has already cut over: revert it with shardctl reshard rollback {0}, or \
+             complete it with shardctl reshard finish {0}",
+            id.0
+        )));
+    }
+    Ok(())
 }
 
 /// Rejects a cutover or rollback if the job's goal changed while statements were buffered.

@@ -20,7 +20,7 @@ const ROW_REMOVING_KEYWORDS: [&str; 5] = ["IGNORE", "TRUNCATE", "DISCARD", "IMPO
 
 /// Returns true if the definitions before and after capture the statement's whole effect: no rows are
 /// removed, and no column takes over another's name.
-fn is_revertible(actions: &[AlterAction], run: Run<'_>) -> bool {
+pub(crate) fn is_revertible(actions: &[AlterAction], run: Run<'_>) -> bool {
     let has = |word: &str| {
         run.lexed
             .tokens

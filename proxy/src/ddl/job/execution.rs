@@ -217,7 +217,9 @@ impl DdlExecutor<'_> {
             return Err(first.into());
         }
         if !job.may_have_begun() {
-            self.abandon_job(job).await?;
+            if self.client.ddl.background_job != Some(job.id) {
+                self.abandon_job(job).await?;
+            }
             return Err(first.into());
         }
         Err(self.partial_failure(job))
@@ -429,9 +431,10 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Abandons a job before anything is sent. A resumed job is kept until all shards have applied it.
+    /// Abandons a job before anything is sent. A resumed job is kept until all shards have applied it, and
+    /// one of the job runner for its next attempt.
     pub(crate) async fn abandon_unless_begun(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
-        if job.resumed {
+        if job.resumed || self.client.ddl.background_job == Some(job.id) {
             Ok(())
         } else {
             self.abandon_job(job).await

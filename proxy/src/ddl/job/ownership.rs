@@ -12,18 +12,14 @@ use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransit
 use errors::DdlError;
 use jobs::JobError;
 use router::plan::ddl::create_select::is_filling;
-use router::statement_flags::is_word;
 use sql::ddl::Ddl;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 
-/// Keywords of changes that discard rows. After a takeover, they would also discard the rows that
-/// applications have written since the client lost its connection.
-const ROW_DISCARDING_KEYWORDS: [&[u8]; 3] = [b"TRUNCATE", b"DISCARD", b"EXCHANGE"];
-
-/// Describes a statement and its session for the jobs that it starts.
-pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>) -> JobOrigin {
+/// Describes a statement and its session for the jobs that it starts. `is_repeatable` is false if repeating
+/// the statement after a takeover could discard what applications have written in the meantime.
+pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) -> JobOrigin {
     let mut settings = s.client.settings.plain.values().clone();
     // ADD COLUMN ... DEFAULT NOW() must write the same time on the remaining shards.
     settings.extend(common_time(s).map(|time| ("timestamp".to_string(), time)));
@@ -31,13 +27,11 @@ pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>) -> JobOrigin {
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     let is_stored_program = matches!(ddl, Ddl::Routine(_));
     let needs_session = has_query || (run.plan.flags.reads_user_variables && !is_stored_program);
-    let has = |word: &[u8]| run.lexed.tokens.iter().any(|t| is_word(run.text, *t, word));
-    let discards_rows = !is_stored_program && ROW_DISCARDING_KEYWORDS.into_iter().any(has);
     JobOrigin {
         user: s.client.user.name.clone(),
         statement: (!needs_session).then(|| String::from_utf8_lossy(run.text).into_owned()),
         settings,
-        is_automatic: !needs_session && !discards_rows,
+        is_automatic: !needs_session && is_repeatable,
     }
 }
 
@@ -102,7 +96,7 @@ impl DdlExecutor<'_> {
             .cloned()
             .unwrap_or_default();
         // Each object of a DROP has its own job. The earlier ones may have been created again since.
-        if statement.starts_with("DROP ") {
+        if self.client.ddl.is_drop {
             origin.statement = origin.statement.map(|_| statement.to_string());
         }
         Arc::new(origin)
@@ -165,12 +159,16 @@ pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobEr
             return Err(JobError::Transient(why.to_string()));
         }
     } else if !force && !changed.is_empty() {
+        let id = job.id.0;
+        let complete = match job.origin.statement {
+            Some(_) => format!("with shardctl job resume {id}"),
+            None => "by running it again".to_string(),
+        };
         let names: Vec<_> = changed.iter().map(|s| catalog.shard_name(*s)).collect();
         return Err(JobError::Permanent(format!(
-            "the statement was or may have been applied on {}: complete it with shardctl job resume {id}, \
+            "the statement was or may have been applied on {}: complete it {complete}, \
              or leave the shards as they are with shardctl job cancel {id} --force",
             names.join(", "),
-            id = job.id.0,
         )));
     }
     // Rejected if anything has changed since the job was read, so that no late progress is overlooked.
@@ -178,4 +176,19 @@ pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobEr
     let meta = &executor.worker.shared.meta;
     let abandoned = meta.propose(abandon, Some(catalog.epoch)).await;
     abandoned.map(drop).map_err(|e| transient(e.into()))
+}
+
+/// Ends a job that the job runner has failed to resume for good, if no shard can have applied it.
+pub(crate) async fn abandon_if_unapplied(s: &Session, lease: JobLease) {
+    let shared = &s.worker.shared;
+    let catalog = shared.catalog();
+    if catalog
+        .jobs
+        .get(&lease.id)
+        .is_some_and(|job| job.changed_shards(true).is_empty())
+    {
+        let abandon = Command::AbandonJob { job: lease.id }.as_job_owner(lease.id, lease.owner);
+        // If this fails, the job is paused instead.
+        let _ = shared.meta.propose(abandon, Some(catalog.epoch)).await;
+    }
 }

@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
 use super::trigger;
-use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::job::progress::{ActiveJob, is_transient};
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -16,6 +16,7 @@ use router::plan::ddl::check::check_routine;
 use router::table_references::{CommonPlacement, referenced_tables};
 use sql::ObjectName;
 use std::sync::Arc;
+use wire::reply::ErrPacket;
 
 /// Runs DDL for a stored program. It lives on its database's default shard and may use only tables there.
 pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
@@ -78,7 +79,11 @@ async fn define(
         let done = leased::run(s, default_shard, None, run).await;
         let mut executor = DdlExecutor::of(s);
         let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
-        executor.end_trigger_job(job, &tables, is_done).await;
+        let result = match &done {
+            Ok(done) => done.error.as_deref().map_or(Ok(()), |err| Err(Some(err))),
+            Err(error) => Err(server_error(error)),
+        };
+        executor.end_trigger_job(job, &tables, result).await;
         let done = done?;
         let already_existed =
             matches!(&done.conditions, Conditions::Known(notes) if existed(notes));
@@ -91,9 +96,8 @@ async fn define(
         return Ok(done);
     };
     let defined = executor.define(&manager, default_shard, name, run).await;
-    executor
-        .end_trigger_job(job, &tables, defined.is_ok())
-        .await;
+    let result = defined.as_ref().map(drop).map_err(server_error);
+    executor.end_trigger_job(job, &tables, result).await;
     let (ok, mut warnings) = defined?;
     let mut executor = DdlExecutor::of(s);
     if !existed(&warnings) {
@@ -131,13 +135,18 @@ impl DdlExecutor<'_> {
         &mut self,
         job: Option<ActiveJob>,
         tables: &[TableName],
-        is_done: bool,
+        result: Result<(), Option<&ErrPacket>>,
     ) {
         let Some(mut job) = job else { return };
         let ended = async {
-            // In a resumed job, the statement may have failed because an earlier attempt applied it.
-            if !is_done && !job.resumed {
-                return self.abandon_job(&job).await;
+            let keeps_job = job.resumed || self.client.ddl.background_job.is_some();
+            match result {
+                Ok(()) => {}
+                // An earlier attempt has created or dropped the trigger.
+                Err(Some(err)) if job.resumed && matches!(err.code, 1359 | 1360) => {}
+                // This says nothing about the earlier attempt.
+                Err(err) if keeps_job && err.is_none_or(is_transient) => return Ok(()),
+                Err(_) => return self.abandon_job(&job).await,
             }
             self.record_progress(&mut job, 0, ShardProgress::Done)
                 .await?;
@@ -153,6 +162,14 @@ impl DdlExecutor<'_> {
         if ended.await.is_err() {
             tracing::warn!(job = job.id.0, "cannot finish the DDL job of a trigger");
         }
+    }
+}
+
+/// Returns the shard's error, if the statement failed with one.
+fn server_error(error: &ExecError) -> Option<&ErrPacket> {
+    match error {
+        ExecError::Server(err) => Some(err),
+        ExecError::Error(_) | ExecError::Gone => None,
     }
 }
 

@@ -304,11 +304,9 @@ pub(crate) async fn acquire_all(
     let acquiring = async {
         for shard in shards {
             if flags.changes_nothing {
-                drop(
-                    branches
-                        .acquire_to_read(worker, client, *shard, variables)
-                        .await?,
-                )
+                branches
+                    .acquire_to_read(worker, client, *shard, variables)
+                    .await?;
             } else {
                 branches.acquire(worker, client, *shard, variables).await?;
             }

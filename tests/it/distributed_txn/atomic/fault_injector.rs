@@ -151,41 +151,41 @@ impl FaultInjector {
         let (mut up, mut down) = (vec![0; 65536], vec![0; 65536]);
         loop {
             tokio::select! {
-                            n = client.read(&mut up) => {
-                                // A partition also holds back the closing of a connection.
-                                relay.wait_for_heal().await;
-                                let n = n?;
-                                if n == 0 {
-                                    return Ok(());
-                                }
-                                let action = self.match_request(&up[..n]);
-                                if !relay.inject_before(action).await {
-                                    return Ok(());
-                                }
-                                server.write_all(&up[..n]).await?;
-                                if let Some(
-                                    after @ (FaultAction::LoseResponse
-                                    | FaultAction::KillAfter(_)
-                                    | FaultAction::KillServerAfter),
-                                ) = action {
-                                    if self.awaits_full_responses.load(Ordering::Relaxed) {
-            read_full_response(&mut server).await?
-            } else {
-            server.read(&mut down).await?;
-            }
-                                    relay.inject_after(after);
-                                    return Ok(());
-                                }
-                            }
-                            n = server.read(&mut down) => {
-                                relay.wait_for_heal().await;
-                                let n = n?;
-                                if n == 0 {
-                                    return Ok(());
-                                }
-                                client.write_all(&down[..n]).await?;
-                            }
+                n = client.read(&mut up) => {
+                    // A partition also holds back the closing of a connection.
+                    relay.wait_for_heal().await;
+                    let n = n?;
+                    if n == 0 {
+                        return Ok(());
+                    }
+                    let action = self.match_request(&up[..n]);
+                    if !relay.inject_before(action).await {
+                        return Ok(());
+                    }
+                    server.write_all(&up[..n]).await?;
+                    if let Some(
+                        after @ (FaultAction::LoseResponse
+                        | FaultAction::KillAfter(_)
+                        | FaultAction::KillServerAfter),
+                    ) = action {
+                        if self.awaits_full_responses.load(Ordering::Relaxed) {
+                            read_full_response(&mut server).await?;
+                        } else {
+                            let _discarded = server.read(&mut down).await?;
                         }
+                        relay.inject_after(after);
+                        return Ok(());
+                    }
+                }
+                n = server.read(&mut down) => {
+                    relay.wait_for_heal().await;
+                    let n = n?;
+                    if n == 0 {
+                        return Ok(());
+                    }
+                    client.write_all(&down[..n]).await?;
+                }
+            }
         }
     }
 }

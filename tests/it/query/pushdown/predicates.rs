@@ -80,7 +80,7 @@ async fn gather_with_a_partition_clause_is_refused() {
     let create = "CREATE TABLE p (id INT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)' \
                   PARTITION BY HASH (id) PARTITIONS 2";
     let view = "CREATE VIEW sums AS SELECT v, COUNT(*) AS n FROM p PARTITION (p0) GROUP BY v";
-    run(&mut c, &[create, view]).await;
+    run(&mut c, &[create]).await;
     for sql in [
         "SELECT 1 FROM p PARTITION (p0) a JOIN p b ON b.id = a.v",
         "DELETE FROM p PARTITION (p0) ORDER BY id LIMIT 1",
@@ -91,7 +91,7 @@ async fn gather_with_a_partition_clause_is_refused() {
         "LOAD DATA LOCAL INFILE 'rows' INTO TABLE p PARTITION (p0)",
         "CREATE TABLE made SELECT * FROM p PARTITION (p0)",
         "CREATE TABLE made PARTITION BY HASH (id) PARTITIONS 2 SELECT * FROM p",
-        "SELECT * FROM sums",
+        view,
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(

@@ -21,7 +21,7 @@ use sql::Lexed;
 
 /// Rewrites the request for the temporary tables so that it numbers the rows in update order.
 pub(super) fn request(s: &Session, request: &Request, run: Run<'_>) -> Result<Request, ExecError> {
-    let unparsable = || Refusal::syntax("UPDATE without a recognizable SET clause");
+    let unparsable = || Refusal::syntax("the UPDATE has no recognizable SET clause");
     let text = match request {
         Request::Query(text) => text,
         Request::Execute(e) => &e.text,
