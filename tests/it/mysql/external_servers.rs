@@ -235,12 +235,9 @@ impl Fixture {
                 "{town}"
             );
         }
-        assert_eq!(
-            error_of(&mut self.proxy, "INSERT INTO entry VALUES (99999)")
-                .await
-                .0,
-            1452
-        );
+        // MySQL 8.0 returns the generic 1216 to an account that lacks some privilege on the parent table.
+        let (code, text) = error_of(&mut self.proxy, "INSERT INTO entry VALUES (99999)").await;
+        assert!(matches!(code, 1452 | 1216), "{code}: {text}");
         assert_eq!(
             error_of(&mut self.external, "DELETE FROM account").await.0,
             1146
