@@ -46,6 +46,8 @@ pub struct Shared {
     pub incarnation: jobs::IncarnationSource,
     /// The shard directory, updated when a shard is added or changes its address.
     pub directory: Arc<ShardDirectory>,
+    /// The observed state of the shards' replicas.
+    pub topology: Arc<ha::Topology>,
     /// The users who may log in.
     pub users: Users,
     /// TLS configuration for client connections.

@@ -3,6 +3,7 @@
 pub(crate) mod batching;
 pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
+pub(crate) mod failover_buffer;
 pub(crate) mod lock_waits;
 mod pipeline_selection;
 mod pipelines;
@@ -59,6 +60,7 @@ pub(crate) struct Worker {
     /// The version of the shard directory (accounts and addresses) that the pools were created for.
     pools_version: Cell<u64>,
     pipelines: Pipelines,
+    failover: failover_buffer::FailoverBuffer,
     pub readers: ReadersByDatabase,
     pub user_shares: user_quotas::UserShares,
     /// Controls the thread's scheduling policy.
@@ -119,6 +121,7 @@ impl Worker {
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
+            failover: Default::default(),
             readers: ReadersByDatabase::default(),
             user_shares: user_quotas::UserShares::new(shared.pool.connections_per_user_percent),
             batching: batching::Batching::new(
@@ -150,6 +153,7 @@ impl Worker {
             shared,
         });
         worker.shared.worker_reached(index, worker.epoch());
+        worker.failover.follow(&catalog);
         worker.refresh_modes();
         worker
     }
@@ -181,6 +185,7 @@ impl Worker {
     pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
         if catalog.epoch > self.catalog.borrow().epoch {
             self.drop_moved_instances(&catalog);
+            self.failover.follow(&catalog);
             self.readers.forget_dropped(&catalog);
             let traffic = TrafficRules::new(&catalog, &self.shared.traffic);
             *self.traffic.borrow_mut() = traffic;
@@ -262,7 +267,7 @@ impl Worker {
         if let Some(known) = self.pads.borrow().get(collation) {
             return Ok(known.clone());
         }
-        let pool = self.pool(shard)?;
+        let pool = self.ready_pool(shard).await?;
         let mut lease = pool.lease(Default::default(), &self.fresh, None).await?;
         let conn = lease.conn()?;
         conn.plan_session(&self.fresh, None);

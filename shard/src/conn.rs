@@ -130,6 +130,9 @@ impl ServerConn {
         conn.timeouts = login.timeouts;
         conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
+        if login.term.is_marked() {
+            conn.verify_term_marker().await?;
+        }
         let (host, port, version) = (&login.host, login.port, conn.version.clone());
         if conn.tracks_all_variables && tracked_variables::list_of(host, port, &version).is_none() {
             let list = conn

@@ -21,11 +21,10 @@ use control::{
 };
 use jobs::{JobHandler, JobRunner};
 use meta::Service;
-use meta_client::{BoxFuture, MetaError, MetaService, Registered, token};
+use meta_client::{BoxFuture, MetaError, Registered, token};
 use peers::port::reachable;
 use peers::{LocalPeer, OwnPort, Peers};
 use rebalance::job::handler::ReshardHandler;
-use shard::ShardDirectory;
 use stats::config::TracingConfig;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -235,9 +234,9 @@ async fn serve(
         config: config.proxy,
         pool: config.pool,
         transactions: config.transactions,
-        meta: meta.clone(),
+        meta,
         incarnation: service.incarnation_source(),
-        directory: directory.clone(),
+        directory,
         users: Users::new(&config.users)?,
         tls,
         peers,
@@ -246,7 +245,8 @@ async fn serve(
     })?;
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
-    let cluster = Arc::new(cluster(meta, directory, &proxy.shared, is_worker));
+    let logins = control::instance_logins(&config.shards, config.new_shards.as_ref());
+    let cluster = Arc::new(cluster(logins, &proxy.shared, is_worker));
     let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
@@ -262,7 +262,7 @@ async fn serve(
         accounts: config.shards,
         new_shards: config.new_shards,
     };
-    start_tasks(&proxy.shared, &cluster, is_worker);
+    start_tasks(&proxy.shared, &cluster, is_worker)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
@@ -314,15 +314,12 @@ impl ReshardStarter for SqlReshardStarter {
 }
 
 /// Builds the cluster handle that admin commands use.
-fn cluster(
-    meta: Arc<dyn MetaService>,
-    shards: Arc<ShardDirectory>,
-    proxy: &Arc<Shared>,
-    is_reshard_worker: bool,
-) -> Cluster {
+fn cluster(logins: ha::LoginSource, proxy: &Arc<Shared>, is_reshard_worker: bool) -> Cluster {
     Cluster {
-        meta,
-        shards,
+        meta: proxy.meta.clone(),
+        shards: proxy.directory.clone(),
+        topology: proxy.topology.clone(),
+        logins,
         proxies: Proxies(proxy.peers.clone()),
         proxy: Arc::new(LocalProxyHandle {
             proxy: proxy.clone(),
@@ -348,7 +345,7 @@ fn client_tls(
 }
 
 /// Starts the proxy's background tasks.
-fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) {
+fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
@@ -356,6 +353,15 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     start_recovery(proxy);
     start_job_runner(proxy, cluster, is_reshard_worker);
+    let monitor = ha::Monitor {
+        meta: proxy.meta.clone(),
+        peers: proxy.peers.clone(),
+        incarnation: proxy.incarnation.clone(),
+        logins: cluster.logins.clone(),
+        shards: proxy.directory.clone(),
+        topology: proxy.topology.clone(),
+    };
+    Ok(monitor.start()?)
 }
 
 /// Builds the settings for statistics, the slow log, tracing and the audit log.

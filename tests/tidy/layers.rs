@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 
 /// The top-level directories that hold crates, lowest layer first. `.` is the binary in `src/`.
-const LAYERS: [&str; 10] = [
+const LAYERS: [&str; 11] = [
     "protocol",
     "stats",
     "meta",
     "router",
     "shard",
     "txn",
+    "ha",
     "rebalance",
     "proxy",
     "admin",

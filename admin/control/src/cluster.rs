@@ -36,6 +36,10 @@ pub struct Cluster {
     pub meta: Arc<dyn MetaService>,
     /// The shards and this process's logins for them.
     pub shards: Arc<ShardDirectory>,
+    /// The observed state of the shards' replicas.
+    pub topology: Arc<ha::Topology>,
+    /// The management accounts for the shards' instances.
+    pub logins: ha::LoginSource,
     /// RPC client for all proxies.
     pub proxies: Proxies,
     /// The proxy in this process.

@@ -46,5 +46,5 @@ pub use controller::Controller;
 pub use gauges::ClusterGauges;
 pub use import::ImportHandler;
 pub use reshard::advice::advise;
-pub use shard_config::{CredentialsError, ShardConfig};
+pub use shard_config::{CredentialsError, ShardConfig, instance_logins};
 pub use statistics::KillError;

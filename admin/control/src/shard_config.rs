@@ -2,7 +2,9 @@
 
 use serde::Deserialize;
 use shard::{Login, Timeouts};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// `[[shards]]`: a shard's address and the proxy's account on it.
 #[derive(Clone, Default, Deserialize)]
@@ -71,6 +73,31 @@ fn read_password(text: &str, file: Option<&Path>) -> Result<String, CredentialsE
     let text = std::fs::read_to_string(path)
         .map_err(|e| CredentialsError::PasswordFile(path.into(), e))?;
     Ok(text.trim_end_matches(['\r', '\n']).to_string())
+}
+
+/// Returns the source of the management accounts for replication. `new_shards` is the account for shards that
+/// `accounts` does not list. Password files are read here, once.
+pub fn instance_logins(
+    accounts: &[ShardConfig],
+    new_shards: Option<&ShardConfig>,
+) -> ha::LoginSource {
+    let login = |config: &ShardConfig| {
+        let login = config.privileged_login(Timeouts::default());
+        login
+            .map_err(|e| e.to_string())
+            .map(|login| ha::InstanceLogin {
+                user: login.user.to_string(),
+                password: login.password.to_string(),
+                tls_ca: config.tls_ca.clone(),
+            })
+    };
+    let by_name: HashMap<_, _> = accounts
+        .iter()
+        .map(|a| (a.name.clone(), login(a)))
+        .collect();
+    let missing = || Err("this proxy has no account for the shard".to_string());
+    let default = new_shards.map_or_else(missing, login);
+    Arc::new(move |shard| by_name.get(shard).unwrap_or(&default).clone())
 }
 
 impl ShardConfig {

@@ -76,6 +76,7 @@ fn handle(
     let mut privileged = account.privileged_login(timeouts)?;
     let (name, (host, port)) = (&*shard.name, shard.primary().address());
     privileged.term = PrimaryTerm::new(shard.term);
+    privileged.term.set_marked(shard.replication.is_marked);
     (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
     let (login, manager) = if account.manager_user.is_empty() {
         (privileged, None)
@@ -141,9 +142,10 @@ pub async fn open(
             continue;
         }
         // The catalog's address overrides the configuration file's, because the shard may have moved.
-        let known = current.shard_named(&s.name).map(|k| k.primary().address());
-        let catalog = match known {
-            Some(at) if at == (&*s.host, s.port) => current,
+        let known = current.shard_named(&s.name);
+        let has_replicas = known.is_some_and(|k| !k.replicas().is_empty());
+        let catalog = match known.map(|k| k.primary().address()) {
+            Some(at) if has_replicas || at == (&*s.host, s.port) => current,
             Some((host, port)) if !just_started => {
                 tracing::warn!(
                     shard = s.name,
@@ -328,8 +330,16 @@ impl CatalogWatcher {
     fn end_past_terms(&self, catalog: &Catalog) {
         let handles = self.cluster.shards.all();
         for shard in catalog.shards.values().chain(catalog.joining.values()) {
-            if let Some(handle) = handles.get(&shard.name).filter(|h| !h.is_current(shard)) {
-                handle.end_term();
+            let Some(handle) = handles.get(&shard.name) else {
+                continue;
+            };
+            if handle.is_current(shard) {
+                handle.login.term.set_marked(shard.replication.is_marked);
+                continue;
+            }
+            handle.end_term();
+            // A replica that the cluster promotes has all accounts.
+            if !shard.is_managed() {
                 self.own.verify_again(&shard.name);
             }
         }
@@ -381,7 +391,9 @@ impl CatalogWatcher {
     async fn attach_shard(&self, s: &catalog::Shard) {
         let known = self.cluster.shards.all();
         let at = s.primary().address();
-        if known.get(&s.name).is_some_and(|h| h.is_current(s)) {
+        // A new primary refuses connections until its promotion is complete.
+        let is_promoting = s.replication.change.is_some() && known.contains_key(&s.name);
+        if is_promoting || known.get(&s.name).is_some_and(|h| h.is_current(s)) {
             return;
         }
         let Some(account) = self.account(&s.name) else {

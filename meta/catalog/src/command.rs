@@ -5,6 +5,7 @@ mod apply;
 use crate::definition::TableDefinition;
 use crate::job::{Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
+use crate::replication::{InstanceCommand, LeaderStep};
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
@@ -24,6 +25,35 @@ pub enum Command {
         host: String,
         /// Port of the primary.
         port: u16,
+    },
+    /// Changes the instances of a shard, at an operator's request.
+    Instance(InstanceCommand),
+    /// Keeps primaries, acknowledgements and reads away from a zone.
+    EvacuateZone {
+        /// Zone name.
+        zone: String,
+        /// False returns the zone to service.
+        evacuated: bool,
+    },
+    /// Changes the proxy that manages replication.
+    SetFailoverLeader {
+        /// The new leader's incarnation; 0 for none.
+        to: u64,
+        /// The expected current leader.
+        instead_of: u64,
+    },
+    /// Applies a step of the failover leader, unless the leader or the shard has changed.
+    AsFailoverLeader {
+        /// The leader's incarnation.
+        leader: u64,
+        /// Shard id.
+        shard: ShardId,
+        /// The shard's replication version that the step was decided on.
+        version: u64,
+        /// The step.
+        step: LeaderStep,
+        /// The audit record; empty for none.
+        why: String,
     },
     /// Adds an external server, or changes the address of the one with this name.
     PutExternalServer {
@@ -252,6 +282,18 @@ impl Command {
                 "set the address of external server \
                 {name} to {host}:{port}"
             ),
+            Command::Instance(command) => command.audit_text(),
+            Command::EvacuateZone { zone, evacuated } if *evacuated => {
+                format!("evacuated zone {zone}")
+            }
+            Command::EvacuateZone { zone, .. } => format!("returned zone {zone} to service"),
+            Command::SetFailoverLeader { to: 0, .. } => "the failover leader resigned".to_string(),
+            Command::SetFailoverLeader { to, .. } => {
+                format!("incarnation {to} is the failover leader")
+            }
+            Command::AsFailoverLeader { why, .. } => {
+                Some(why.clone()).filter(|why| !why.is_empty())?
+            }
             Command::RemoveExternalServer { name } => format!("removed external server {name}"),
             Command::DisableShard {
                 name,

@@ -12,7 +12,7 @@ use crate::silence::Silence;
 use crate::traffic::TrafficRule;
 use crate::user::User;
 use serde::Deserialize;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 #[derive(Deserialize)]
@@ -47,6 +47,12 @@ pub(crate) struct StoredCatalog {
     globals: BTreeMap<String, String>,
     #[serde(default)]
     lower_case_names: bool,
+    #[serde(default)]
+    settings: BTreeMap<String, String>,
+    #[serde(default)]
+    failover_leader: u64,
+    #[serde(default)]
+    evacuated_zones: BTreeSet<String>,
 }
 
 impl TryFrom<StoredCatalog> for Catalog {
@@ -74,6 +80,9 @@ impl TryFrom<StoredCatalog> for Catalog {
             cluster: s.cluster,
             globals: Arc::new(s.globals),
             lower_case_names: s.lower_case_names,
+            settings: s.settings,
+            failover_leader: s.failover_leader,
+            evacuated_zones: s.evacuated_zones,
         };
         // Share equal definitions, which are common when each tenant has its own database.
         let mut definitions: HashSet<Arc<TableDefinition>> = HashSet::new();

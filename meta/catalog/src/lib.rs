@@ -21,6 +21,7 @@ pub mod key;
 pub mod model;
 mod name_case;
 pub mod record;
+pub mod replication;
 pub mod reshard;
 pub mod settings;
 pub mod shard;
@@ -51,7 +52,7 @@ pub use model::{
 };
 pub use record::TableRecord;
 pub use reshard::{NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
-pub use shard::{Instance, InstanceId, Role, Shard};
+pub use shard::{Instance, InstanceId, InstanceState, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
 pub use text::TextRule;
 pub use user::{Privilege, PrivilegeSet, User, Verifiers};

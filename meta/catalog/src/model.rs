@@ -230,6 +230,14 @@ pub struct Catalog {
     /// then in lower case.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lower_case_names: bool,
+    /// Cluster settings that differ from their defaults; see [`Catalog::setting`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The incarnation of the proxy that manages replication; 0 if none does.
+    pub failover_leader: u64,
+    /// Zones that are out of service for primaries, acknowledgements and reads.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub evacuated_zones: BTreeSet<String>,
 }
 
 fn no_globals(globals: &Arc<BTreeMap<String, String>>) -> bool {

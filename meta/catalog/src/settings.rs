@@ -1,6 +1,6 @@
 //! Cluster-wide settings, with their defaults, valid ranges and descriptions.
 
-use crate::Rejected;
+use crate::{Catalog, Rejected};
 
 /// The type and valid values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub enum SettingKind {
         /// Largest value.
         max: u64,
     },
+    /// One of several words.
+    Choice(&'static [&'static str]),
 }
 
 /// The definition of a cluster setting.
@@ -42,8 +44,21 @@ const fn integer(
     }
 }
 
+const fn choice(
+    name: &'static str,
+    values: &'static [&'static str],
+    help: &'static str,
+) -> Setting {
+    Setting {
+        name,
+        kind: SettingKind::Choice(values),
+        default: values[0],
+        help,
+    }
+}
+
 /// All settings.
-pub const SETTINGS: [Setting; 2] = [
+pub const SETTINGS: &[Setting] = &[
     integer(
         "lease_ms",
         1_000,
@@ -59,6 +74,40 @@ pub const SETTINGS: [Setting; 2] = [
         "30000",
         "Time without a heartbeat after which a proxy's incarnation is fenced and must register again.",
     ),
+    integer(
+        "failover_after_ms",
+        1_000,
+        600_000,
+        "3000",
+        "Time without a response after which an instance counts as failed. A third of it suffices if the \
+         instance refuses connections.",
+    ),
+    integer(
+        "failover_interval_s",
+        0,
+        86_400,
+        "300",
+        "Minimum time between two automatic failovers of one shard, which prevents flapping.",
+    ),
+    integer(
+        "failover_buffer_ms",
+        0,
+        600_000,
+        "15000",
+        "How long statements wait for a shard's new primary, counted from the start of the outage.",
+    ),
+    integer(
+        "switchover_drain_ms",
+        100,
+        600_000,
+        "5000",
+        "How long a switchover waits for open transactions, and then for the new primary to catch up.",
+    ),
+    choice(
+        "without_replica",
+        &["continue", "wait"],
+        "What commits do when no replica can acknowledge them: continue unprotected, or wait for one.",
+    ),
 ];
 
 /// Looks up a setting by name.
@@ -69,20 +118,54 @@ pub fn find(name: &str) -> Option<&'static Setting> {
 impl Setting {
     /// Validates a value. The error states the valid range.
     pub fn check(&self, value: &str) -> Result<(), Rejected> {
-        let SettingKind::Integer { min, max } = self.kind;
-        let fits = |n: u64| (min..=max).contains(&n);
-        if value.parse().is_ok_and(fits) {
+        let (fits, article) = match self.kind {
+            SettingKind::Integer { min, max } => {
+                let fits = value.parse().is_ok_and(|n: u64| (min..=max).contains(&n));
+                (fits, "an integer from ")
+            }
+            SettingKind::Choice(values) => (values.contains(&value), ""),
+        };
+        if fits {
             return Ok(());
         }
-        Err(Rejected::Invalid(format!(
-            "{} must be an integer from {min} to {max}, not {value}",
-            self.name
-        )))
+        let (name, range) = (self.name, self.range());
+        let why = format!("{name} must be {article}{range}, not {value}");
+        Err(Rejected::Invalid(why))
     }
 
-    /// Returns the valid range as text.
+    /// Returns the valid values as text.
     pub fn range(&self) -> String {
-        let SettingKind::Integer { min, max } = self.kind;
-        format!("{min} to {max}")
+        match self.kind {
+            SettingKind::Integer { min, max } => format!("{min} to {max}"),
+            SettingKind::Choice(values) => values.join(" or "),
+        }
+    }
+}
+
+impl Catalog {
+    /// Returns the value of a setting or its default; `None` if there is no such setting.
+    pub fn setting(&self, name: &str) -> Option<&str> {
+        let own = self.settings.get(name).map(String::as_str);
+        own.or_else(|| find(name).map(|s| s.default))
+    }
+
+    /// Returns the value of an integer setting; 0 if there is no such setting.
+    pub fn integer_setting(&self, name: &str) -> u64 {
+        let value = self.setting(name).and_then(|value| value.parse().ok());
+        value.unwrap_or(0)
+    }
+
+    /// Changes a setting, in a new epoch. `None` restores the default.
+    pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Rejected> {
+        let setting = find(name).ok_or_else(|| Rejected::Missing(format!("the setting {name}")))?;
+        match value {
+            None => drop(self.settings.remove(name)),
+            Some(value) => {
+                setting.check(value)?;
+                self.settings.insert(name.to_string(), value.to_string());
+            }
+        }
+        self.epoch += 1;
+        Ok(())
     }
 }

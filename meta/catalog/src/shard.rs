@@ -1,7 +1,9 @@
 //! Shards and their server instances.
 
 use crate::Rejected;
+use crate::job::JobId;
 use crate::model::ShardId;
+use crate::replication::{FailoverMode, PrimaryChange, PrimaryChangeOutcome};
 use serde::{Deserialize, Serialize};
 
 /// Instance id. It is unique in the catalog and does not change with the instance's address.
@@ -18,11 +20,48 @@ pub enum Role {
     Replica,
 }
 
+/// Whether a replica takes part in its shard.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum InstanceState {
+    /// The primary, or a replica that replicates from it or should.
+    #[default]
+    Active,
+    /// A job copies the primary's data to the instance.
+    Provisioning {
+        /// Job id.
+        job: JobId,
+        /// The incarnation that runs the job; 0 if none does.
+        owner: u64,
+    },
+    /// The instance has transactions that the primary lacks. It is not used until it is rebuilt.
+    Quarantined {
+        /// The errant GTIDs.
+        errant: String,
+    },
+    /// The instance is removed as soon as no commit depends on it.
+    Leaving,
+}
+
+impl InstanceState {
+    /// Returns the name that users see.
+    pub fn name(&self) -> &'static str {
+        match self {
+            InstanceState::Active => "active",
+            InstanceState::Provisioning { .. } => "provisioning",
+            InstanceState::Quarantined { .. } => "quarantined",
+            InstanceState::Leaving => "leaving",
+        }
+    }
+}
+
 /// One server process of a shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instance {
     /// Instance id.
     pub id: InstanceId,
+    /// The name used in commands and messages, unique in the catalog: `s1-2`, for example.
+    pub name: String,
     /// Host name or IP address.
     pub host: String,
     /// TCP port.
@@ -32,6 +71,13 @@ pub struct Instance {
     /// The availability zone; empty if not specified.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub zone: String,
+    /// Whether the instance takes part in its shard.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub state: InstanceState,
+    /// True if the replica may acknowledge semi-synchronous commits. It is set before the replica does, and
+    /// cleared after it no longer can, so every acknowledged commit is on one of these replicas.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub acknowledges: bool,
 }
 
 /// A replica set that stores part of the data: a primary and its replicas.
@@ -46,14 +92,35 @@ pub struct Shard {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disabled: bool,
     /// How many times the primary has been replaced. Wraps around.
-    #[serde(default, skip_serializing_if = "is_first_term")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub term: u16,
+    /// The state of replication and failover.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replication: ReplicationState,
     /// The primary comes first; [`Shard::new`] and deserialization ensure this.
-    instances: Vec<Instance>,
+    pub(crate) instances: Vec<Instance>,
 }
 
-fn is_first_term(term: &u16) -> bool {
-    *term == 0
+/// The part of a shard that changes through [`crate::replication`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReplicationState {
+    /// Increases with every replication step.
+    pub version: u64,
+    /// Who replaces a failed primary.
+    pub failover: FailoverMode,
+    /// True if the primary carries a term marker, which every new connection verifies.
+    pub is_marked: bool,
+    /// The failover or switchover in progress.
+    pub change: Option<PrimaryChange>,
+    /// How the last failover or switchover ended.
+    pub last_outcome: Option<PrimaryChangeOutcome>,
+    /// When the last automatic failover that replaced the primary began, in Unix milliseconds.
+    pub last_failover_ms: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Shard {
@@ -61,16 +128,20 @@ impl Shard {
     pub fn new(id: ShardId, name: &str, primary: InstanceId, (host, port): (&str, u16)) -> Shard {
         let primary = Instance {
             id: primary,
+            name: format!("{name}-1"),
             host: host.to_string(),
             port,
             role: Role::Primary,
             zone: String::new(),
+            state: InstanceState::Active,
+            acknowledges: false,
         };
         Shard {
             id,
             name: name.to_string(),
             disabled: false,
             term: 0,
+            replication: ReplicationState::default(),
             instances: vec![primary],
         }
     }
@@ -83,6 +154,21 @@ impl Shard {
     /// Returns all instances, the primary first.
     pub fn instances(&self) -> &[Instance] {
         &self.instances
+    }
+
+    /// Returns all instances but the primary, whatever their state.
+    pub fn replicas(&self) -> &[Instance] {
+        &self.instances[1..]
+    }
+
+    /// Returns the replicas that may acknowledge commits.
+    pub fn acknowledgers(&self) -> impl Iterator<Item = &Instance> + Clone {
+        self.replicas().iter().filter(|r| r.acknowledges)
+    }
+
+    /// Looks up an instance by id.
+    pub fn instance(&self, id: InstanceId) -> Option<&Instance> {
+        self.instances.iter().find(|i| i.id == id)
     }
 
     /// Sets the primary's address. A new address starts a new term.
@@ -100,6 +186,11 @@ impl Instance {
     pub fn address(&self) -> (&str, u16) {
         (&self.host, self.port)
     }
+
+    /// Returns true unless the instance is being provisioned or removed, or is quarantined.
+    pub fn is_active(&self) -> bool {
+        self.state == InstanceState::Active
+    }
 }
 
 /// A deserialized shard whose instances have not been validated yet.
@@ -111,6 +202,8 @@ struct StoredShard {
     disabled: bool,
     #[serde(default)]
     term: u16,
+    #[serde(default)]
+    replication: ReplicationState,
     instances: Vec<Instance>,
 }
 
@@ -127,6 +220,7 @@ impl TryFrom<StoredShard> for Shard {
                 name: s.name,
                 disabled: s.disabled,
                 term: s.term,
+                replication: s.replication,
                 instances,
             }),
             n => Err(Rejected::Invalid(format!(
@@ -148,7 +242,9 @@ mod tests {
     #[test]
     fn there_is_exactly_one_primary_and_it_comes_first() {
         let instance = |id: u32, role: &str| {
-            format!(r#"{{"id":{id},"host":"h{id}","port":1,"role":"{role}","zone":"z"}}"#)
+            format!(
+                r#"{{"id":{id},"name":"i","host":"h{id}","port":1,"role":"{role}","zone":"z"}}"#
+            )
         };
         let shard = |list: &[String]| {
             let list = list.join(",");

@@ -9,7 +9,6 @@ use crate::job_history::JobHistory;
 use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
 use crate::reshard::ReshardProgress;
-use crate::settings;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -91,6 +90,8 @@ pub enum Change {
         /// True to keep the transaction's changes on the shards, false to undo them.
         keep: bool,
     },
+    /// Records a repair that the failover leader has made on a server. Affects only the audit log.
+    RecordRepair(String),
     /// Reports the progress of a resharding job, for display.
     ReportReshardProgress {
         /// Job id.
@@ -186,8 +187,6 @@ pub struct State {
     /// Proxy numbers released by a clean shutdown.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub released_numbers: BTreeSet<u16>,
-    /// Settings that differ from their defaults.
-    pub settings: BTreeMap<String, String>,
     /// The progress of running resharding jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, ReshardProgress>,
@@ -278,7 +277,7 @@ impl State {
                     self.sequences.insert(imported.id.0, *next);
                 }
             }
-            Change::ResolveTransaction { .. } => {}
+            Change::ResolveTransaction { .. } | Change::RecordRepair(_) => {}
             Change::ReportJobError { job, error } => self.job_history.record_error(*job, error),
             Change::ReportReshardProgress { job, progress } => {
                 let running = &self.catalog.reshards;
@@ -287,17 +286,7 @@ impl State {
                     self.reshards.insert(*job, progress.clone());
                 }
             }
-            Change::Set { name, value } => {
-                let setting = settings::find(name)
-                    .ok_or_else(|| Rejected::Missing(format!("the setting {name}")))?;
-                match value {
-                    None => drop(self.settings.remove(name)),
-                    Some(v) => {
-                        setting.check(v)?;
-                        self.settings.insert(name.clone(), v.clone());
-                    }
-                }
-            }
+            Change::Set { name, value } => self.catalog.set(name, value.as_deref())?,
         }
         Ok(ChangeResult::Done {
             epoch: self.catalog.epoch,
@@ -335,8 +324,7 @@ impl State {
 
     /// Returns the value of a setting or its default; `None` if there is no such setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
-        let own = self.settings.get(name).map(String::as_str);
-        own.or_else(|| settings::find(name).map(|s| s.default))
+        self.catalog.setting(name)
     }
 }
 
@@ -377,6 +365,7 @@ impl Change {
                 let how = if *keep { "kept" } else { "undone" };
                 format!("resolved transaction {transaction} manually: {how}")
             }
+            Change::RecordRepair(what) => what.clone(),
             Change::ReportReshardProgress { .. } | Change::ReportJobError { .. } => return None,
             Change::Set { name, value } => match value {
                 Some(v) => format!("set {name} = {v}"),

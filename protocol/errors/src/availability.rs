@@ -35,6 +35,11 @@ area! {
     Down { shard: String, why: String } = ER_CONNECT_TO_FOREIGN_DATA_SOURCE, Unavailable, Later:
         "shard {shard} is down: {why}";
 
+    /// The shard's primary failed or is being replaced, and no new one was ready within the cluster setting
+    /// `failover_buffer_ms`. The statement had no effect.
+    NoPrimary { shard: String } = ER_CONNECT_TO_FOREIGN_DATA_SOURCE, Unavailable, Later:
+        "shard {shard} has no primary that this proxy can use; see shardctl instance list, and retry";
+
     /// The shard was marked down while the statement was waiting for it. A statement outside a transaction
     /// may have taken effect, or may take effect when the shard recovers.
     WentDown { shard: String, why: String } = CR_SERVER_LOST, Unavailable, AfterCheck:

@@ -3,6 +3,7 @@
 use crate::session::cancellation::kill_abandoned;
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
+use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{ShardId, TableName};
 use shard::commands::status::{Scope, StatusVariables};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
@@ -103,6 +104,8 @@ pub(crate) struct Branch {
     counted_before: Option<Box<StatusVariables>>,
     /// The permit for this connection, if connections per user are limited.
     pub user_permit: Option<OwnedSemaphorePermit>,
+    /// Makes a switchover wait for the running statement or the open transaction.
+    pub primary_use: Option<EpochGuard>,
 }
 
 impl Drop for Branch {
@@ -131,6 +134,7 @@ impl Branch {
             is_new: true,
             counted_before: None,
             user_permit: None,
+            primary_use: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! A session's shard connections, at most one per shard, and the transaction that spans them.
 
+mod failover;
 mod statement_failure;
 
 use super::branch::{Branch, Pins};
@@ -58,6 +59,8 @@ pub(crate) struct Branches {
     pub write_set: WriteSet,
     /// A connection with the session's locks was lost. Others may hold them now, so the session must close.
     pub lost_locks: bool,
+    /// Makes a switchover of any shard wait for the running cross-shard statement.
+    pub cross_shard_use: Option<EpochGuard>,
 }
 
 impl Branches {
@@ -138,9 +141,15 @@ impl Branches {
         locked.map(|b| b.shard)
     }
 
-    /// Returns true if the session held named locks on a removed shard. Others may hold them by now.
+    /// Returns true if the session held named locks on a removed shard or a former primary. Others may hold them by now.
     pub(crate) fn has_lost_locks(&self, catalog: &Catalog) -> bool {
-        let is_gone = |b: &Branch| !catalog.shards.contains_key(&b.shard);
+        let term = |b: &Branch| b.lease.pool().login.term.number();
+        let is_gone = |b: &Branch| {
+            catalog
+                .shards
+                .get(&b.shard)
+                .is_none_or(|s| s.term != term(b))
+        };
         self.list.iter().any(|b| b.pins.named_locks && is_gone(b))
     }
 
@@ -187,7 +196,7 @@ impl Branches {
 
     /// Puts back a branch whose transaction has ended, if its connection is pinned.
     pub(crate) fn keep_if_pinned(&mut self, mut branch: Branch) {
-        branch.open = false;
+        (branch.open, branch.primary_use) = (false, None);
         branch.note_unknown_state();
         // An in-doubt branch belongs to recovery: the session's next COMMIT must not end it.
         let is_in_doubt = branch.conn().is_ok_and(|c| c.has_prepared_branch());
@@ -210,7 +219,13 @@ impl Branches {
         shard: ShardId,
         user_variables: bool,
     ) -> Result<&mut Branch, ExecError> {
+        let admitted = if worker.may_fail_over() {
+            Box::pin(self.admit(worker, client, shard)).await?
+        } else {
+            None
+        };
         let logged_tables = self.ensure_undo_log(worker, client, shard).await?;
+        drop(admitted);
         let is_relative = self.write_set.is_relative;
         let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
@@ -270,16 +285,16 @@ impl Branches {
             let database = VIRTUAL_DATABASE;
             return Err(NameError::VirtualDatabasePinned { database }.into());
         }
-        if self.get(shard).is_none() {
+        if worker.may_fail_over() {
+            Box::pin(self.connect_with_failover(worker, client, shard, wanted)).await?;
+        } else if self.get(shard).is_none() {
             let pool = worker.pool(shard)?;
             let started = Instant::now();
             let leased = self.lease((worker, client), (shard, &pool), wanted).await;
             self.waited += started.elapsed();
             match leased {
                 Ok(branch) => self.list.push(branch),
-                // No driver treats error 1040 as a rollback, so the transaction stays open.
-                Err(e) if e.is_exhaustion() => return Err(e.into()),
-                Err(e) => return Err(self.abort(e).await),
+                Err(e) => return Err(self.lease_failed(e).await),
             }
         }
         let settings = (&client.settings.all, wanted);
@@ -291,6 +306,15 @@ impl Branches {
         match planned {
             Ok(()) => self.held(shard),
             Err(e) => Err(self.abort(e).await),
+        }
+    }
+
+    async fn lease_failed(&mut self, error: ShardError) -> ExecError {
+        // No driver treats error 1040 as a rollback, so the transaction stays open.
+        if error.is_exhaustion() {
+            error.into()
+        } else {
+            self.abort(error).await
         }
     }
 
@@ -375,6 +399,9 @@ impl Branches {
     pub(crate) fn release_idle(&mut self) {
         for branch in &mut self.list {
             branch.open |= branch.lease.in_transaction();
+            branch
+                .primary_use
+                .take_if(|_| !branch.open && !branch.pins.locked_tables);
             // An aborted statement left no state that the session relies on, and its prefix is not a change.
             if !branch.lease.is_dirty() {
                 branch.note_unknown_state();

@@ -27,7 +27,7 @@ pub(crate) async fn run(
     database: Option<&str>,
     run: Run<'_>,
 ) -> ExecResult {
-    let pool = s.worker.pool(shard)?;
+    let pool = s.worker.ready_pool(shard).await?;
     let class = if may_see_body(s, database, run)? {
         ConnClass {
             account: AccountId::OWN,

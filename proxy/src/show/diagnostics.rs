@@ -42,7 +42,7 @@ pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
     let Some(read) = s.client.last.diagnostics.saved_read.take() else {
         return Ok(());
     };
-    let pool = s.worker.pool(read.shard)?;
+    let pool = s.worker.ready_pool(read.shard).await?;
     // Use the query's own settings; the session's may have changed since.
     let (settings, database) = (&read.settings, read.database.as_ref());
     let class = s.client.class;

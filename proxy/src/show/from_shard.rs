@@ -16,7 +16,7 @@ pub(crate) async fn run(s: &mut Session, what: &str, shard: &str, run: Run<'_>) 
         let shard = shard.to_string();
         return Err(ClientError::from(NameError::UnknownShard { shard, shards }).into());
     };
-    let pool = s.worker.pool(id)?;
+    let pool = s.worker.ready_pool(id).await?;
     let fresh = s.worker.fresh.clone();
     let mut lease = pool.lease(Default::default(), &fresh, None).await?;
     let conn = lease.conn()?;

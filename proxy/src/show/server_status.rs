@@ -104,7 +104,7 @@ async fn query_shard(
     shard: ShardId,
     like: Option<&str>,
 ) -> Result<StatusVariables, ExecError> {
-    let pool = s.worker.pool(shard)?;
+    let pool = s.worker.ready_pool(shard).await?;
     let settings = &s.client.settings.plain;
     let mut lease = pool.lease(s.client.class, settings, None).await?;
     let conn = lease.conn()?;

@@ -164,7 +164,7 @@ async fn explain_on_shard(
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
 ) -> Result<ShardPlan, ExecError> {
-    let pool = s.worker.pool(shard)?;
+    let pool = s.worker.ready_pool(shard).await?;
     let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
     let mut lease = pool.lease(s.client.class, settings, database).await?;
     let login = lease.login();

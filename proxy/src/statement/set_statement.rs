@@ -91,7 +91,7 @@ async fn evaluate_assignments(
         only: "session variables",
     })?;
     s.branches.release_idle();
-    let pool = s.worker.pool(any_shard(s, run.catalog))?;
+    let pool = s.worker.ready_pool(any_shard(s, run.catalog)).await?;
     let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
     let query = async {
         let mut lease = pool.lease(s.client.class, all, database).await?;

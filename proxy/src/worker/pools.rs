@@ -1,5 +1,6 @@
 //! A worker's connection pools, created on demand for each instance. Currently only primaries have pools.
 
+use super::failover_buffer::Progress;
 use super::{InstancePool, Worker};
 use catalog::{Catalog, InstanceId, ShardId};
 use errors::AvailabilityError;
@@ -68,9 +69,10 @@ impl Worker {
         Ok(pool)
     }
 
-    /// Returns true if the shard's primary passed its last health check.
+    /// Returns true if the shard's primary passed its last health check and is not being replaced.
     pub(crate) fn is_up(&self, shard: ShardId) -> bool {
         self.pool(shard).is_ok_and(|pool| pool.is_up())
+            && !self.is_buffering(shard, Progress::Starting)
     }
 
     /// Returns the instance that executes a shard's statements.
@@ -79,19 +81,17 @@ impl Worker {
         Some(catalog.shards.get(&shard)?.primary().id)
     }
 
-    /// Drops the pools of instances that were removed or changed their address. Existing leases last until
+    /// Drops the pools of instances that were removed or whose term has ended. Existing leases last until
     /// their statement or transaction ends.
     pub(super) fn drop_moved_instances(&self, new: &Catalog) {
         let catalog = self.catalog();
-        let instances = |c: &'_ Catalog| {
-            let all = c.shards.values().flat_map(|s| s.instances());
-            all.cloned().collect::<Vec<_>>()
-        };
-        let stay = instances(new);
-        for old in instances(&catalog) {
-            let same = |i: &catalog::Instance| i.id == old.id && i.address() == old.address();
-            if !stay.iter().any(same) {
-                self.drop_pool(old.id);
+        for old in catalog.shards.values() {
+            let now = new.shards.get(&old.id).filter(|now| now.term == old.term);
+            for instance in old.instances() {
+                let same = now.and_then(|now| now.instance(instance.id));
+                if same.is_none_or(|same| same.address() != instance.address()) {
+                    self.drop_pool(instance.id);
+                }
             }
         }
     }

@@ -3,6 +3,7 @@
 use crate::conn::ServerConn;
 use crate::conn::ServerResponse;
 use crate::error::ShardError;
+use crate::term::TermMarker;
 use errors::AvailabilityError;
 use sql::Flavor;
 use sql::ident::quote_string;
@@ -40,6 +41,22 @@ impl ServerConn {
             self.shard.to_string(),
             "its server is read-only".to_string(),
         );
+        Err(AvailabilityError::Unreachable { shard, why }.into())
+    }
+
+    /// Fails unless the server is the primary of this connection's term, and has not restarted during it.
+    pub(crate) async fn verify_term_marker(&mut self) -> Result<(), ShardError> {
+        let sql = "SHOW GLOBAL VARIABLES \
+            WHERE Variable_name IN ('rpl_semi_sync_master_timeout', 'rpl_semi_sync_source_timeout')";
+        let rows = self.run_internal(sql).await?.text_rows();
+        let rows = rows.map_err(|e| self.broken(e))?;
+        let timeout_ms = rows.first().and_then(|row| row.get(1)?.parse().ok());
+        let marker = TermMarker::from_timeout_ms(timeout_ms.unwrap_or(0));
+        if marker == TermMarker::Primary(self.term.number()) {
+            return Ok(());
+        }
+        let shard = self.shard.to_string();
+        let why = "its primary has restarted or is being replaced".to_string();
         Err(AvailabilityError::Unreachable { shard, why }.into())
     }
 

@@ -131,10 +131,22 @@ impl ServerConn {
             Ok(_) => Ok(false),
             Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
                 let decided = self.decision(gid).await?;
+                if self.term.is_marked() {
+                    self.wait_for_replica().await?;
+                }
                 decided.ok_or_else(|| self.broken("a commit decision record disappeared"))
             }
             Err(e) => Err(e),
         }
+    }
+
+    /// Returns once a replica has all that this connection has read. KILL makes a commit visible that no
+    /// replica has acknowledged, and a failover would lose it.
+    async fn wait_for_replica(&mut self) -> Result<(), ShardError> {
+        // No transaction has this id, and the record is purged like any other.
+        let sql = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
+            VALUES (CONCAT(X'00000000000000', LEFT(UNHEX(SHA2(UUID(), 256)), 9)), 'aborted', SYSDATE())";
+        self.run_internal(sql).await.map(drop)
     }
 
     /// Reads the recorded decision on a transaction: true if committed, `None` if there is none.

@@ -21,6 +21,18 @@ impl Catalog {
     fn change(&mut self, command: &Command) -> Result<(), Rejected> {
         match command {
             Command::PutShard { name, host, port } => self.put_shard(name, host, *port)?,
+            Command::Instance(command) => self.change_instances(command)?,
+            Command::EvacuateZone { zone, evacuated } => self.evacuate_zone(zone, *evacuated)?,
+            Command::SetFailoverLeader { to, instead_of } => {
+                self.set_failover_leader(*to, *instead_of)?
+            }
+            Command::AsFailoverLeader {
+                leader,
+                shard,
+                version,
+                step,
+                ..
+            } => self.apply_leader_step(*leader, (*shard, *version), step)?,
             Command::PutExternalServer { name, host, port } => {
                 self.put_external_server(name, host, *port)?
             }
@@ -175,8 +187,7 @@ impl Catalog {
     fn put_shard(&mut self, name: &str, host: &str, port: u16) -> Result<(), Rejected> {
         let mut known = self.shards.values_mut().chain(self.joining.values_mut());
         if let Some(known) = known.find(|s| s.name == name) {
-            known.move_primary(host, port);
-            return Ok(());
+            return known.repoint(host, port);
         }
         self.check_new_shard()?;
         if self.external_server_named(name).is_some() {
@@ -195,17 +206,24 @@ impl Catalog {
     /// Builds a shard or external server with unused ids. The ids of removed shards are not reused, because
     /// they still appear in transaction ids.
     pub(crate) fn with_new_ids(&self, name: &str, address: (&str, u16)) -> Shard {
+        let last = self.all_servers().map(|s| s.id.0).max();
+        let id = ShardId(last.map_or(1, |last| last + 1));
+        Shard::new(id, name, self.next_instance_id(), address)
+    }
+
+    pub(crate) fn next_instance_id(&self) -> InstanceId {
+        let instances = self.all_servers().flat_map(Shard::instances);
+        InstanceId(instances.map(|i| i.id.0).max().map_or(1, |last| last + 1))
+    }
+
+    fn all_servers(&self) -> impl Iterator<Item = &Shard> {
         let lists = [
             &self.shards,
             &self.joining,
             &self.external_servers,
             &self.removed_shards,
         ];
-        let all = || lists.into_iter().flat_map(|list| list.values());
-        let id = ShardId(all().map(|s| s.id.0).max().map_or(1, |last| last + 1));
-        let instances = all().flat_map(Shard::instances);
-        let primary = InstanceId(instances.map(|i| i.id.0).max().map_or(1, |last| last + 1));
-        Shard::new(id, name, primary, address)
+        lists.into_iter().flat_map(|list| list.values())
     }
 
     fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {

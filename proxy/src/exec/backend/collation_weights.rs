@@ -55,7 +55,7 @@ async fn fetch_weights(
     collation: &str,
     texts: &[Box<[u8]>],
 ) -> Result<Vec<CanonicalForm>, ExecError> {
-    let pool = worker.pool(shard)?;
+    let pool = worker.ready_pool(shard).await?;
     let mut lease = pool.lease(Default::default(), &worker.fresh, None).await?;
     let conn = lease.conn()?;
     conn.plan_session(&worker.fresh, None);

@@ -99,7 +99,9 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     }
     admit(s, run)?;
     let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
+    let is_nested = s.branches.cross_shard_use.is_some();
     let mut done = execute(s, run).await;
+    s.branches.cross_shard_use.take_if(|_| !is_nested);
     s.branches.write_set = outer;
     if let Ok(outcome) = &mut done
         && run.plan.flags.changes_rows

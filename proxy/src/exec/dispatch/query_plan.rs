@@ -9,6 +9,7 @@ use crate::exec::system::table_sizes;
 use crate::exec::transaction::procedure_check;
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
+use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
 use router::plan::select::merge::ResolveRoute;
 use router::{Operator, QueryPlan};
@@ -42,7 +43,14 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         };
         return Box::pin(run_query_plan(s, f, all)).await;
     }
-    let shard = match routed? {
+    let routed = routed?;
+    if s.worker.may_fail_over()
+        && !matches!(routed, Operator::One(_) | Operator::Any)
+        && s.branches.cross_shard_use.is_none()
+    {
+        Box::pin(s.branches.admit_cross_shard(&s.worker, &s.client)).await;
+    }
+    let shard = match routed {
         Operator::One(shard) if f.tables.is_empty() => {
             shard_without_tables(s, run.catalog, f, shard)
         }
@@ -68,10 +76,13 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         let text = (run.text, &run.lexed.tokens[..]);
         Box::pin(procedure_check::check(s, shard, text)).await?;
     }
-    if let Some(pipe) = pipelined::pipeline(s, shard, f, run)
-        && let Some(outcome) = pipelined::run(s, &pipe, shard, run).await?
+    if !s.worker.is_buffering(shard, Progress::Starting)
+        && let Some(pipe) = pipelined::pipeline(s, shard, f, run)
     {
-        return Ok(outcome);
+        let _using = s.worker.use_primary(Some(shard), &s.client.info);
+        if let Some(outcome) = pipelined::run(s, &pipe, shard, run).await? {
+            return Ok(outcome);
+        }
     }
     Box::pin(leased::run(s, shard, f.pin, run)).await
 }

@@ -104,7 +104,12 @@ pub(crate) async fn own_lease(s: &Session, shard: ShardId) -> Result<Lease, Exec
         ..s.client.class
     };
     let settings = Rc::default();
-    let mut lease = s.worker.pool(shard)?.lease(class, &settings, None).await?;
+    let mut lease = s
+        .worker
+        .ready_pool(shard)
+        .await?
+        .lease(class, &settings, None)
+        .await?;
     lease.conn()?.plan_session(&settings, None);
     Ok(lease)
 }

@@ -91,7 +91,7 @@ async fn evaluate_hints(
     }
     s.branches.release_idle();
     let shard = any_shard(s, run.catalog);
-    let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
+    let (pool, fresh) = (s.worker.ready_pool(shard).await?, &s.worker.fresh);
     let evaluating = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;
         let conn = lease.conn()?;

@@ -75,7 +75,7 @@ async fn run_on_shard<T>(
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ExecError> {
-    let (pool, fresh) = (s.worker.pool(shard)?, &s.worker.fresh);
+    let (pool, fresh) = (s.worker.ready_pool(shard).await?, &s.worker.fresh);
     let querying = async {
         let mut lease = pool.lease(s.client.class, fresh, None).await?;
         let conn = lease.conn()?;

@@ -1,0 +1,169 @@
+//! The failover state machine of one shard. No I/O.
+//!
+//! Its durable state is in the catalog and in the servers' term markers. From those it derives the next
+//! step; the little that it remembers only saves repeating work.
+
+mod acknowledgers;
+mod action;
+mod primary_change;
+mod repair;
+
+pub use action::{NextStep, ServerAction};
+
+use crate::diagnosis::{PrimaryDiagnosis, diagnose_primary, failover_obstacle};
+use crate::observation::ReplicaSet;
+use catalog::InstanceId;
+use catalog::replication::{LeaderStep, PrimaryChangePhase};
+use shard::TermMarker;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The pause before an action is repeated; it doubles up to the maximum.
+const RETRY_MIN: Duration = Duration::from_millis(200);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// An action on an instance.
+pub type Task = (InstanceId, ServerAction);
+
+/// What the failover leader remembers about one shard. A new leader starts with the default.
+#[derive(Debug, Default)]
+pub struct FailoverMachine {
+    term: u16,
+    /// Replicas that cannot connect to the primary, because their account was dropped in this term.
+    disconnected: BTreeSet<InstanceId>,
+    /// The epoch and phase of the change in progress, and when this leader first saw that phase.
+    phase: Option<((u64, PrimaryChangePhase), Duration)>,
+    /// The actions that have succeeded or failed during that phase.
+    attempts: BTreeMap<Task, bool>,
+    /// For each recent action: when it was last run, and the pause before it runs again.
+    retries: BTreeMap<Task, (Duration, Duration)>,
+}
+
+impl FailoverMachine {
+    /// Returns the next step for the replica set.
+    pub fn next(&mut self, set: &ReplicaSet<'_>) -> NextStep {
+        let (shard, now) = (set.shard, set.now());
+        if self.term != shard.term {
+            *self = Self::default();
+            self.term = shard.term;
+        }
+        let change = shard.replication.change;
+        let phase = change.map(|c| (c.epoch, c.phase));
+        if phase != self.phase.map(|(phase, _)| phase) {
+            self.phase = phase.map(|phase| (phase, now));
+            self.attempts.clear();
+            self.retries.clear();
+        }
+        let step = match change {
+            Some(change) => self.change_primary(set, change),
+            None if shard.is_managed() => self.maintain(set),
+            None => NextStep::Idle,
+        };
+        self.retries.retain(|_, (at, pause)| now < *at + *pause * 4);
+        match step {
+            NextStep::Run(tasks) => self.without_paused(tasks, now),
+            step => step,
+        }
+    }
+
+    /// Records that an action was run at time `now`.
+    pub fn record(&mut self, task: Task, succeeded: bool, now: Duration) {
+        let pause = self.retries.get(&task).map(|(_, pause)| *pause * 2);
+        let pause = pause.unwrap_or(RETRY_MIN).min(RETRY_MAX);
+        self.retries.insert(task, (now, pause));
+        self.attempts.insert(task, succeeded);
+        match task {
+            (_, ServerAction::Disconnect(replica)) if succeeded => {
+                drop(self.disconnected.insert(replica))
+            }
+            (replica, ServerAction::Attach { .. }) => drop(self.disconnected.remove(&replica)),
+            _ => {}
+        }
+    }
+
+    /// Returns true if the action has not been run recently, so that it deserves an audit record.
+    pub fn is_first_attempt(&self, task: Task) -> bool {
+        !self.retries.contains_key(&task)
+    }
+
+    fn without_paused(&self, mut tasks: Vec<Task>, now: Duration) -> NextStep {
+        let is_paused = |task: &Task| {
+            self.retries
+                .get(task)
+                .is_some_and(|(at, pause)| now < *at + *pause)
+        };
+        // The actions on one instance depend on each other.
+        let paused: Vec<_> = tasks.iter().filter(|t| is_paused(t)).map(|t| t.0).collect();
+        tasks.retain(|(instance, _)| !paused.contains(instance));
+        if tasks.is_empty() {
+            NextStep::Wait
+        } else {
+            NextStep::Run(tasks)
+        }
+    }
+
+    /// The next step while no failover or switchover is in progress.
+    fn maintain(&self, set: &ReplicaSet<'_>) -> NextStep {
+        let (shard, primary) = (set.shard, set.shard.primary());
+        let state = match diagnose_primary(set) {
+            PrimaryDiagnosis::Suspect => return NextStep::Wait,
+            PrimaryDiagnosis::Dead => "is down",
+            PrimaryDiagnosis::Restarted => "has restarted",
+            PrimaryDiagnosis::Working | PrimaryDiagnosis::Demoted => {
+                return self.maintain_working(set);
+            }
+        };
+        if failover_obstacle(set).is_some() {
+            return NextStep::Idle;
+        }
+        let why = format!(
+            "started a failover of shard {}: {} {state}",
+            shard.name, primary.name
+        );
+        NextStep::Record(LeaderStep::BeginFailover(set.now_ms), why)
+    }
+
+    fn maintain_working(&self, set: &ReplicaSet<'_>) -> NextStep {
+        let shard = set.shard;
+        let Some(primary) = set.primary() else {
+            return NextStep::Wait;
+        };
+        if primary.marker != TermMarker::Primary(shard.term) || !primary.is_writable {
+            return self.activate(set);
+        }
+        if !shard.replication.is_marked {
+            return NextStep::Record(LeaderStep::Marked, String::new());
+        }
+        let wanted = acknowledgers::wanted(set);
+        let record = self.next_membership(set);
+        if let Some((step, why)) = record.or_else(|| self.next_acknowledgers(set, &wanted)) {
+            return NextStep::Record(step, why);
+        }
+        // Repairs come last, because they may clear a marker.
+        let mut tasks = self.acknowledgement_tasks(set, &wanted);
+        tasks.extend(self.repairs(set, &wanted));
+        if !tasks.is_empty() {
+            return NextStep::Run(tasks);
+        }
+        let is_settled = |r: &catalog::Instance| {
+            r.acknowledges == wanted.contains(&r.id) && (!r.acknowledges || set.is_confirmed(r))
+        };
+        if shard.replicas().iter().all(is_settled) && set.earlier(shard.primary()).is_some() {
+            NextStep::Idle
+        } else {
+            NextStep::Wait
+        }
+    }
+
+    /// Makes the catalog's primary accept writes.
+    fn activate(&self, set: &ReplicaSet<'_>) -> NextStep {
+        let shard = set.shard;
+        let waits = set.policy.waits_for_replica && shard.replication.is_marked;
+        let requires_ack = waits || shard.acknowledgers().next().is_some();
+        let activate = ServerAction::Activate {
+            term: shard.term,
+            requires_ack,
+        };
+        NextStep::Run(vec![(shard.primary().id, activate)])
+    }
+}

@@ -1,0 +1,144 @@
+//! Maintains the set of replicas that acknowledge commits, under a working primary.
+//!
+//! The invariant: if the set is not empty and all its members are confirmed, every acknowledged commit is on
+//! one of them. So a replica joins the set before it acknowledges, is confirmed once it has caught up with no
+//! outsider acknowledging, and leaves after it was silenced and another member has caught up.
+
+use super::{FailoverMachine, ServerAction, Task};
+use crate::observation::{ReplicaSet, ServerStatus};
+use catalog::replication::LeaderStep;
+use catalog::{Instance, InstanceId, InstanceState};
+use shard::TermMarker;
+use std::collections::BTreeSet;
+
+type Members = BTreeSet<InstanceId>;
+
+fn current(set: &ReplicaSet<'_>) -> Members {
+    set.shard.acknowledgers().map(|r| r.id).collect()
+}
+
+/// Returns the replicas that should acknowledge commits.
+pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
+    let (shard, primary) = (set.shard, set.shard.primary());
+    let is_usable = |r: &&Instance| {
+        let replicates = set.status(r).is_some_and(|s| s.replicates_from(primary));
+        let can_join = replicates && set.is_attached(r) && set.has_caught_up(r);
+        r.is_active()
+            && if r.acknowledges {
+                !set.has_failed(r)
+            } else {
+                can_join
+            }
+    };
+    let usable: Vec<_> = shard.replicas().iter().filter(is_usable).collect();
+    // Protection is given up only when commits really stall: this proxy may be the one that is cut off.
+    if usable.is_empty() && (set.policy.waits_for_replica || !set.is_starved()) {
+        let remaining = shard.acknowledgers().filter(|r| r.is_active());
+        return remaining.map(|r| r.id).collect();
+    }
+    set.select_acknowledgers(primary, &usable)
+}
+
+/// Returns true if the primary should wait for acknowledgements, and may be told so now.
+fn should_require_ack(set: &ReplicaSet<'_>, primary: &ServerStatus) -> bool {
+    let shard = set.shard;
+    if primary.requires_ack {
+        let has_replica = shard
+            .replicas()
+            .iter()
+            .any(|r| r.state != InstanceState::Leaving);
+        return !current(set).is_empty() || (set.policy.waits_for_replica && has_replica);
+    }
+    // Commits may have gone unacknowledged, so earlier confirmations must be withdrawn first.
+    let is_acknowledging = |r: &Instance| set.status(r).is_some_and(|s| s.is_acknowledging);
+    shard.acknowledgers().any(is_acknowledging)
+        && !shard.acknowledgers().any(|r| set.is_confirmed(r))
+}
+
+impl FailoverMachine {
+    /// Returns true if the replica has been unable to acknowledge since before the previous probes.
+    fn is_silenced(&self, set: &ReplicaSet<'_>, replica: &Instance) -> bool {
+        let is_muted = |status: Option<&ServerStatus>| status.is_some_and(|s| !s.may_acknowledge);
+        self.disconnected.contains(&replica.id)
+            || (is_muted(set.earlier(replica)) && is_muted(set.status(replica)))
+    }
+
+    /// Returns the next change to the set in the catalog, with its audit record.
+    pub(super) fn next_acknowledgers(
+        &self,
+        set: &ReplicaSet<'_>,
+        wanted: &Members,
+    ) -> Option<(LeaderStep, String)> {
+        let (shard, before) = (set.shard, current(set));
+        let mut staying = shard.acknowledgers().filter(|r| wanted.contains(&r.id));
+        let is_covered = staying.any(|r| set.is_confirmed(r) && set.has_caught_up(r));
+        let is_member = |r: &&Instance| match (r.acknowledges, wanted.contains(&r.id)) {
+            (true, true) => true,
+            (true, false) => !(wanted.is_empty() || (is_covered && self.is_silenced(set, r))),
+            (false, is_wanted) => is_wanted && !set.is_confirmed(r),
+        };
+        let members: Vec<_> = shard.replicas().iter().filter(is_member).collect();
+        let after: Members = members.iter().map(|r| r.id).collect();
+        if after == before {
+            return None;
+        }
+        let names = Vec::from_iter(members.iter().map(|r| r.name.as_str())).join(", ");
+        let is_local = |r: &&Instance| r.zone == shard.primary().zone;
+        let has_zones = !shard.replicas().iter().all(|r| is_local(&r));
+        let policy = if members.is_empty() {
+            "unprotected: no replica acknowledges its commits".to_string()
+        } else if has_zones && members.iter().all(is_local) {
+            format!("degraded: only {names} in the primary's zone acknowledges its commits")
+        } else {
+            format!("protected: its commits are acknowledged by {names}")
+        };
+        let why = format!("shard {} is {policy}", shard.name);
+        Some((LeaderStep::SetAcknowledgers(after), why))
+    }
+
+    /// Returns the actions that silence outsiders, turn semi-sync on or off, and confirm members.
+    pub(super) fn acknowledgement_tasks(
+        &self,
+        set: &ReplicaSet<'_>,
+        wanted: &Members,
+    ) -> Vec<Task> {
+        let (shard, primary_id) = (set.shard, set.shard.primary().id);
+        let Some(primary) = set.primary() else {
+            return Vec::new();
+        };
+        let mut tasks = Vec::new();
+        if should_require_ack(set, primary) != primary.requires_ack {
+            tasks.push((primary_id, ServerAction::RequireAck(!primary.requires_ack)));
+        }
+        for replica in shard.replicas().iter().filter(|r| !wanted.contains(&r.id)) {
+            let is_gone = set.status(replica).is_none() && set.has_failed(replica);
+            // A stalled commit can hold the locks that dropping an account needs.
+            if is_gone && !self.disconnected.contains(&replica.id) && !set.is_starved() {
+                tasks.push((primary_id, ServerAction::Disconnect(replica.id)));
+            }
+        }
+        let earlier = set.earlier(shard.primary());
+        let mut outsiders = shard.replicas().iter().filter(|r| !r.acknowledges);
+        let is_exclusive =
+            outsiders.all(|r| self.is_silenced(set, r)) && !set.has_unknown_acknowledger();
+        let can_confirm =
+            is_exclusive && primary.requires_ack && earlier.is_some_and(|p| p.requires_ack);
+        // The count is briefly too high while a replica reconnects.
+        let is_lasting = earlier.is_some_and(|p| p.ack_clients == primary.ack_clients);
+        let is_void = !primary.requires_ack || (set.has_unknown_acknowledger() && is_lasting);
+        for (replica, status) in set.reachable_replicas() {
+            let is_ready = status.is_acknowledging && status.replicates_from(shard.primary());
+            let is_ready = is_ready && set.is_attached(replica) && set.has_caught_up(replica);
+            let is_confirmed = set.is_confirmed(replica);
+            if is_confirmed && (is_void || !replica.acknowledges) {
+                tasks.push((replica.id, ServerAction::Mark(TermMarker::None)));
+            } else if !is_confirmed && replica.acknowledges && can_confirm && is_ready {
+                tasks.push((
+                    replica.id,
+                    ServerAction::Mark(TermMarker::Replica(shard.term)),
+                ));
+            }
+        }
+        tasks
+    }
+}

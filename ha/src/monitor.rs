@@ -1,0 +1,83 @@
+//! The driver: one task for each shard with replicas probes its instances and, on the failover leader, runs
+//! the steps of the state machine.
+
+mod drain;
+mod leadership;
+mod link;
+mod shard_monitor;
+
+use crate::server::LoginSource;
+use crate::topology::Topology;
+use catalog::ShardId;
+use meta_client::MetaService;
+use peers::Peers;
+use shard::ShardDirectory;
+use shard_monitor::ShardMonitor;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::task::JoinHandle;
+
+/// The user under which the failover leader's changes appear in the audit log.
+const AUDIT_USER: &str = "failover leader";
+
+/// The replication monitor of one process.
+pub struct Monitor {
+    /// The metadata service.
+    pub meta: Arc<dyn MetaService>,
+    /// The other proxies, whose sessions a switchover waits for.
+    pub peers: Peers,
+    /// The identity under which this process may become the failover leader.
+    pub incarnation: jobs::IncarnationSource,
+    /// The management accounts.
+    pub logins: LoginSource,
+    /// This process's handles of the primaries.
+    pub shards: Arc<ShardDirectory>,
+    /// Where the results are published.
+    pub topology: Arc<Topology>,
+}
+
+impl Monitor {
+    /// Starts the monitor on a thread of its own, so that no other work delays a failover.
+    pub fn start(self) -> std::io::Result<()> {
+        let this = Arc::new(self);
+        let thread = std::thread::Builder::new().name("ha".to_string());
+        let run = move || {
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            match builder.enable_all().build_local(Default::default()) {
+                Ok(runtime) => runtime.block_on(this.follow_catalog()),
+                Err(error) => tracing::error!(%error, "cannot start the replication monitor"),
+            }
+        };
+        thread.spawn(run).map(drop)
+    }
+
+    async fn follow_catalog(self: Arc<Self>) {
+        let (mut updates, mut tasks) = (
+            self.meta.watch(),
+            BTreeMap::<ShardId, JoinHandle<()>>::new(),
+        );
+        loop {
+            let catalog = updates.borrow_and_update().clone();
+            let has_replicas = |id: &ShardId| {
+                catalog
+                    .shards
+                    .get(id)
+                    .is_some_and(|s| !s.replicas().is_empty())
+            };
+            for (id, task) in tasks.iter().filter(|(id, _)| !has_replicas(id)) {
+                task.abort();
+                self.topology.publish(*id, None);
+            }
+            tasks.retain(|id, _| has_replicas(id));
+            for id in catalog.shard_ids().into_iter().filter(has_replicas) {
+                let monitor = self.clone();
+                let run = async move || ShardMonitor::new(monitor.clone(), id).run().await;
+                let start = || supervisor::spawn_local("replication_monitor", run);
+                tasks.entry(id).or_insert_with(start);
+            }
+            if updates.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The connection to one instance. An instance that is known to be down never delays a round of probes.
+
+use crate::observation::Probe;
+use crate::server::{InstanceConn, InstanceError, InstanceLogin};
+use catalog::Instance;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+/// Timeout for a probe of a connected server.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Timeout for connecting and a first probe.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state of the connection to an instance.
+pub(super) struct Link {
+    address: (String, u16),
+    /// The connection, if the last probe succeeded.
+    pub server: Option<InstanceConn>,
+    /// The leader for whom the connection holds the server's leader lock; 0 if it does not.
+    pub locked_for: u64,
+    connecting: Option<JoinHandle<Result<InstanceConn, InstanceError>>>,
+    /// The last failure, if the instance has not responded since.
+    failure: Option<Probe>,
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.connecting.iter().for_each(JoinHandle::abort);
+    }
+}
+
+/// Awaits a request to an instance for at most `limit`.
+pub(super) async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = Result<T, InstanceError>>,
+) -> Result<T, InstanceError> {
+    timeout(limit, request)
+        .await
+        .unwrap_or(Err(InstanceError::Timeout))
+}
+
+impl Link {
+    pub(super) fn new(instance: &Instance) -> Self {
+        Self {
+            address: (instance.host.clone(), instance.port),
+            server: None,
+            locked_for: 0,
+            connecting: None,
+            failure: None,
+        }
+    }
+
+    pub(super) fn leads_to(&self, instance: &Instance) -> bool {
+        instance.address() == (&self.address.0, self.address.1)
+    }
+
+    /// Closes the connection, which may have a request in flight, and with it releases the leader lock.
+    pub(super) fn close(&mut self) {
+        (self.server, self.locked_for) = (None, 0);
+    }
+
+    /// Probes the instance, reconnecting if necessary.
+    pub(super) async fn probe(&mut self, login: &InstanceLogin) -> Probe {
+        let mut status = self.status().await;
+        // A demotion kills all sessions, so a closed connection alone is no failure.
+        if status
+            .as_ref()
+            .is_none_or(|s| matches!(s, Err(InstanceError::Driver(_))))
+        {
+            status = match self.reconnect(login).await {
+                Some(Ok(())) => self.status().await,
+                Some(Err(error)) => Some(Err(error)),
+                None => None,
+            };
+        }
+        let failed = |error: InstanceError| Err((error.failure(), error.to_string()));
+        let probe = match status {
+            Some(status) => status.or_else(failed),
+            None => self
+                .failure
+                .take()
+                .unwrap_or_else(|| failed(InstanceError::Timeout)),
+        };
+        self.failure = probe.is_err().then(|| probe.clone());
+        probe
+    }
+
+    async fn status(&mut self) -> Option<Result<crate::observation::ServerStatus, InstanceError>> {
+        let status = within(PROBE_TIMEOUT, self.server.as_mut()?.status()).await;
+        if status.is_err() {
+            self.close();
+        }
+        Some(status)
+    }
+
+    /// Connects in the background. Returns `None` while that is still going on.
+    async fn reconnect(&mut self, login: &InstanceLogin) -> Option<Result<(), InstanceError>> {
+        let task = self.connecting.get_or_insert_with(|| {
+            let (login, (host, port)) = (login.clone(), self.address.clone());
+            tokio::task::spawn_local(within(CONNECT_TIMEOUT, async move {
+                let mut server = InstanceConn::connect(&login, (&host, port)).await?;
+                server.status().await.map(|_| server)
+            }))
+        });
+        let wait = if self.failure.is_some() {
+            Duration::ZERO
+        } else {
+            PROBE_TIMEOUT
+        };
+        let connected = timeout(wait, task).await.ok()?;
+        self.connecting = None;
+        Some(connected.ok()?.map(|server| self.server = Some(server)))
+    }
+}

@@ -1,0 +1,322 @@
+//! What probes have found out about the instances of one shard, and the facts that follow. No I/O.
+
+use catalog::{Catalog, Instance, InstanceId, Shard};
+use shard::{GtidSet, TermMarker};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// ER_ACCESS_DENIED_ERROR.
+const ACCESS_DENIED: u32 = 1045;
+
+/// The cluster settings that govern failover.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailoverPolicy {
+    /// `failover_after_ms`.
+    pub failed_after: Duration,
+    /// `failover_interval_s`.
+    pub interval: Duration,
+    /// `switchover_drain_ms`.
+    pub drain: Duration,
+    /// True if `without_replica` is `wait`.
+    pub waits_for_replica: bool,
+    /// See [`Catalog::evacuated_zones`].
+    pub evacuated_zones: BTreeSet<String>,
+}
+
+impl FailoverPolicy {
+    /// Reads the policy from the catalog.
+    pub fn of(catalog: &Catalog) -> Self {
+        Self {
+            failed_after: Duration::from_millis(catalog.integer_setting("failover_after_ms")),
+            interval: Duration::from_secs(catalog.integer_setting("failover_interval_s")),
+            drain: Duration::from_millis(catalog.integer_setting("switchover_drain_ms")),
+            waits_for_replica: catalog.setting("without_replica") == Some("wait"),
+            evacuated_zones: catalog.evacuated_zones.clone(),
+        }
+    }
+
+    /// Seconds of silence after which a replica reports that it has lost its primary.
+    pub fn net_timeout_s(&self) -> u64 {
+        self.failed_after.as_secs().max(2)
+    }
+}
+
+/// The state of a replica's receiver (I/O) thread.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ReceiverState {
+    /// Connected, and hears from the source.
+    Running,
+    /// Trying to reach the source.
+    Connecting,
+    /// Not running: it receives and acknowledges nothing.
+    #[default]
+    Stopped,
+}
+
+/// A server's replication from its source.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SourceStatus {
+    /// Host of the source.
+    pub host: String,
+    /// Port of the source.
+    pub port: u16,
+    /// The replication account.
+    pub user: String,
+    /// The state of the receiver thread.
+    pub receiver: ReceiverState,
+    /// The receiver's last error code; 0 if none.
+    pub receiver_errno: u32,
+    /// True if the applier (SQL) thread runs.
+    pub is_applying: bool,
+    /// The last error of either thread; empty if none.
+    pub error: String,
+}
+
+/// The result of a successful probe.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServerStatus {
+    /// `server_uuid`; empty on MariaDB.
+    pub uuid: String,
+    /// The term marker.
+    pub marker: TermMarker,
+    /// True if `read_only` is off.
+    pub is_writable: bool,
+    /// True if `read_only` is on, and on MySQL also `super_read_only`.
+    pub is_protected: bool,
+    /// True if commits wait for an acknowledgement, at the lossless wait point.
+    pub requires_ack: bool,
+    /// Number of connected replicas that acknowledge.
+    pub ack_clients: u64,
+    /// Number of commits that wait for an acknowledgement.
+    pub waiting_commits: u64,
+    /// Number of commits acknowledged so far.
+    pub acknowledged_commits: u64,
+    /// True if the server acknowledges what it receives, or would after reconnecting.
+    pub may_acknowledge: bool,
+    /// True if the server is connected to its source and acknowledges.
+    pub is_acknowledging: bool,
+    /// `replica_net_timeout`.
+    pub net_timeout_s: u64,
+    /// The transactions that the server has applied.
+    pub executed: GtidSet,
+    /// Those, and the transactions in its relay log.
+    pub received: GtidSet,
+    /// `None` if the server has no source.
+    pub source: Option<SourceStatus>,
+}
+
+/// How a probe failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProbeFailure {
+    /// Nothing listens on the port.
+    Refused,
+    /// No response: the server is frozen, cut off or overloaded.
+    Silent,
+    /// The server is alive, and returned an error.
+    Rejected,
+}
+
+/// The result of probing one instance; a failure has a message.
+pub type Probe = Result<ServerStatus, (ProbeFailure, String)>;
+
+/// Returns the account with which an instance replicates. It exists only on the primary.
+pub fn replication_user(instance: InstanceId) -> String {
+    format!("shardwright_repl_{}", instance.0)
+}
+
+/// The latest two rounds of probes of one shard.
+#[derive(Debug, Default)]
+pub struct Observations {
+    /// Time of the latest round, from any origin.
+    now: Duration,
+    latest: BTreeMap<InstanceId, Probe>,
+    previous: BTreeMap<InstanceId, Probe>,
+    /// True if something was changed after the latest round.
+    is_outdated: bool,
+    /// Since when each instance has been unreachable or, for a replica, not replicating.
+    unhealthy_since: BTreeMap<InstanceId, Duration>,
+}
+
+impl Observations {
+    /// Records a round of probes that began at `now`.
+    pub fn record(&mut self, shard: &Shard, probes: BTreeMap<InstanceId, Probe>, now: Duration) {
+        self.previous = std::mem::replace(&mut self.latest, probes);
+        if std::mem::take(&mut self.is_outdated) {
+            self.previous.clear();
+        }
+        self.now = now;
+        let is_unhealthy = |i: &&Instance| match self.latest.get(&i.id) {
+            Some(Ok(status)) => {
+                i.id != shard.primary().id && !status.replicates_from(shard.primary())
+            }
+            _ => true,
+        };
+        let unhealthy = shard.instances().iter().filter(is_unhealthy);
+        let since = |i: &Instance| (i.id, *self.unhealthy_since.get(&i.id).unwrap_or(&now));
+        self.unhealthy_since = unhealthy.map(since).collect();
+    }
+
+    /// Notes a change, so that the next round is not compared with one from before it.
+    pub fn invalidate(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Restarts the failure timers, when the instances get new roles.
+    pub fn restart_timers(&mut self) {
+        self.unhealthy_since.clear();
+    }
+}
+
+impl ServerStatus {
+    /// Returns the replication status if the server's source is `primary`.
+    pub fn source_if(&self, primary: &Instance) -> Option<&SourceStatus> {
+        let source = self.source.as_ref();
+        source.filter(|s| (&*s.host, s.port) == primary.address())
+    }
+
+    /// Returns true if the server receives and applies the transactions of `primary`.
+    pub fn replicates_from(&self, primary: &Instance) -> bool {
+        let source = self.source_if(primary);
+        source.is_some_and(|s| s.receiver == ReceiverState::Running && s.is_applying)
+    }
+
+    /// Returns the state of the receiver thread.
+    pub fn receiver(&self) -> ReceiverState {
+        self.source.as_ref().map(|s| s.receiver).unwrap_or_default()
+    }
+
+    /// Returns true if the server has, or can still apply, all that it has received. MariaDB discards the
+    /// relay log when replication starts with both threads stopped.
+    pub fn can_apply_received(&self) -> bool {
+        self.source.as_ref().is_some_and(|s| s.is_applying)
+            || self.executed.contains(&self.received)
+    }
+}
+
+/// A shard, as the catalog describes it and as the probes found it.
+#[derive(Clone, Copy)]
+pub struct ReplicaSet<'a> {
+    /// The shard in the catalog.
+    pub shard: &'a Shard,
+    /// The cluster's settings.
+    pub policy: &'a FailoverPolicy,
+    /// The probes.
+    pub seen: &'a Observations,
+    /// The current time in Unix milliseconds.
+    pub now_ms: u64,
+}
+
+impl<'a> ReplicaSet<'a> {
+    /// Returns the time of the latest probes.
+    pub fn now(&self) -> Duration {
+        self.seen.now
+    }
+
+    /// Returns the status of an instance that responded to the latest probe.
+    pub fn status(&self, instance: &Instance) -> Option<&'a ServerStatus> {
+        self.seen.latest.get(&instance.id)?.as_ref().ok()
+    }
+
+    /// Returns a status that was read before all the latest probes, and after the last change.
+    pub fn earlier(&self, instance: &Instance) -> Option<&'a ServerStatus> {
+        self.seen.previous.get(&instance.id)?.as_ref().ok()
+    }
+
+    /// Returns why the latest probe of an instance failed.
+    pub fn failure(&self, instance: &Instance) -> Option<&'a (ProbeFailure, String)> {
+        self.seen.latest.get(&instance.id)?.as_ref().err()
+    }
+
+    /// Returns the primary's status.
+    pub fn primary(&self) -> Option<&'a ServerStatus> {
+        self.status(self.shard.primary())
+    }
+
+    /// Returns the replicas that responded.
+    pub fn reachable_replicas(
+        &self,
+    ) -> impl Iterator<Item = (&'a Instance, &'a ServerStatus)> + Clone {
+        let replicas = self.shard.replicas().iter();
+        replicas.filter_map(|r| Some((r, self.status(r)?)))
+    }
+
+    /// Returns true if an instance has been unhealthy for long enough to give up on it.
+    pub fn has_failed(&self, instance: &Instance) -> bool {
+        let limit = match self.failure(instance) {
+            Some((ProbeFailure::Refused, _)) => self.policy.failed_after / 3,
+            _ => self.policy.failed_after,
+        };
+        let since = self.seen.unhealthy_since.get(&instance.id);
+        since.is_some_and(|since| self.now().saturating_sub(*since) >= limit)
+    }
+
+    /// Returns true if the replica is configured to replicate from the primary with its own account.
+    pub fn is_attached(&self, replica: &Instance) -> bool {
+        let status = self.status(replica);
+        let source = status.and_then(|s| s.source_if(self.shard.primary()));
+        source.is_some_and(|s| {
+            s.user == replication_user(replica.id) && s.receiver_errno != ACCESS_DENIED
+        })
+    }
+
+    /// Returns true if the replica has received all that the primary had at the previous probe.
+    pub fn has_caught_up(&self, replica: &Instance) -> bool {
+        let both = self.status(replica).zip(self.earlier(self.shard.primary()));
+        both.is_some_and(|(replica, primary)| replica.received.contains(&primary.executed))
+    }
+
+    /// Returns true if the replica is known to hold every commit that it has acknowledged in this term.
+    pub fn is_confirmed(&self, replica: &Instance) -> bool {
+        let status = self.status(replica);
+        status.is_some_and(|s| s.marker == TermMarker::Replica(self.shard.term))
+    }
+
+    /// Returns true if the primary needs acknowledgements and gets none.
+    pub fn is_starved(&self) -> bool {
+        let Some(now) = self.primary().filter(|p| p.requires_ack) else {
+            return false;
+        };
+        let is_stuck = |before: &ServerStatus| {
+            before.waiting_commits > 0 && before.acknowledged_commits == now.acknowledged_commits
+        };
+        now.ack_clients == 0 || self.earlier(self.shard.primary()).is_some_and(is_stuck)
+    }
+
+    /// Returns true if more replicas acknowledge commits than the instances account for.
+    pub fn has_unknown_acknowledger(&self) -> bool {
+        let may =
+            |r: &&Instance| r.acknowledges || self.status(r).is_some_and(|s| s.may_acknowledge);
+        let known = self.shard.replicas().iter().filter(may).count() as u64;
+        let exceeds = |p: &ServerStatus| p.requires_ack && p.ack_clients > known;
+        self.primary().is_some_and(exceeds)
+    }
+
+    /// Returns the transactions of a replica that the primary lacks; `None` if that cannot be told yet.
+    pub fn errant(&self, replica: &Instance) -> Option<GtidSet> {
+        let (primary, status) = (self.primary()?, self.earlier(replica)?);
+        let errant = status.executed.minus(&primary.executed);
+        // MySQL sends a transaction before it counts it as executed.
+        Some(match status.source_if(self.shard.primary()) {
+            Some(_) => errant.without_server(&primary.uuid),
+            None => errant,
+        })
+    }
+
+    /// Returns true if the instance is in an evacuated zone.
+    pub fn is_evacuated(&self, instance: &Instance) -> bool {
+        self.policy.evacuated_zones.contains(&instance.zone)
+    }
+
+    /// Selects the replicas that should acknowledge the commits of `primary`. Semi-sync takes the first
+    /// acknowledgement, so a replica in the primary's zone may give it only if no other can.
+    pub fn select_acknowledgers(
+        &self,
+        primary: &Instance,
+        usable: &[&Instance],
+    ) -> BTreeSet<InstanceId> {
+        let rank = |r: &Instance| (self.is_evacuated(r), r.zone == primary.zone);
+        let best = usable.iter().map(|r| rank(r)).min();
+        let chosen = usable.iter().filter(|r| Some(rank(r)) == best);
+        chosen.map(|r| r.id).collect()
+    }
+}

@@ -1,0 +1,212 @@
+//! The management connection to one instance, in the dialects of MariaDB and MySQL.
+
+mod actions;
+mod status;
+
+pub(crate) use actions::ReplicationLogin;
+
+use crate::observation::ProbeFailure;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder, Row, SslOpts};
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// ER_NO_SUCH_THREAD.
+const NO_SUCH_THREAD: u16 = 1094;
+/// ER_SERVER_SHUTDOWN.
+const SHUTTING_DOWN: u16 = 1053;
+
+/// The management account of a shard. All its instances have the same one.
+#[derive(Clone, Default)]
+pub struct InstanceLogin {
+    /// User name.
+    pub user: String,
+    /// Password.
+    pub password: String,
+    /// PEM file with the CA certificate. If set, TLS is required, for replication too.
+    pub tls_ca: Option<PathBuf>,
+}
+
+/// Returns the management account of the shard with this name, or why there is none.
+pub type LoginSource = Arc<dyn Fn(&str) -> Result<InstanceLogin, String> + Send + Sync>;
+
+/// A failed request to an instance.
+#[derive(Debug, thiserror::Error)]
+pub enum InstanceError {
+    /// The connection failed, or the server returned an error.
+    #[error("{}", describe(.0))]
+    Driver(#[from] mysql_async::Error),
+    /// The server did not respond in time.
+    #[error("no response")]
+    Timeout,
+    /// The server's response or state does not allow the request.
+    #[error("{0}")]
+    Unexpected(String),
+}
+
+fn describe(error: &mysql_async::Error) -> String {
+    match error {
+        mysql_async::Error::Server(e) => format!("{} ({})", e.message, e.code),
+        mysql_async::Error::Io(mysql_async::IoError::Io(e)) => e.to_string(),
+        other => other.to_string(),
+    }
+}
+
+impl InstanceError {
+    /// Returns the server's error code, if it sent one.
+    pub fn code(&self) -> Option<u16> {
+        match self {
+            Self::Driver(mysql_async::Error::Server(e)) => Some(e.code),
+            _ => None,
+        }
+    }
+
+    /// Returns what the error says about the server.
+    pub(crate) fn failure(&self) -> ProbeFailure {
+        match self {
+            Self::Driver(mysql_async::Error::Io(mysql_async::IoError::Io(e)))
+                if e.kind() == std::io::ErrorKind::ConnectionRefused =>
+            {
+                ProbeFailure::Refused
+            }
+            Self::Unexpected(_) => ProbeFailure::Rejected,
+            _ if self.code().is_some_and(|code| code != SHUTTING_DOWN) => ProbeFailure::Rejected,
+            _ => ProbeFailure::Silent,
+        }
+    }
+}
+
+/// A row or a list of variables, by name.
+pub type NamedValues = HashMap<String, String>;
+
+/// A connection of the management account to one instance. Its methods have no timeouts.
+pub struct InstanceConn {
+    /// The driver's connection.
+    pub conn: Conn,
+    /// True for MariaDB.
+    pub mariadb: bool,
+    with_tls: bool,
+    /// True if MySQL has loaded the semi-sync plugins whose variables say `source` and `replica`.
+    has_new_plugins: bool,
+}
+
+impl InstanceConn {
+    /// Connects and logs in.
+    pub async fn connect(
+        login: &InstanceLogin,
+        (host, port): (&str, u16),
+    ) -> Result<Self, InstanceError> {
+        let tls = login.tls_ca.clone().map(|ca| {
+            let options = SslOpts::default().with_root_certs(vec![ca.into()]);
+            options.with_disable_built_in_roots(true)
+        });
+        let options = OptsBuilder::default()
+            .ip_or_hostname(host)
+            .tcp_port(port)
+            .user(Some(&login.user))
+            .pass(Some(&login.password))
+            .prefer_socket(false)
+            .ssl_opts(tls);
+        let mut conn = Conn::new(options).await?;
+        let version: Option<String> = conn.query_first("SELECT VERSION()").await?;
+        let mut server = Self {
+            conn,
+            mariadb: version.is_some_and(|v| v.contains("MariaDB")),
+            with_tls: login.tls_ca.is_some(),
+            has_new_plugins: false,
+        };
+        server
+            .run("SET SESSION lock_wait_timeout = 2, autocommit = 1, sql_mode = ''")
+            .await?;
+        let plugins = "SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync_source_enabled'";
+        server.has_new_plugins = !server.rows(plugins).await?.is_empty();
+        Ok(server)
+    }
+
+    /// Runs a statement and discards its result.
+    pub async fn run(&mut self, sql: &str) -> Result<(), InstanceError> {
+        Ok(self.conn.query_drop(sql).await?)
+    }
+
+    /// Runs a query and returns its rows, with NULL as the empty string. Column names are in lower case, with
+    /// `source` and `replica` for MariaDB's older words.
+    pub async fn rows(&mut self, sql: &str) -> Result<Vec<NamedValues>, InstanceError> {
+        let rows: Vec<Row> = self.conn.query(sql).await?;
+        let named = |row: &Row| {
+            let cell = |(n, column): (usize, &mysql_async::Column)| {
+                let bytes = row.get_opt::<Option<Vec<u8>>, _>(n).and_then(|v| v.ok()?);
+                let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+                (normalized(&column.name_str()), text)
+            };
+            row.columns_ref().iter().enumerate().map(cell).collect()
+        };
+        Ok(rows.iter().map(named).collect())
+    }
+
+    /// Runs SHOW VARIABLES or SHOW STATUS. Names are normalized like the columns of [`Self::rows`].
+    pub async fn variables(&mut self, sql: &str) -> Result<NamedValues, InstanceError> {
+        let rows: Vec<(String, Option<String>)> = self.conn.query(sql).await?;
+        let named = rows
+            .into_iter()
+            .map(|(name, value)| (normalized(&name), value.unwrap_or_default()));
+        Ok(named.collect())
+    }
+
+    /// Kills a connection, if it still exists.
+    pub async fn kill(&mut self, thread: u64) -> Result<(), InstanceError> {
+        match self.run(&format!("KILL CONNECTION {thread}")).await {
+            Err(error) if error.code() == Some(NO_SUCH_THREAD) => Ok(()),
+            other => other,
+        }
+    }
+
+    /// Kills the connection of any earlier failover leader, and takes its place. A leader acts only through
+    /// the connection that holds this lock, so a frozen one that resumes can change nothing.
+    pub(crate) async fn take_leader_lock(&mut self, cluster: &str) -> Result<(), InstanceError> {
+        // Clients can take named locks too, but cannot read the cluster's random name.
+        let name = sql::ident::quote_string(&format!("shardwright_ha_{cluster}"), false);
+        let name = format!("LEFT(SHA2({name}, 256), 60)");
+        let holder: Option<Option<u64>> = self
+            .conn
+            .query_first(format!("SELECT IS_USED_LOCK({name})"))
+            .await?;
+        if let Some(thread) = holder.flatten().filter(|t| *t != u64::from(self.conn.id())) {
+            self.kill(thread).await?;
+        }
+        let taken: Option<Option<u8>> = self
+            .conn
+            .query_first(format!("SELECT GET_LOCK({name}, 2)"))
+            .await?;
+        if taken.flatten() != Some(1) {
+            return Err(InstanceError::Unexpected(
+                "another proxy is still changing the server".into(),
+            ));
+        }
+        self.run("SET SESSION sql_log_bin = 0").await
+    }
+
+    /// Sets global variables, given with the words `source` and `replica`.
+    async fn set_globals(&mut self, assignments: &[&str]) -> Result<(), InstanceError> {
+        let translated = assignments.iter().map(|text| {
+            let has_old_words =
+                self.mariadb || (text.starts_with("rpl_semi") && !self.has_new_plugins);
+            if has_old_words {
+                format!(
+                    "GLOBAL {}",
+                    text.replace("source_", "master_")
+                        .replace("replica_", "slave_")
+                )
+            } else {
+                format!("GLOBAL {text}")
+            }
+        });
+        let sql = format!("SET {}", Vec::from_iter(translated).join(", "));
+        self.run(&sql).await
+    }
+}
+
+fn normalized(name: &str) -> String {
+    let name = name.to_ascii_lowercase();
+    name.replace("master", "source").replace("slave", "replica")
+}

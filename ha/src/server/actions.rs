@@ -1,0 +1,214 @@
+//! The statements behind each [`ServerAction`].
+
+use super::{InstanceConn, InstanceError};
+use crate::machine::ServerAction;
+use crate::observation::{FailoverPolicy, replication_user};
+use catalog::{Instance, InstanceId};
+use mysql_async::prelude::Queryable;
+use shard::TermMarker;
+use sql::ident::quote_string;
+
+/// Selects the client sessions in the process list.
+const CLIENTS: &str = "USER NOT IN ('system user', 'event_scheduler') \
+    AND COMMAND NOT IN ('Binlog Dump', 'Binlog Dump GTID', 'Daemon', 'Killed')";
+
+/// What a replica needs to connect to the primary.
+pub(crate) struct ReplicationLogin {
+    host: String,
+    port: u16,
+    user: String,
+    password: String,
+}
+
+impl InstanceConn {
+    /// Runs an action. `login` is required for [`ServerAction::Attach`].
+    pub(crate) async fn act(
+        &mut self,
+        action: ServerAction,
+        policy: &FailoverPolicy,
+        login: Option<&ReplicationLogin>,
+    ) -> Result<(), InstanceError> {
+        match action {
+            ServerAction::PrepareForPromotion => {
+                self.detach().await?;
+                if !self.mariadb {
+                    // It would refuse the replicas' accounts.
+                    self.set_globals(&["super_read_only = OFF"]).await?;
+                }
+                self.drop_replication_accounts("LIKE 'shardwright\\_repl\\_%'")
+                    .await
+            }
+            ServerAction::Activate { term, requires_ack } => {
+                self.require_ack(requires_ack).await?;
+                self.set_globals(&["read_only = OFF"]).await?;
+                self.mark(TermMarker::Primary(term)).await
+            }
+            ServerAction::Demote(marker) => {
+                self.mark(marker).await?;
+                self.kill_matching(CLIENTS).await?;
+                self.protect().await
+            }
+            ServerAction::Protect => self.protect().await,
+            ServerAction::RequireAck(on) => self.require_ack(on).await,
+            ServerAction::Disconnect(replica) => {
+                let user = replication_user(replica);
+                self.drop_replication_accounts(&format!("= '{user}'")).await
+            }
+            ServerAction::Attach { acknowledge } => {
+                let missing = || InstanceError::Unexpected("the primary gave it no account".into());
+                self.change_source(login.ok_or_else(missing)?).await?;
+                self.start_replication(acknowledge, policy).await
+            }
+            ServerAction::Detach => self.detach().await,
+            ServerAction::StartReplication { acknowledge } => {
+                self.stop_receiver().await?;
+                self.start_replication(acknowledge, policy).await
+            }
+            ServerAction::StopReceiver => self.stop_receiver().await,
+            ServerAction::Mute => {
+                self.stop_receiver().await?;
+                self.set_globals(&["rpl_semi_sync_replica_enabled = OFF"])
+                    .await
+            }
+            ServerAction::Mark(marker) => self.mark(marker).await,
+        }
+    }
+
+    /// On the primary: gives a replica an account with a new random password, which is stored nowhere else.
+    pub(crate) async fn admit(
+        &mut self,
+        primary: &Instance,
+        replica: InstanceId,
+    ) -> Result<ReplicationLogin, InstanceError> {
+        let mut random = [0; 14];
+        let filled = aws_lc_rs::rand::fill(&mut random);
+        filled.map_err(|_| InstanceError::Unexpected("the random generator failed".into()))?;
+        // At most 32 characters, of every class that a password policy may ask for.
+        let hex: String = random.iter().map(|b| format!("{b:02x}")).collect();
+        let (user, password) = (replication_user(replica), format!("Sw-7{hex}"));
+        let tls = if self.with_tls { "SSL" } else { "NONE" };
+        for verb in ["CREATE USER IF NOT EXISTS", "ALTER USER"] {
+            let sql = format!("{verb} '{user}'@'%' IDENTIFIED BY '{password}' REQUIRE {tls}");
+            self.run(&sql).await?;
+        }
+        self.run(&format!("GRANT REPLICATION SLAVE ON *.* TO '{user}'@'%'"))
+            .await?;
+        Ok(ReplicationLogin {
+            host: primary.host.clone(),
+            port: primary.port,
+            user,
+            password,
+        })
+    }
+
+    async fn mark(&mut self, marker: TermMarker) -> Result<(), InstanceError> {
+        let timeout = format!("rpl_semi_sync_source_timeout = {}", marker.timeout_ms());
+        self.set_globals(&[&timeout]).await
+    }
+
+    async fn require_ack(&mut self, on: bool) -> Result<(), InstanceError> {
+        if !on {
+            return self
+                .set_globals(&["rpl_semi_sync_source_enabled = OFF"])
+                .await;
+        }
+        self.set_globals(&[
+            "rpl_semi_sync_source_wait_point = AFTER_SYNC",
+            "rpl_semi_sync_source_wait_no_replica = ON",
+            "rpl_semi_sync_source_enabled = ON",
+        ])
+        .await
+    }
+
+    async fn protect(&mut self) -> Result<(), InstanceError> {
+        // `read_only` waits for commits that wait for an acknowledgement.
+        self.require_ack(false).await?;
+        let setting = if self.mariadb {
+            "read_only = ON"
+        } else {
+            "super_read_only = ON"
+        };
+        self.set_globals(&[setting]).await
+    }
+
+    async fn kill_matching(&mut self, condition: &str) -> Result<(), InstanceError> {
+        let sql = format!(
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {condition}"
+        );
+        for thread in self.conn.query::<u64, _>(sql).await? {
+            self.kill(thread).await?;
+        }
+        Ok(())
+    }
+
+    /// Drops the replication accounts whose name meets `condition`, and kills their connections.
+    async fn drop_replication_accounts(&mut self, condition: &str) -> Result<(), InstanceError> {
+        let sql = format!("SELECT User FROM mysql.user WHERE Host = '%' AND User {condition}");
+        for user in self.conn.query::<String, _>(sql).await? {
+            let user = quote_string(&user, false);
+            self.run(&format!("DROP USER IF EXISTS {user}@'%'")).await?;
+        }
+        self.kill_matching(&format!("USER {condition}")).await
+    }
+
+    async fn stop_receiver(&mut self) -> Result<(), InstanceError> {
+        self.run("STOP REPLICA IO_THREAD").await
+    }
+
+    async fn detach(&mut self) -> Result<(), InstanceError> {
+        self.run("STOP REPLICA").await?;
+        self.run("RESET REPLICA ALL").await?;
+        self.set_globals(&["rpl_semi_sync_replica_enabled = OFF"])
+            .await
+    }
+
+    async fn change_source(&mut self, login: &ReplicationLogin) -> Result<(), InstanceError> {
+        self.mark(TermMarker::None).await?;
+        self.protect().await?;
+        self.detach().await?;
+        let ReplicationLogin {
+            port,
+            user,
+            password,
+            ..
+        } = login;
+        let (host, tls) = (quote_string(&login.host, false), u8::from(self.with_tls));
+        let (change, prefix, positioning) = if self.mariadb {
+            // A former primary's own transactions are not in gtid_slave_pos.
+            let position = self.executed().await?.position();
+            self.run(&format!(
+                "SET GLOBAL gtid_strict_mode = ON, GLOBAL gtid_slave_pos = '{position}'"
+            ))
+            .await?;
+            ("MASTER", "MASTER", "MASTER_USE_GTID = slave_pos")
+        } else {
+            let options =
+                "SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1, SOURCE_RETRY_COUNT = 86400";
+            ("REPLICATION SOURCE", "SOURCE", options)
+        };
+        let sql = format!(
+            "CHANGE {change} TO {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = '{user}', \
+             {prefix}_PASSWORD = '{password}', {prefix}_SSL = {tls}, {prefix}_CONNECT_RETRY = 1, \
+             {prefix}_HEARTBEAT_PERIOD = 0.5, {positioning}"
+        );
+        // A syntax error would quote the statement.
+        let changed = self.run(&sql).await;
+        changed.map_err(|e| InstanceError::Unexpected(e.to_string().replace(password, "***")))
+    }
+
+    async fn start_replication(
+        &mut self,
+        acknowledge: bool,
+        policy: &FailoverPolicy,
+    ) -> Result<(), InstanceError> {
+        let semi_sync = format!("rpl_semi_sync_replica_enabled = {}", u8::from(acknowledge));
+        let timeout = format!("replica_net_timeout = {}", policy.net_timeout_s());
+        let mut settings = vec![semi_sync.as_str(), timeout.as_str()];
+        if self.mariadb {
+            // A stopping receiver connects to its source once more, which may be frozen.
+            settings.push("rpl_semi_sync_replica_kill_conn_timeout = 1");
+        }
+        self.set_globals(&settings).await?;
+        self.run("START REPLICA").await
+    }
+}

@@ -1,0 +1,103 @@
+//! The probe: reads a server's replication state.
+
+use super::{InstanceConn, InstanceError, NamedValues};
+use crate::observation::{ReceiverState, ServerStatus, SourceStatus};
+use shard::{GtidSet, TermMarker};
+
+const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
+    OR Variable_name IN ('read_only', 'super_read_only', 'server_uuid', 'slave_net_timeout', \
+    'replica_net_timeout')";
+const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
+
+fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
+    values.get(name).map_or("", String::as_str)
+}
+
+fn number<T: std::str::FromStr + Default>(values: &NamedValues, name: &str) -> T {
+    text(values, name).parse().unwrap_or_default()
+}
+
+fn is_on(values: &NamedValues, name: &str) -> bool {
+    !["", "OFF", "0"].contains(&text(values, name))
+}
+
+fn gtids(text: &str) -> Result<GtidSet, InstanceError> {
+    let parsed = text.parse::<GtidSet>();
+    parsed.map_err(|e| InstanceError::Unexpected(e.to_string()))
+}
+
+fn source_status(row: &NamedValues) -> SourceStatus {
+    let mut errors = ["last_sql_error", "last_io_error"]
+        .map(|name| text(row, name))
+        .into_iter();
+    SourceStatus {
+        host: text(row, "source_host").to_string(),
+        port: number(row, "source_port"),
+        user: text(row, "source_user").to_string(),
+        receiver: match text(row, "replica_io_running") {
+            "Yes" => ReceiverState::Running,
+            "No" => ReceiverState::Stopped,
+            _ => ReceiverState::Connecting,
+        },
+        receiver_errno: number(row, "last_io_errno"),
+        is_applying: text(row, "replica_sql_running") == "Yes",
+        error: errors
+            .find(|e| !e.is_empty())
+            .unwrap_or_default()
+            .to_string(),
+    }
+}
+
+impl InstanceConn {
+    /// Returns the transactions that the server has applied.
+    pub async fn executed(&mut self) -> Result<GtidSet, InstanceError> {
+        let sql = if self.mariadb {
+            "SELECT CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids"
+        } else {
+            "SELECT @@global.gtid_executed AS gtids"
+        };
+        let rows = self.rows(sql).await?;
+        gtids(rows.first().map_or("", |row| text(row, "gtids")))
+    }
+
+    /// Reads the server's replication state.
+    pub async fn status(&mut self) -> Result<ServerStatus, InstanceError> {
+        // In this order, a stopped receiver means that the positions are final.
+        let replication = self.rows("SHOW REPLICA STATUS").await?.into_iter().next();
+        let variables = self.variables(VARIABLES).await?;
+        let counters = self.variables(COUNTERS).await?;
+        let executed = self.executed().await?;
+        let mut received = executed.clone();
+        if let Some(row) = &replication {
+            let column = if self.mariadb {
+                "gtid_io_pos"
+            } else {
+                "retrieved_gtid_set"
+            };
+            received.extend(&gtids(text(row, column))?);
+        }
+        let source = replication.as_ref().map(source_status);
+        let receiver = source.as_ref().map(|s| s.receiver).unwrap_or_default();
+        let is_semi_sync = is_on(&counters, "rpl_semi_sync_replica_status");
+        let read_only = is_on(&variables, "read_only");
+        let is_lossless = text(&variables, "rpl_semi_sync_source_wait_point") == "AFTER_SYNC"
+            && is_on(&variables, "rpl_semi_sync_source_wait_no_replica");
+        Ok(ServerStatus {
+            uuid: text(&variables, "server_uuid").to_string(),
+            marker: TermMarker::from_timeout_ms(number(&variables, "rpl_semi_sync_source_timeout")),
+            is_writable: !read_only,
+            is_protected: read_only && (self.mariadb || is_on(&variables, "super_read_only")),
+            requires_ack: is_lossless && is_on(&counters, "rpl_semi_sync_source_status"),
+            ack_clients: number(&counters, "rpl_semi_sync_source_clients"),
+            waiting_commits: number(&counters, "rpl_semi_sync_source_wait_sessions"),
+            acknowledged_commits: number(&counters, "rpl_semi_sync_source_yes_tx"),
+            may_acknowledge: is_on(&variables, "rpl_semi_sync_replica_enabled")
+                || (is_semi_sync && receiver != ReceiverState::Stopped),
+            is_acknowledging: is_semi_sync && receiver == ReceiverState::Running,
+            net_timeout_s: number(&variables, "replica_net_timeout"),
+            executed,
+            received,
+            source,
+        })
+    }
+}

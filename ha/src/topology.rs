@@ -1,0 +1,121 @@
+//! The latest state of all replica sets, as this process has observed it. Readable from any thread.
+
+use crate::diagnosis::Problem;
+use crate::observation::{Probe, ReplicaSet};
+use catalog::{InstanceId, ShardId};
+use shard::GtidSet;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+/// Maximum number of the primary's positions that are retained to measure lag.
+const SAMPLES_MAX: usize = 256;
+
+/// A moment at which the primary's position was read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SyncPoint {
+    /// The position includes every commit that was acknowledged before this time.
+    pub at: Instant,
+    /// The catalog epoch that this process knew by then.
+    pub epoch: u64,
+}
+
+/// The observed state of one instance.
+#[derive(Debug, Clone)]
+pub struct InstanceReport {
+    /// The result of the latest probe.
+    pub probe: Probe,
+    /// For a replica without errant transactions: the latest of the primary's positions that it has applied.
+    pub applied: Option<SyncPoint>,
+    /// How far a replica is behind the primary; `None` if that is unknown.
+    pub lag: Option<Duration>,
+}
+
+/// The observed state of a shard that has replicas.
+#[derive(Debug, Clone, Default)]
+pub struct ShardReport {
+    /// The shard's term when it was probed.
+    pub term: u16,
+    /// All instances, including the primary.
+    pub instances: BTreeMap<InstanceId, InstanceReport>,
+    /// What an operator should know.
+    pub problems: Vec<Problem>,
+}
+
+/// The reports of all shards that have replicas.
+#[derive(Debug, Default)]
+pub struct Topology(RwLock<BTreeMap<ShardId, Arc<ShardReport>>>);
+
+impl Topology {
+    /// Returns a shard's report; `None` if it has no replicas or has not been probed yet.
+    pub fn report(&self, shard: ShardId) -> Option<Arc<ShardReport>> {
+        let reports = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        reports.get(&shard).cloned()
+    }
+
+    pub(crate) fn publish(&self, shard: ShardId, report: Option<ShardReport>) {
+        let mut reports = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        match report {
+            Some(report) => reports.insert(shard, Arc::new(report)),
+            None => reports.remove(&shard),
+        };
+    }
+}
+
+/// The primary's recent positions, oldest first. Lag is measured against them, which needs neither heartbeat
+/// writes nor synchronized clocks.
+#[derive(Debug, Default)]
+pub(crate) struct PositionHistory(VecDeque<(SyncPoint, GtidSet)>);
+
+impl PositionHistory {
+    /// Records the round of probes that began at `point`, and reports on the shard.
+    pub(crate) fn report(&mut self, set: &ReplicaSet<'_>, point: SyncPoint) -> ShardReport {
+        if let Some(primary) = set.primary().filter(|p| p.is_writable) {
+            self.0.push_back((point, primary.executed.clone()));
+        }
+        if self.0.len() > SAMPLES_MAX {
+            // Thin out the older half, so that a long lag is still measured, if coarsely.
+            let mut index = 0;
+            self.0.retain(|_| {
+                index += 1;
+                index % 2 == 1 || index > SAMPLES_MAX / 2
+            });
+        }
+        let instances = set.shard.instances().iter().filter_map(|instance| {
+            let failure = set.failure(instance).cloned().map(Err);
+            let probe = set.status(instance).cloned().map(Ok).or(failure)?;
+            let is_replica = instance.id != set.shard.primary().id && instance.is_active();
+            let is_clean = set.errant(instance).is_none_or(|errant| errant.is_empty());
+            let status = probe.as_ref().ok().filter(|_| is_replica && is_clean);
+            let progress = status.map(|status| self.progress(&status.executed, point.at));
+            let (applied, lag) = progress.unwrap_or_default();
+            Some((
+                instance.id,
+                InstanceReport {
+                    probe,
+                    applied,
+                    lag,
+                },
+            ))
+        });
+        ShardReport {
+            term: set.shard.term,
+            instances: instances.collect(),
+            problems: crate::diagnosis::problems(set),
+        }
+    }
+
+    /// Returns the last position that a replica has applied, and the age of the first that it has not.
+    fn progress(&self, executed: &GtidSet, now: Instant) -> (Option<SyncPoint>, Option<Duration>) {
+        let last = self
+            .0
+            .iter()
+            .rposition(|(_, position)| executed.contains(position));
+        let applied = last.and_then(|at| self.0.get(at)).map(|(point, _)| *point);
+        let lag = match self.0.get(last.map_or(0, |at| at + 1)) {
+            Some((pending, _)) => Some(now.saturating_duration_since(pending.at)),
+            None => applied.map(|_| Duration::ZERO),
+        };
+        (applied, lag)
+    }
+}

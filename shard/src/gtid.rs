@@ -1,0 +1,211 @@
+//! Sets of global transaction ids, in MariaDB's and MySQL's notation. No I/O.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+/// Where a transaction was first committed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Origin {
+    MariaDb { domain: u32, server: u32 },
+    MySql { uuid: String, tag: String },
+}
+
+/// Sorted, disjoint and non-adjacent ranges of sequence numbers, both ends included.
+type Ranges = Vec<(u64, u64)>;
+
+/// The transactions that a server has executed or received.
+///
+/// A MariaDB GTID (`domain-server-sequence`) stands for itself and all that precede it. The server id counts,
+/// because a promoted replica reuses the sequence numbers that it did not receive.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct GtidSet(BTreeMap<Origin, Ranges>);
+
+/// The error for text that is neither a MariaDB GTID list nor a MySQL GTID set.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0} is not a valid GTID")]
+pub struct ParseGtidError(String);
+
+impl GtidSet {
+    /// Returns true if the set has no transaction.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns true if `self` has every transaction of `other`.
+    pub fn contains(&self, other: &GtidSet) -> bool {
+        other.minus(self).is_empty()
+    }
+
+    /// Returns the transactions that `other` lacks; on MariaDB, the last such one of each domain.
+    pub fn minus(&self, other: &GtidSet) -> GtidSet {
+        // A server that was restored from a backup knows only the last MariaDB GTID of each domain.
+        let lacking = self.latest().filter_map(|(origin, ranges)| {
+            let left = subtract(ranges, other.0.get(origin).map_or(&[], Vec::as_slice));
+            (!left.is_empty()).then(|| (origin.clone(), left))
+        });
+        GtidSet(lacking.collect())
+    }
+
+    /// Adds the transactions of `other`.
+    pub fn extend(&mut self, other: &GtidSet) {
+        for (origin, ranges) in &other.0 {
+            for range in ranges {
+                self.insert(origin.clone(), *range);
+            }
+        }
+    }
+
+    /// Returns the set as a place to replicate from: on MariaDB, only the last GTID of each domain.
+    pub fn position(&self) -> GtidSet {
+        let latest = self.latest().map(|(o, ranges)| (o.clone(), ranges.clone()));
+        GtidSet(latest.collect())
+    }
+
+    /// Returns the set without the transactions of the MySQL server that has this `server_uuid`.
+    pub fn without_server(&self, server_uuid: &str) -> GtidSet {
+        let is_own = |o: &Origin| matches!(o, Origin::MySql { uuid, .. } if uuid == server_uuid);
+        let mut rest = self.clone();
+        rest.0.retain(|origin, _| !is_own(origin));
+        rest
+    }
+
+    fn latest(&self) -> impl Iterator<Item = (&Origin, &Ranges)> {
+        self.0.iter().filter(|(origin, ranges)| {
+            let Origin::MariaDb { domain, .. } = origin else {
+                return true;
+            };
+            let in_domain =
+                |o: &Origin| matches!(o, Origin::MariaDb { domain: d, .. } if d == domain);
+            let mut others = self.0.iter().filter(|(other, _)| in_domain(other));
+            others.all(|(_, theirs)| last(theirs) <= last(ranges))
+        })
+    }
+
+    fn insert(&mut self, origin: Origin, range: (u64, u64)) {
+        let ranges = self.0.entry(origin).or_default();
+        ranges.push(range);
+        ranges.sort_unstable();
+        ranges.dedup_by(|next, kept| {
+            let touches = next.0 <= kept.1.saturating_add(1);
+            if touches {
+                kept.1 = kept.1.max(next.1);
+            }
+            touches
+        });
+    }
+
+    fn insert_text(&mut self, text: &str) -> Option<()> {
+        let Some((uuid, intervals)) = text.split_once(':') else {
+            let (domain, rest) = text.split_once('-')?;
+            let (server, sequence) = rest.split_once('-')?;
+            let (domain, server) = (domain.parse().ok()?, server.parse().ok()?);
+            let range = (0, sequence.parse().ok()?);
+            self.insert(Origin::MariaDb { domain, server }, range);
+            return Some(());
+        };
+        // Sets are embedded in SQL, so only these characters are accepted.
+        let is_plain = |s: &str| {
+            s.bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
+        };
+        let mut tag = "";
+        for part in intervals.split(':') {
+            if !is_plain(uuid) || !is_plain(part) {
+                return None;
+            }
+            if !part.starts_with(|c: char| c.is_ascii_digit()) {
+                tag = part;
+                continue;
+            }
+            let (first, last) = part.split_once('-').unwrap_or((part, part));
+            let range = Some((first.parse().ok()?, last.parse().ok()?)).filter(|(a, b)| a <= b)?;
+            let (uuid, tag) = (uuid.to_ascii_lowercase(), tag.to_string());
+            self.insert(Origin::MySql { uuid, tag }, range);
+        }
+        Some(())
+    }
+}
+
+fn last(ranges: &[(u64, u64)]) -> u64 {
+    ranges.last().map_or(0, |range| range.1)
+}
+
+fn subtract(ranges: &[(u64, u64)], holes: &[(u64, u64)]) -> Ranges {
+    let mut left = Vec::new();
+    for &(first, last) in ranges {
+        let mut next = Some(first);
+        for &(from, to) in holes.iter().filter(|h| h.1 >= first && h.0 <= last) {
+            left.extend(next.filter(|n| *n < from).map(|n| (n, from - 1)));
+            next = to.checked_add(1);
+        }
+        left.extend(next.filter(|n| *n <= last).map(|n| (n, last)));
+    }
+    left
+}
+
+impl FromStr for GtidSet {
+    type Err = ParseGtidError;
+
+    fn from_str(text: &str) -> Result<Self, ParseGtidError> {
+        let mut set = GtidSet::default();
+        for item in text.split(',').map(str::trim).filter(|i| !i.is_empty()) {
+            let inserted = set.insert_text(item);
+            inserted.ok_or_else(|| ParseGtidError(item.to_string()))?;
+        }
+        Ok(set)
+    }
+}
+
+/// Writes the server's notation. MariaDB GTIDs are ordered by sequence number, as `gtid_binlog_state` needs.
+impl fmt::Display for GtidSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut all: Vec<_> = self.0.iter().collect();
+        all.sort_by_key(|(origin, ranges)| match origin {
+            Origin::MariaDb { domain, .. } => (*domain, last(ranges)),
+            Origin::MySql { .. } => (0, 0),
+        });
+        for (n, (origin, ranges)) in all.into_iter().enumerate() {
+            f.write_str(if n == 0 { "" } else { "," })?;
+            match origin {
+                Origin::MariaDb { domain, server } => {
+                    write!(f, "{domain}-{server}-{}", last(ranges))?
+                }
+                Origin::MySql { uuid, tag } => {
+                    write!(f, "{uuid}{}{tag}", if tag.is_empty() { "" } else { ":" })?;
+                    ranges.iter().try_for_each(|(a, b)| write!(f, ":{a}-{b}"))?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn difference_in_both_notations() {
+        for (a, b, a_minus_b) in [
+            ("0-1-100", "0-1-100,0-2-120", ""),
+            ("0-1-105", "0-1-100,0-2-120", "0-1-105"),
+            ("0-1-100,0-2-120", "0-2-130", ""),
+            ("0-1-5,1-1-9", "0-1-5", "1-1-9"),
+            ("", "0-1-5", ""),
+            ("a:1-10,\nb:1-3", "A:2-4:6:9-20", "a:1-1:5-5:7-8,b:1-3"),
+            ("a:1-3:4-6", "a:1-6", ""),
+            ("a:1-3:t:1-2", "a:1-3", "a:t:1-2"),
+        ] {
+            let [a, b] = [a, b].map(|text| text.parse::<GtidSet>().unwrap());
+            assert_eq!(a.minus(&b).to_string(), a_minus_b);
+        }
+    }
+
+    #[test]
+    fn malformed_sets_are_refused() {
+        for text in ["0-1", "a:5-1", "a':1", "0-1-x"] {
+            assert!(text.parse::<GtidSet>().is_err(), "{text}");
+        }
+    }
+}
