@@ -32,6 +32,7 @@ pub(crate) enum Command {
     /// Start a local cluster: MariaDB shards, a proxy and a demo database.
     #[command(
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
+        shardwright quickstart --replicas 2\n  \
         shardwright quickstart --add-shards 2 --spread\n  \
         shardwright quickstart --stop\n  shardwright quickstart --fresh"
     )]
@@ -69,6 +70,9 @@ pub(crate) struct QuickstartArgs {
     /// Number of shards to start.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) shards: u16,
+    /// Number of replicas of each shard [default: 0; with --add-shards, as many as the first shard has].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(0..=4))]
+    pub(crate) replicas: Option<u16>,
     /// Directory for data, logs and PID files.
     #[arg(long, default_value = QUICKSTART_DIR)]
     pub(crate) dir: PathBuf,

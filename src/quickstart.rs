@@ -3,6 +3,7 @@
 mod certificate;
 mod demo;
 mod meta_nodes;
+mod replicas;
 mod scale_out;
 pub(crate) mod servers;
 mod time_zones;
@@ -90,7 +91,7 @@ fn still_running(dir: &Path) -> Option<i32> {
 
 fn remove(dir: &Path) -> Result<()> {
     // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
-    for name in ["shards", "meta"] {
+    for name in ["shards", "replicas", "meta"] {
         let path = dir.join(name);
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
@@ -189,6 +190,8 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     std::fs::write(dir.join(servers::PORTS_FROM_FILE), first)?;
     let nodes = start_nodes(args, dir, &token_file)?;
     let servers = servers::start(dir, args.shards, &args.shard_option, print_line)?;
+    let wanted = args.replicas.unwrap_or(0).into();
+    let replicas = replicas::start(args, dir, (&servers, wanted), print_line)?;
     let port = args.admin_port.to_string();
     std::fs::write(dir.join(ADMIN_PORT_FILE), port)?;
     runtime.block_on(async {
@@ -200,11 +203,19 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
         };
         let mut proxy =
             role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
+        let admin = format!("127.0.0.1:{}", args.admin_port);
+        let instances = replicas::attach(dir, &admin, &replicas, print_line).await?;
         if !args.no_demo {
             demo::create(proxy.address, print_line).await?;
         }
         let mut signals = role::Signals::install()?;
-        print_line(&welcome(args, &proxy.address, &servers));
+        let primary = |first| replicas::primary(first, &replicas, &instances).clone();
+        let primaries = Vec::from_iter(servers.iter().map(primary));
+        let mut text = welcome(args, &proxy.address, &primaries);
+        if let Some(first) = primaries.first().filter(|_| !replicas.is_empty()) {
+            text += &replicas::commands(args, first);
+        }
+        print_line(&text);
         print_line("ready");
         let served = tokio::select! {
             served = proxy.serve_until(&mut signals) => served,
@@ -314,7 +325,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     }
     line("");
     line("  Try:");
-    line("    SHOW SHARDS; SHOW SHARDED TABLES;");
+    line("    SHOW SHARDS; SHOW INSTANCES; SHOW SHARDED TABLES;");
     if !args.no_demo {
         [
             "SELECT * FROM users WHERE id = 3;               -- one shard",

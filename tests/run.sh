@@ -43,11 +43,14 @@ on_mysql() {
 
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
+compensating   the SQL comparison and client suites in transaction mode compensating
 transactions   workloads under lost messages, kills and freezes, 4 rounds
 commit-steps   100 faults at each step of COMMIT, as a table
 tpcc           50 kills under TPC-C in each mode, network partitions, time to resolve
 reshard        resharding under unpaced load and 20 rounds of faults
-simulation     commits and cutovers on model shards (10,000 seeds), and the metadata service
+failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
+failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
+simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 mysql-8.0      all tests with MySQL shards (needs micromamba)
 mysql-8.4      the same
@@ -56,12 +59,17 @@ mysql-9        the same"
 soak_part() {
   local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
-    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: ;;
+    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: ;;
+    compensating)
+      SHARDWRIGHT_TRANSACTION_MODE=compensating \
+        run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: ;;
     transactions) run "$1" "$it" atomic:: --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
+    failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --show-output ;;
+    failover-mysql) SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
     simulation)
       SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
     compare)

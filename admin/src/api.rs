@@ -9,6 +9,7 @@ mod commands;
 mod counters;
 mod databases;
 mod inspection;
+mod instances;
 mod jobs;
 mod log;
 mod proxies;
@@ -57,6 +58,7 @@ fn resources() -> OpenApiRouter<App> {
         .merge(version::routes())
         .merge(cluster::routes())
         .merge(shards::routes())
+        .merge(instances::routes())
         .merge(databases::routes())
         .merge(tables::routes())
         .merge(rules::routes())

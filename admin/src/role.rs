@@ -1,6 +1,7 @@
 //! Access roles of the admin port, with one token per role.
 
 use admin_types::command::AdminCommand;
+use admin_types::instance::ReplicationCommand;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
 
@@ -10,7 +11,7 @@ pub enum AccessRole {
     /// Read-only access.
     Viewer,
     /// On-call actions: kill statements, manage traffic rules and silences, control existing resharding jobs,
-    /// drain proxies.
+    /// drain proxies, evacuate zones, and replace primaries without data loss.
     Operator,
     /// Full access.
     Admin,
@@ -34,6 +35,14 @@ impl AccessRole {
                 ..
             } => AccessRole::Admin,
             AdminCommand::ControlJob { .. }
+            | AdminCommand::Replication(
+                ReplicationCommand::Switchover { .. }
+                | ReplicationCommand::EvacuateZone { .. }
+                | ReplicationCommand::Failover {
+                    accept_data_loss: false,
+                    ..
+                },
+            )
             | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)
             | AdminCommand::Drain { .. }

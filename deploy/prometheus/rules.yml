@@ -18,6 +18,37 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} is unreachable from proxy {{ $labels.instance }}"
           description: "Statements that use this shard fail. Run `shardctl inspect` for the cause."
+      - alert: ShardwrightShardUnprotected
+        expr: max by (shard) (shardwright_instance_acknowledging{role="replica"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No replica acknowledges the commits of shard {{ $labels.shard }}"
+          description: "There can be no automatic failover. Run `shardctl instance list`."
+      - alert: ShardwrightReplicaDown
+        expr: max by (name) (shardwright_instance_up{role="replica"}) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replica {{ $labels.name }} does not respond"
+          description: "Start it; it rejoins its shard by itself."
+      - alert: ShardwrightReplicaLagging
+        expr: min by (name) (shardwright_instance_lag_seconds) > 30
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replica {{ $labels.name }} is {{ $value | humanizeDuration }} behind its primary"
+          description: "`shardctl instance list` shows whether its replication has stopped."
+      - alert: ShardwrightPrimaryChanged
+        expr: max by (shard) (changes(shardwright_shard_term[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} had a failover or switchover"
+          description: "`shardctl audit` shows why."
       - alert: ShardwrightTransactionsPartiallyCommitted
         expr: increase(shardwright_multi_shard_transactions_total{outcome="partially_committed"}[10m]) > 0
         labels:

@@ -191,6 +191,16 @@ pub struct Problem {
     pub text: String,
 }
 
+impl Problem {
+    /// Names what the problem is about, such as `shard s1` or `instance s1-2`.
+    pub fn subject(&self, shard: &catalog::Shard) -> String {
+        match self.instance.and_then(|id| shard.instance(id)) {
+            Some(instance) => format!("instance {}", instance.name),
+            None => format!("shard {}", shard.name),
+        }
+    }
+}
+
 /// Lists the problems of a replica set. There are none during a failover or switchover.
 pub fn problems(set: &ReplicaSet<'_>) -> Vec<Problem> {
     if set.shard.replication.change.is_some() {

@@ -11,10 +11,15 @@ pub mod diagnosis;
 pub mod machine;
 pub mod monitor;
 pub mod observation;
+mod provision;
 pub mod server;
+mod snapshot;
+mod summary;
 pub mod topology;
 
 pub use diagnosis::{Problem, ProblemKind};
 pub use monitor::Monitor;
+pub use provision::ProvisionHandler;
 pub use server::{InstanceLogin, LoginSource};
+pub use summary::InstanceSummary;
 pub use topology::{InstanceReport, ShardReport, Topology};

@@ -73,10 +73,10 @@ impl FailoverMachine {
         self.retries.insert(task, (now, pause));
         self.attempts.insert(task, succeeded);
         match task {
-            (_, ServerAction::Disconnect(replica)) if succeeded => {
-                drop(self.disconnected.insert(replica))
+            (_, ServerAction::Disconnect(replica)) => {
+                self.disconnected.extend(succeeded.then_some(replica))
             }
-            (replica, ServerAction::Attach { .. }) => drop(self.disconnected.remove(&replica)),
+            (replica, ServerAction::Attach { .. }) => self.disconnected.retain(|r| *r != replica),
             _ => {}
         }
     }

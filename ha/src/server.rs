@@ -107,6 +107,8 @@ impl InstanceConn {
             .user(Some(&login.user))
             .pass(Some(&login.password))
             .prefer_socket(false)
+            // A row can be larger than the server's limit, which applies to each value.
+            .max_allowed_packet(Some(1 << 30))
             .ssl_opts(tls);
         let mut conn = Conn::new(options).await?;
         let version: Option<String> = conn.query_first("SELECT VERSION()").await?;
@@ -164,8 +166,17 @@ impl InstanceConn {
     /// Kills the connection of any earlier failover leader, and takes its place. A leader acts only through
     /// the connection that holds this lock, so a frozen one that resumes can change nothing.
     pub(crate) async fn take_leader_lock(&mut self, cluster: &str) -> Result<(), InstanceError> {
+        self.take_lock("ha", cluster).await
+    }
+
+    /// Takes a named lock from its holder, whose connection is killed, and turns off the session's binlog.
+    pub(crate) async fn take_lock(
+        &mut self,
+        purpose: &str,
+        cluster: &str,
+    ) -> Result<(), InstanceError> {
         // Clients can take named locks too, but cannot read the cluster's random name.
-        let name = sql::ident::quote_string(&format!("shardwright_ha_{cluster}"), false);
+        let name = sql::ident::quote_string(&format!("shardwright_{purpose}_{cluster}"), false);
         let name = format!("LEFT(SHA2({name}, 256), 60)");
         let holder: Option<Option<u64>> = self
             .conn

@@ -5,6 +5,7 @@ use crate::observation::{Probe, ReplicaSet};
 use catalog::{InstanceId, ShardId};
 use shard::GtidSet;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -44,21 +45,30 @@ pub struct ShardReport {
 
 /// The reports of all shards that have replicas.
 #[derive(Debug, Default)]
-pub struct Topology(RwLock<BTreeMap<ShardId, Arc<ShardReport>>>);
+pub struct Topology {
+    reports: RwLock<BTreeMap<ShardId, Arc<ShardReport>>>,
+    version: AtomicU64,
+}
 
 impl Topology {
+    /// Returns a counter that increases with every published report.
+    pub fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
     /// Returns a shard's report; `None` if it has no replicas or has not been probed yet.
     pub fn report(&self, shard: ShardId) -> Option<Arc<ShardReport>> {
-        let reports = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let reports = self.reports.read().unwrap_or_else(PoisonError::into_inner);
         reports.get(&shard).cloned()
     }
 
     pub(crate) fn publish(&self, shard: ShardId, report: Option<ShardReport>) {
-        let mut reports = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.reports.write().unwrap_or_else(PoisonError::into_inner);
         match report {
             Some(report) => reports.insert(shard, Arc::new(report)),
             None => reports.remove(&shard),
         };
+        self.version.fetch_add(1, Ordering::Release);
     }
 }
 

@@ -31,6 +31,8 @@ pub(crate) struct WriteSet {
     pub is_relative: bool,
     /// The statement is an UPDATE or DELETE without a WHERE clause.
     pub lacks_where: bool,
+    /// The statement may delete rows, and so cascade to other tables.
+    pub may_delete: bool,
 }
 
 impl Default for WriteSet {
@@ -41,6 +43,7 @@ impl Default for WriteSet {
             has_unknown_tables: true,
             is_relative: false,
             lacks_where: false,
+            may_delete: true,
         }
     }
 }
@@ -67,7 +70,12 @@ impl WriteSet {
         };
         let runs_prepared =
             matches!(&planned.plan, Plan::Local(l) if matches!(**l, Local::ExecutePrepared));
+        let has_word = |word: &[u8]| {
+            let mut tokens = lexed.tokens.iter();
+            tokens.any(|t| text[t.range()].eq_ignore_ascii_case(word))
+        };
         Self {
+            may_delete: !tables.is_empty() && (has_word(b"DELETE") || has_word(b"REPLACE")),
             tables,
             has_unknown_tables: planned.flags.stored_code || runs_prepared,
             // A view may expose one column under two names.

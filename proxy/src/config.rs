@@ -14,6 +14,8 @@ pub struct ProxyConfig {
     pub listen: SocketAddr,
     /// Number of worker threads; 0 means one per core.
     pub workers: usize,
+    /// The proxy's availability zone, whose replicas it prefers for reads; empty if not specified.
+    pub zone: String,
     /// Number of pipelined statements in flight at which a worker switches to SCHED_BATCH, so that it no
     /// longer preempts other threads for each packet. It is also pinned to a core if every core has a worker.
     /// 0 disables this.
@@ -71,6 +73,7 @@ impl Default for ProxyConfig {
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 3307)),
             workers: 0,
+            zone: String::new(),
             batch_from_statements: 6,
             max_connections: 20_000,
             max_allowed_packet_bytes: 64 << 20,

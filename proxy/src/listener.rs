@@ -92,6 +92,10 @@ async fn serve(
     worker.clone().start_tasks(HOUSEKEEPING);
     worker.clone().serve_requests(requests, job_session::spawn);
     if index == 0 {
+        let maintainer = worker.clone();
+        supervisor::spawn_local("undo_log_setup", async move || {
+            maintainer.maintain_undo_logs().await;
+        });
         let worker = worker.clone();
         supervisor::spawn_local("deadlock_detection", move || {
             deadlocks::watch(worker.clone())

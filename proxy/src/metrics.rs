@@ -36,6 +36,10 @@ pub struct Metrics {
     pub statements_cancelled: Counter,
     /// Statements retried because a pipelined connection closed before responding.
     pub retries: Counter,
+    /// Reads that replicas served, on at least one shard.
+    pub replica_reads: Counter,
+    /// Reads that preferred a replica but ran on primaries.
+    pub replica_fallbacks: Counter,
     /// Distributed transactions that committed.
     pub commits: Counter,
     /// Distributed transactions known to have committed on only some shards.
@@ -156,6 +160,9 @@ impl Default for Metrics {
         let cancelled = b.one("statements_cancelled", ended);
         let retried = "Statements retried because a pipelined connection closed before responding";
         let retries = b.one("statement_retries", retried);
+        let replica_reads = b.one("replica_reads", "Reads that replicas served");
+        let fell_back = "Reads that preferred a replica but ran on primaries";
+        let replica_fallbacks = b.one("replica_fallbacks", fell_back);
         let [commits, commits_refused, commits_in_doubt, commits_partial] = b.transactions();
         let victims = "Transactions rolled back as victims of cross-shard deadlocks";
         let deadlocks = b.one("multi_shard_deadlocks", victims);
@@ -174,6 +181,8 @@ impl Default for Metrics {
             statements_refused: refused,
             statements_cancelled: cancelled,
             retries,
+            replica_reads,
+            replica_fallbacks,
             commits,
             commits_refused,
             commits_in_doubt,

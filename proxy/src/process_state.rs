@@ -15,7 +15,6 @@ use meta_client::{BoxFuture, MetaError, MetaService};
 use peers::Peers;
 use peers::call::LogFilterResult;
 use schema::size::SizeCache;
-use shard::health::ServerInfo;
 use shard::{ShardDirectory, ShardMap};
 use sql::Flavor;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -48,6 +47,8 @@ pub struct Shared {
     pub directory: Arc<ShardDirectory>,
     /// The observed state of the shards' replicas.
     pub topology: Arc<ha::Topology>,
+    /// The replicas that serve reads.
+    pub(crate) replicas: shard::replica::ReplicaHandles,
     /// The users who may log in.
     pub users: Users,
     /// TLS configuration for client connections.
@@ -144,13 +145,10 @@ impl Shared {
     /// Returns the name of a shard on which XA is not crash-safe, unless `xa_with_replicas` accepts that
     /// risk.
     pub(crate) fn xa_risk(&self) -> Option<String> {
-        let shards = self.directory.all();
-        let unsafe_on = |d: ServerInfo| d.has_replicas && !d.flavor.has_crash_safe_xa();
-        let risk = shards
-            .iter()
-            .find(|(_, h)| h.health.known().is_some_and(unsafe_on));
-        let risk = risk.filter(|_| !self.transactions.xa_with_replicas);
-        risk.map(|(name, _)| name.clone())
+        let catalog = self.catalog();
+        let shard = catalog.shards.values().find(|s| !s.replicas().is_empty())?;
+        let is_unsafe = self.flavor().mariadb && !self.transactions.xa_with_replicas;
+        is_unsafe.then(|| shard.name.clone())
     }
 
     /// Returns the server defaults for new sessions.

@@ -125,6 +125,7 @@ impl Proxy {
             meta: parts.meta,
             incarnation: parts.incarnation,
             directory: parts.directory,
+            replicas: Default::default(),
             topology: Arc::default(),
             users,
             tls: parts.tls,

@@ -119,6 +119,7 @@ impl Session {
             last: LastStatement::default(),
             transactions: TransactionChoice::default(),
             default_mode: worker.shared.transactions.mode,
+            reads: Default::default(),
             statements: Statements::new(max),
             release: false,
             running: None,

@@ -9,6 +9,7 @@ pub(crate) mod explain_shard;
 pub(crate) mod filter_clause;
 pub(crate) mod from_shard;
 pub(crate) mod grants;
+pub(crate) mod instances;
 pub(crate) mod processlist;
 pub(crate) mod proxy_sessions;
 pub(crate) mod proxy_status;

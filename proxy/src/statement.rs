@@ -97,6 +97,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
         }
         Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
         Local::ExplainShard(at) => show::explain_shard::run(s, *at, run),
+        Local::ShowInstances => Ok(show::send_result(s, &show::instances::rows(s), run)),
         Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),
         Local::ShowShardedTables => {
             let set = show::sharded_tables::rows(s, run.catalog)?;

@@ -8,9 +8,11 @@ pub(crate) mod lock_waits;
 mod pipeline_selection;
 mod pipelines;
 mod pools;
+pub(crate) mod replica_selection;
 mod request_handler;
 mod scheduling;
 pub(crate) mod text_caches;
+mod undo_maintenance;
 mod undo_setup;
 mod undo_table_cache;
 mod user_quotas;
@@ -61,6 +63,7 @@ pub(crate) struct Worker {
     pools_version: Cell<u64>,
     pipelines: Pipelines,
     failover: failover_buffer::FailoverBuffer,
+    replicas: replica_selection::ReplicaSelection,
     pub readers: ReadersByDatabase,
     pub user_shares: user_quotas::UserShares,
     /// Controls the thread's scheduling policy.
@@ -122,6 +125,7 @@ impl Worker {
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
             failover: Default::default(),
+            replicas: Default::default(),
             readers: ReadersByDatabase::default(),
             user_shares: user_quotas::UserShares::new(shared.pool.connections_per_user_percent),
             batching: batching::Batching::new(
@@ -154,6 +158,7 @@ impl Worker {
         });
         worker.shared.worker_reached(index, worker.epoch());
         worker.failover.follow(&catalog);
+        worker.replicas.follow(&catalog);
         worker.refresh_modes();
         worker
     }
@@ -186,6 +191,7 @@ impl Worker {
         if catalog.epoch > self.catalog.borrow().epoch {
             self.drop_moved_instances(&catalog);
             self.failover.follow(&catalog);
+            self.replicas.follow(&catalog);
             self.readers.forget_dropped(&catalog);
             let traffic = TrafficRules::new(&catalog, &self.shared.traffic);
             *self.traffic.borrow_mut() = traffic;

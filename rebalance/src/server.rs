@@ -2,6 +2,7 @@
 
 pub(crate) mod connections;
 pub(crate) mod fencing;
+pub(crate) mod primaries;
 pub(crate) mod privileges;
 pub(crate) mod replica_lag;
 pub(crate) mod settings;

@@ -1,9 +1,9 @@
 //! Verifies the shadow tables before cutover: by checksums over primary key chunks, and row by row where they
 //! differ. Rows that change constantly are rechecked while statements are buffered. Rows copied later are
-//! verified by their copy stream.
+//! verified by their copy stream. After a change of primary, rows that differ are also copied again.
 
 use crate::ReshardError;
-use crate::backfill::copy_stream::{CHUNK_ROWS, SharedState, chunk_end};
+use crate::backfill::copy_stream::{CHUNK_ROWS, CopyStream, SharedState, StreamStates, chunk_end};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
 use crate::model::primary_key::Literal;
 use crate::server::connections::{Role, ShardConns};
@@ -125,7 +125,10 @@ impl VerifyPass {
     }
 
     /// Verifies the next chunk, or rechecks the mismatches after the last one.
-    pub(crate) async fn step(&mut self) -> Result<PassProgress, ReshardError> {
+    pub(crate) async fn step(
+        &mut self,
+        streams: &StreamStates,
+    ) -> Result<PassProgress, ReshardError> {
         let verifier = &mut self.verifier;
         if self.table == verifier.shared.tables.len() {
             if self.mismatches.is_empty() || self.rounds == RECHECK_ROUNDS {
@@ -138,6 +141,9 @@ impl VerifyPass {
         }
         let chunk = verifier.compare_chunk(self.table, self.low.as_deref());
         let (high, more) = chunk.await?;
+        if verifier.shared.needs_repair.get() {
+            CopyStream::repair(&verifier.shared, streams, &more).await?;
+        }
         self.mismatches.extend(more);
         self.limit_mismatches().await?;
         self.chunks += 1;

@@ -463,7 +463,7 @@ impl PrivilegeCollector<'_> {
                     self.enter(database);
                 }
             }
-            Show::Shards | Show::DdlJobs | Show::ReshardJobs | Show::GlobalTransactions => {
+            Show::Shards | Show::Instances | Show::DdlJobs | Show::ReshardJobs | Show::GlobalTransactions => {
                 self.server("viewing cluster state");
             }
             Show::FromShard { .. } => self.server("viewing the state of a shard's server"),

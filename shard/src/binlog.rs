@@ -2,9 +2,10 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use crate::gtid::GtidSet;
 use std::future::poll_fn;
 use std::time::Duration;
-use wire::binlog::put_dump;
+use wire::binlog::{FIRST_EVENT_OFFSET, put_dump, put_dump_gtid};
 use wire::packet::{NextPayload, next_payload};
 use wire::reply::ErrPacket;
 
@@ -36,6 +37,15 @@ impl std::fmt::Display for BinlogPosition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}", self.file.1, self.offset)
     }
+}
+
+/// A place between two transactions from which a binlog can be read, in one notation or both.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ResumePoint {
+    /// Valid on one server only. Preferred, because a server scans a file to find GTIDs.
+    pub position: Option<BinlogPosition>,
+    /// The transactions before the point; valid on every instance of the shard.
+    pub gtids: Option<GtidSet>,
 }
 
 /// A stream of binlog events.
@@ -92,11 +102,57 @@ impl ServerConn {
         Ok(Some(BinlogPosition::new(file, offset)))
     }
 
+    /// Returns the current end of the binlog, or `None` if binary logging is off. An external server's GTIDs
+    /// are not used: its replication topology is unknown.
+    pub async fn binlog_end(&mut self) -> Result<Option<ResumePoint>, ShardError> {
+        let mariadb = self.version.contains("MariaDB");
+        let mut gtids = None;
+        if !self.is_external {
+            let logged = self.logged_gtids().await?.parse::<GtidSet>().ok();
+            gtids = logged.filter(|g| !g.is_empty() && (mariadb || g.uuid_ranges().is_some()));
+        }
+        let Some(position) = self.binlog_position().await? else {
+            return Ok(None);
+        };
+        // Transactions between the two reads would be missing from a MySQL set forever.
+        let position = (mariadb || gtids.is_none()).then_some(position);
+        Ok(Some(ResumePoint { position, gtids }))
+    }
+
+    /// Returns the command that starts a binlog dump at `from`.
+    async fn dump_request(
+        &mut self,
+        server_id: u32,
+        from: &ResumePoint,
+    ) -> Result<Vec<u8>, ShardError> {
+        let mut request = Vec::new();
+        match (&from.position, &from.gtids) {
+            (Some(at), _) => {
+                let offset = u32::try_from(at.offset);
+                let offset = offset.map_err(|_| self.broken("binlog position exceeds 4 GiB"))?;
+                put_dump(&mut request, server_id, at.file.1.as_bytes(), offset);
+            }
+            (None, Some(gtids)) if self.version.contains("MariaDB") => {
+                let set = format!("SET @slave_connect_state = '{}'", gtids.position());
+                self.run(&set).await?;
+                put_dump(&mut request, server_id, b"", FIRST_EVENT_OFFSET);
+            }
+            (None, gtids) => {
+                let known = gtids.as_ref().and_then(GtidSet::uuid_ranges);
+                let known = known.ok_or_else(|| self.broken("invalid binlog position"))?;
+                put_dump_gtid(&mut request, server_id, &known);
+            }
+        }
+        Ok(request)
+    }
+
     /// Starts a binlog dump at `from`, acting as a replica with `server_id`. Consumes the connection.
+    ///
+    /// The reader never announces semi-sync: its acknowledgement would confirm a commit that no replica has.
     pub async fn read_binlog(
         mut self,
         server_id: u32,
-        from: &BinlogPosition,
+        from: &ResumePoint,
     ) -> Result<BinlogStream, ShardError> {
         let checksum = self.run("SELECT @@global.binlog_checksum").await?;
         let rows = checksum.text_rows().map_err(|e| self.broken(e))?;
@@ -116,10 +172,7 @@ impl ServerConn {
         ] {
             self.run(&set).await?;
         }
-        let mut request = Vec::new();
-        let offset =
-            u32::try_from(from.offset).map_err(|_| self.broken("binlog position exceeds 4 GiB"))?;
-        put_dump(&mut request, server_id, from.file.1.as_bytes(), offset);
+        let request = self.dump_request(server_id, from).await?;
         self.queue_raw(&request);
         self.flush().await?;
         Ok(BinlogStream {

@@ -98,6 +98,14 @@ impl ServerDefaults {
         })
     }
 
+    /// Returns a query for the variables on which all instances of a shard must agree: one row, with a column
+    /// named after each variable. The value of `time_zone` is only good for comparison.
+    pub fn agreement_query() -> String {
+        let names = REQUIRED.iter().map(|(name, ..)| *name).chain(MUST_MATCH);
+        let list = String::from_iter(names.map(|name| format!(", @@GLOBAL.{name} AS {name}")));
+        format!("SELECT {ZONE} AS time_zone{list} LIMIT 1")
+    }
+
     fn get(&self, name: &str) -> &str {
         let found = self.values.iter().find(|(n, _)| *n == name);
         found.map_or("", |(_, value)| value)

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use wire::binlog::{BinlogGtid, UuidRanges};
 
 /// Where a transaction was first committed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,6 +69,41 @@ impl GtidSet {
         let mut rest = self.clone();
         rest.0.retain(|origin, _| !is_own(origin));
         rest
+    }
+
+    /// Adds the next transaction of a binlog. On MariaDB it replaces the previous GTID of its domain.
+    pub fn advance(&mut self, gtid: BinlogGtid) {
+        match gtid {
+            BinlogGtid::MariaDb {
+                domain,
+                server,
+                sequence,
+            } => {
+                let in_domain =
+                    |o: &Origin| matches!(o, Origin::MariaDb { domain: d, .. } if *d == domain);
+                self.0.retain(|origin, _| !in_domain(origin));
+                self.insert(Origin::MariaDb { domain, server }, (0, sequence));
+            }
+            BinlogGtid::MySql { uuid, sequence } => {
+                let (mut uuid, tag) = (format!("{uuid:032x}"), String::new());
+                for at in [20, 16, 12, 8] {
+                    uuid.insert(at, '-');
+                }
+                self.insert(Origin::MySql { uuid, tag }, (sequence, sequence));
+            }
+        }
+    }
+
+    /// Returns the set for COM_BINLOG_DUMP_GTID; `None` if it has MariaDB or tagged GTIDs.
+    pub(crate) fn uuid_ranges(&self) -> Option<Vec<UuidRanges<'_>>> {
+        let each = self.0.iter().map(|(origin, ranges)| match origin {
+            Origin::MySql { uuid, tag } if tag.is_empty() => {
+                let uuid = u128::from_str_radix(&uuid.replace('-', ""), 16).ok()?;
+                Some((uuid, ranges.as_slice()))
+            }
+            _ => None,
+        });
+        each.collect()
     }
 
     fn latest(&self) -> impl Iterator<Item = (&Origin, &Ranges)> {
@@ -193,6 +229,7 @@ mod tests {
             ("0-1-100,0-2-120", "0-2-130", ""),
             ("0-1-5,1-1-9", "0-1-5", "1-1-9"),
             ("", "0-1-5", ""),
+            ("0-1-9", "0-2-30,0-1-8,", "0-1-9"),
             ("a:1-10,\nb:1-3", "A:2-4:6:9-20", "a:1-1:5-5:7-8,b:1-3"),
             ("a:1-3:4-6", "a:1-6", ""),
             ("a:1-3:t:1-2", "a:1-3", "a:t:1-2"),
@@ -200,6 +237,21 @@ mod tests {
             let [a, b] = [a, b].map(|text| text.parse::<GtidSet>().unwrap());
             assert_eq!(a.minus(&b).to_string(), a_minus_b);
         }
+    }
+
+    #[test]
+    fn binlog_transactions_advance_a_set() {
+        let mut set: GtidSet = "0-1-9,1-1-2".parse().unwrap();
+        set.advance(BinlogGtid::MariaDb {
+            domain: 0,
+            server: 2,
+            sequence: 10,
+        });
+        assert_eq!(set.to_string(), "0-2-10,1-1-2");
+        let mut set: GtidSet = "003dcf61-034f-11f2-8bef-02fc00000001:1-3".parse().unwrap();
+        let (uuid, sequence) = (0x003d_cf61_034f_11f2_8bef_02fc_0000_0001, 4);
+        set.advance(BinlogGtid::MySql { uuid, sequence });
+        assert_eq!(set.uuid_ranges().unwrap(), [(uuid, &[(1, 4)][..])]);
     }
 
     #[test]

@@ -74,8 +74,6 @@ pub struct ServerInfo {
     pub greeting: String,
     /// The global variables that new sessions inherit.
     pub defaults: Arc<ServerDefaults>,
-    /// True if replicas were connected at this check or an earlier one.
-    pub has_replicas: bool,
     /// The GTIDs that the server had logged; empty if it logs none.
     pub gtids: String,
     /// Number of prepared statements over all of the server's clients.
@@ -202,14 +200,7 @@ impl InstanceHealth {
         if found.prepared > found.defaults.max_prepared() * EVICT_FROM_PERCENT / 100 {
             self.evict_prepared();
         }
-        let mut detail = self.lock();
-        // Sticky, because a replica may be disconnected only briefly.
-        let has_replicas = found.has_replicas || detail.has_replicas;
-        *detail = ServerInfo {
-            has_replicas,
-            ..found
-        };
-        drop(detail);
+        *self.lock() = found;
         self.down.store(false, Ordering::Relaxed);
         if self.status.send_replace(HealthStatus::Up) != HealthStatus::Up {
             tracing::info!(shard = %login.shard, "shard is healthy again");
@@ -300,22 +291,11 @@ async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInf
         flavor: Flavor::from_version(&version),
         version,
         defaults,
-        has_replicas: has_replicas(conn).await?,
         gtids: conn.logged_gtids().await?,
         prepared: prepared_count(conn).await?,
         greeting: conn.version.to_string(),
         ..ServerInfo::default()
     })
-}
-
-/// Returns true if replicas are connected. MySQL names them differently, but nothing depends on this there.
-async fn has_replicas(conn: &mut ServerConn) -> Result<bool, ShardError> {
-    let response = conn
-        .run("SHOW GLOBAL STATUS LIKE 'Slaves_connected'")
-        .await?;
-    let rows = response.text_rows().map_err(|e| conn.broken(e))?;
-    let count = rows.first().and_then(|row| row.get(1));
-    Ok(count.is_some_and(|n| n != "0"))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ pub mod pool;
 pub mod prepared;
 pub mod profile;
 pub mod read_buffer;
+pub mod replica;
 pub mod rows;
 pub mod scan;
 mod server_kind;
@@ -34,7 +35,7 @@ pub mod timeouts;
 mod tracked_variables;
 
 pub use batch::Batch;
-pub use binlog::{BinlogPosition, BinlogStream};
+pub use binlog::{BinlogPosition, BinlogStream, ResumePoint};
 pub use call_timing::{CallStep, ShardCall, ShardCalls};
 pub use commands::disk::DiskSpace;
 pub use commands::kill::kill_query;

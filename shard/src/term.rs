@@ -60,6 +60,7 @@ impl TermMarker {
 pub struct PrimaryTerm {
     number: u16,
     flags: Arc<TermFlags>,
+    is_replica: bool,
 }
 
 #[derive(Debug, Default)]
@@ -72,8 +73,23 @@ struct TermFlags {
 impl PrimaryTerm {
     /// The term that the catalog gives this number ([`catalog::Shard::term`]).
     pub fn new(number: u16) -> Self {
-        let flags = Arc::default();
-        Self { number, flags }
+        Self {
+            number,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the term for connections to a replica: it ends with this one, and is never marked.
+    pub(crate) fn for_replica(&self) -> Self {
+        Self {
+            is_replica: true,
+            ..self.clone()
+        }
+    }
+
+    /// True if the connections lead to a replica of this term's primary.
+    pub fn is_replica(&self) -> bool {
+        self.is_replica
     }
 
     /// The term's number in the catalog.
@@ -93,7 +109,7 @@ impl PrimaryTerm {
 
     /// True if new connections verify that the server has the [`TermMarker`] of this term's primary.
     pub fn is_marked(&self) -> bool {
-        self.flags.marked.load(Ordering::Acquire)
+        !self.is_replica && self.flags.marked.load(Ordering::Acquire)
     }
 
     /// See [`Self::is_marked`] and [`catalog::shard::ReplicationState::is_marked`].

@@ -1,6 +1,6 @@
 //! `quickstart --add-shards`: starts more local servers and adds them as shards through the admin API.
 
-use super::{ADMIN_PORT_FILE, servers};
+use super::{ADMIN_PORT_FILE, replicas, servers};
 use crate::cli::{QUICKSTART_ADMIN_PORT, QUICKSTART_DIR, QuickstartArgs};
 use crate::role;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
@@ -72,6 +72,12 @@ pub(super) fn add_shards(
     // Discard the servers after one that could not be added.
     new.try_for_each(|server| servers::discard(dir, &server.name))?;
     added?;
+    let wanted = args
+        .replicas
+        .map_or_else(|| replicas::count(dir, 1), usize::from);
+    let shards = all.get(usize::from(known)..).unwrap_or_default();
+    let started = replicas::start(args, dir, (shards, wanted), |_| {})?;
+    runtime.block_on(replicas::attach(dir, &admin, &started, print_line))?;
     if args.spread {
         print_line("rebalancing the rows across all shards");
         return spread(dir, &admin);

@@ -23,6 +23,34 @@ const REDO_LOG: &str = "--innodb-log-file-size=64M";
 /// Timeout for a server to shut down.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The distance between the server ids of a shard's servers.
+const SERVER_ID_STEP: usize = 1000;
+
+/// Identifies a server by two numbers that start at 1: `s2-3` is the third server of the second shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ServerNumber {
+    pub(super) shard: usize,
+    /// The first server is the shard's primary until a failover or switchover.
+    pub(super) instance: usize,
+}
+
+impl ServerNumber {
+    /// Returns the server's directory in the quickstart's.
+    pub(super) fn dir(self, dir: &Path) -> PathBuf {
+        match self.instance {
+            1 => dir.join(format!("shards/s{}", self.shard)),
+            n => dir.join(format!("replicas/s{}-{n}", self.shard)),
+        }
+    }
+
+    fn label(self) -> String {
+        match self.instance {
+            1 => format!("shard s{}", self.shard),
+            n => format!("replica s{}-{n}", self.shard),
+        }
+    }
+}
+
 /// A running server.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
@@ -30,6 +58,7 @@ pub(crate) struct Server {
     pub(crate) name: String,
     /// Port on 127.0.0.1.
     pub(crate) port: u16,
+    pub(super) number: ServerNumber,
 }
 
 /// True if a process with this id exists.
@@ -49,10 +78,15 @@ pub(crate) fn terminate(pid: i32) {
 }
 
 fn shard_dirs(dir: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(dir.join("shards"))
-        .into_iter()
-        .flatten()
-        .flatten();
+    subdirectories(&dir.join("shards"))
+}
+
+fn server_dirs(dir: &Path) -> Vec<PathBuf> {
+    [shard_dirs(dir), subdirectories(&dir.join("replicas"))].concat()
+}
+
+fn subdirectories(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let mut out: Vec<_> = entries.map(|e| e.path()).filter(|p| p.is_dir()).collect();
     out.sort();
     out
@@ -69,7 +103,7 @@ fn pid_of(shard: &Path) -> Option<i32> {
 
 /// Stops all servers under a directory and waits for them to exit.
 pub(crate) fn stop_all(dir: &Path) -> Result<()> {
-    stop(&shard_dirs(dir))
+    stop(&server_dirs(dir))
 }
 
 fn stop(shards: &[PathBuf]) -> Result<()> {
@@ -138,7 +172,7 @@ pub(crate) fn count(dir: &Path) -> usize {
     shard_dirs(dir).len()
 }
 
-/// Starts `count` servers, reusing those that are running, and waits until they accept connections.
+/// Starts the first servers of at least `count` shards; see [`start_all`].
 pub(crate) fn start(
     dir: &Path,
     count: u16,
@@ -153,22 +187,32 @@ pub(crate) fn start(
             );
         }
     }
-    let known = shard_dirs(dir).len();
-    let count = usize::from(count).max(known);
+    let count = usize::from(count).max(shard_dirs(dir).len());
+    let numbers = (1..=count).map(|shard| ServerNumber { shard, instance: 1 });
+    start_all(dir, &Vec::from_iter(numbers), options, print_line)
+}
+
+/// Starts servers, reusing those that are running, and waits until they accept connections.
+pub(super) fn start_all(
+    dir: &Path,
+    numbers: &[ServerNumber],
+    options: &[String],
+    print_line: fn(&str),
+) -> Result<Vec<Server>> {
     let mut started = Vec::new();
-    for i in 1..=count {
-        started.push(start_one(dir, i, options, print_line)?);
+    for number in numbers {
+        started.push(start_one(dir, *number, options, print_line)?);
     }
     let mut servers = Vec::new();
-    for (i, (mut server, mut child)) in started.into_iter().enumerate() {
+    for (mut server, mut child) in started {
         let mut tries = 0;
         while !wait_for(&server, child.as_mut(), dir)? {
             // Another process took the port in the meantime.
             tries += 1;
             if tries == PORT_TRIES {
-                bail!(failed_to_start(&server.name, dir));
+                bail!(failed_to_start(server.number, dir));
             }
-            (server, child) = start_one(dir, i + 1, options, print_line)?;
+            (server, child) = start_one(dir, server.number, options, print_line)?;
         }
         servers.push(server);
     }
@@ -192,28 +236,29 @@ pub(super) fn command(program: &str) -> Command {
 
 fn start_one(
     dir: &Path,
-    number: usize,
+    number: ServerNumber,
     options: &[String],
     print_line: fn(&str),
 ) -> Result<(Server, Option<Child>)> {
-    let name = format!("s{number}");
-    let shard_dir = dir.join("shards").join(&name);
+    let (name, label) = (format!("s{}", number.shard), number.label());
+    let server_id = number.shard + (number.instance - 1) * SERVER_ID_STEP;
+    let shard_dir = number.dir(dir);
     let data = shard_dir.join("data");
     let port_file = shard_dir.join("port");
     let saved = port_in(&port_file);
     if let (Some(_), Some(port)) = (pid_of(&shard_dir), saved) {
-        print_line(&format!("shard {name} is running on port {port}"));
-        return Ok((Server { name, port }, None));
+        print_line(&format!("{label} is running on port {port}"));
+        return Ok((Server { name, port, number }, None));
     }
     if !data.join("mysql").is_dir() {
-        print_line(&format!("creating shard {name}"));
+        print_line(&format!("creating {label}"));
         install(&shard_dir, &data, options, time_zones::file(dir)?)?;
     }
     let port = saved
         .filter(|p| is_free(*p))
         .map_or_else(|| free_port(dir), Ok)?;
     std::fs::write(&port_file, port.to_string())?;
-    print_line(&format!("starting shard {name} on port {port}"));
+    print_line(&format!("starting {label} on port {port}"));
     let log = std::fs::File::create(shard_dir.join("log"))?;
     let err = log.try_clone()?;
     let child = command("mariadbd")
@@ -222,7 +267,7 @@ fn start_one(
         .arg(format!("--pid-file={}", shard_dir.join("pid").display()))
         .arg(tmpdir_option(&shard_dir)?)
         .arg(format!("--port={port}"))
-        .arg(format!("--server-id={number}"))
+        .arg(format!("--server-id={server_id}"))
         .args(user_option())
         .args([
             "--socket=mysqld.sock",
@@ -233,6 +278,7 @@ fn start_one(
             "--performance-schema=OFF",
             // Production settings, so that `shardctl inspect` reports no findings.
             "--log-bin=binlog",
+            "--log-slave-updates",
             "--binlog-format=ROW",
             "--sync-binlog=1",
             "--expire-logs-days=1",
@@ -247,7 +293,7 @@ fn start_one(
         .process_group(0)
         .spawn()
         .map_err(|e| anyhow!("mariadbd: {e}"))?;
-    Ok((Server { name, port }, Some(child)))
+    Ok((Server { name, port, number }, Some(child)))
 }
 
 /// MariaDB refuses to run as root without `--user=root`.
@@ -304,10 +350,10 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind(("127.0.0.1", port)).is_ok()
 }
 
-/// Returns a port that is neither in use nor assigned to a shard or node under this directory.
+/// Returns a port that is neither in use nor assigned to a server or node under this directory.
 pub(crate) fn free_port(dir: &Path) -> Result<u16> {
     let nodes = (1..=super::meta_nodes::known(dir)).map(|n| super::meta_nodes::node_dir(dir, n));
-    let taken: Vec<u16> = shard_dirs(dir)
+    let taken: Vec<u16> = server_dirs(dir)
         .into_iter()
         .chain(nodes)
         .filter_map(|d| port_in(&d.join("port")))
@@ -327,7 +373,7 @@ fn port_in(file: &Path) -> Option<u16> {
 fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Result<bool> {
     let until = Instant::now() + START_TIMEOUT;
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], server.port));
-    let shard_dir = dir.join("shards").join(&server.name);
+    let shard_dir = server.number.dir(dir);
     // The PID file is written after the port is bound, so without it the listener is some other server.
     while pid_of(&shard_dir).is_none()
         || TcpStream::connect_timeout(&address, Duration::from_millis(500)).is_err()
@@ -341,19 +387,19 @@ fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Resul
             return Ok(false);
         }
         if ended || Instant::now() > until {
-            bail!(failed_to_start(&server.name, dir));
+            bail!(failed_to_start(server.number, dir));
         }
         std::thread::sleep(Duration::from_millis(30));
     }
     Ok(true)
 }
 
-fn failed_to_start(name: &str, dir: &Path) -> String {
-    let log = dir.join("shards").join(name).join("log");
+fn failed_to_start(number: ServerNumber, dir: &Path) -> String {
+    let log = number.dir(dir).join("log");
     let log = std::fs::read_to_string(log).unwrap_or_default();
     let tail: Vec<_> = log.lines().rev().take(15).collect();
     let tail: Vec<_> = tail.into_iter().rev().collect();
-    format!("shard {name} failed to start:\n{}", tail.join("\n"))
+    format!("{} failed to start:\n{}", number.label(), tail.join("\n"))
 }
 
 #[cfg(test)]

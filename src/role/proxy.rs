@@ -405,6 +405,12 @@ fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_work
     if !is_reshard_worker {
         handlers.insert(JobType::Ddl, Rc::new(DdlJobHandler(proxy.clone())));
         handlers.insert(JobType::Import, Rc::new(ImportHandler(cluster.clone())));
+        let provision = ha::ProvisionHandler {
+            meta: meta.clone(),
+            logins: cluster.logins.clone(),
+            shards: proxy.directory.clone(),
+        };
+        handlers.insert(JobType::Provision, Rc::new(provision));
     }
     let runner = JobRunner {
         meta,

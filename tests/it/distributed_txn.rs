@@ -7,5 +7,6 @@ pub mod coordinator_abort;
 pub mod isolation;
 pub mod lost_commit;
 pub mod manual_resolution;
+pub mod transaction_mode;
 pub mod undo;
 pub mod undo_triggers;

@@ -6,6 +6,7 @@
 mod client_protocol;
 mod distributed_txn;
 mod fault;
+mod ha;
 mod harness;
 mod locking;
 #[cfg(feature = "mysql-server")]

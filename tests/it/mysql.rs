@@ -3,6 +3,7 @@
 
 mod dump;
 mod external_servers;
+mod failover;
 mod hints;
 mod json;
 mod locks;

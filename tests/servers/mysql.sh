@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Manages MySQL servers for the tests. They come from conda-forge and are installed in DIR, not system-wide.
 #   mysql.sh get DIR VERSION                   installs a version (needs micromamba)
+#   mysql.sh install DIR DATA                  creates a data directory
 #   mysql.sh start DIR DATA PORT [OPTION...]   starts a server (root without password, loopback), prints its pid
 #   mysql.sh client DIR PROGRAM [ARGUMENT...]  runs mysql or mysqldump
 set -euo pipefail
@@ -14,10 +15,11 @@ get() {
   touch "$1/complete"
 }
 
-start() {
-  local root data=$2 port=$3
+# Also sets `run`, the start of the server's command line.
+install() {
+  local root data=$2
   root=$(cd "$1" && pwd)/root
-  local run=("$root/bin/mysqld" --no-defaults --user=root --innodb-redo-log-capacity=16M --secure-file-priv=
+  run=("$root/bin/mysqld" --no-defaults --user=root --innodb-redo-log-capacity=16M --secure-file-priv=
     "--tmpdir=$data.tmp")
   mkdir -p "$data.tmp"
   # lower-case-table-names cannot be changed after initialization.
@@ -37,6 +39,11 @@ start() {
     fi
     cp -aT "$new" "$data"
   ) 9>"$new.lock"
+}
+
+start() {
+  local data=$2 port=$3
+  install "$@"
   setsid "${run[@]}" "--datadir=$data" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
     --mysqlx=OFF --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
   for _ in $(seq 600); do [ -s "$data.pid" ] && break; sleep 0.1; done

@@ -14,7 +14,7 @@ const DECISION_RETENTION_S_MIN: u64 = 2;
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TransactionConfig {
-    /// Transaction mode of sessions that do not set their own.
+    /// Transaction mode of sessions that do not set their own. `auto` follows the cluster's setting.
     pub mode: TransactionMode,
     /// Allows mode `xa` on MariaDB servers with replicas, although replication may stop after a crash of the
     /// primary (MDEV-32020).

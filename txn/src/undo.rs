@@ -10,6 +10,7 @@
 //! statement and consumes its response. [`setup`] and [`driver`] do the I/O.
 
 mod bulk_insert;
+mod cascade_delete;
 mod cascade_graph;
 mod cascade_locks;
 mod column;
@@ -26,6 +27,7 @@ mod lock_bypass;
 pub mod lock_records;
 mod logged_tables;
 mod name;
+pub mod policy;
 pub mod purge_queue;
 pub mod recovery;
 mod restrictions;

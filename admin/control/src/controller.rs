@@ -6,7 +6,7 @@ use crate::proxies::Proxies;
 use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
-use crate::{Cluster, ShardConfig, job_control, reshard};
+use crate::{Cluster, ShardConfig, instances, job_control, reshard};
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::{Report, Severity};
 use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
@@ -498,6 +498,7 @@ impl Controller {
             | AdminCommand::ResolveTransaction { .. } => {
                 return Err(invalid("this command must read from the shards first"));
             }
+            AdminCommand::Replication(c) => return instances::change(&self.cluster, c).await,
             AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::User(command) => Change::Catalog(command.into()),

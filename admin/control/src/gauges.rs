@@ -1,6 +1,6 @@
 //! Cluster gauges for /metrics, sampled from this process's view at scrape time.
 
-use crate::Cluster;
+use crate::{Cluster, instances};
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -9,6 +9,8 @@ use shard::HealthStatus;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 type Number = Gauge<u64, AtomicU64>;
+/// The shard, name, role and zone of an instance. Prometheus itself sets the label `instance`.
+type InstanceLabels = [(&'static str, String); 4];
 
 /// Cluster-level gauges, updated on each scrape.
 #[derive(Debug)]
@@ -19,7 +21,63 @@ pub struct ClusterGauges {
     drift: Number,
     /// One series per shard in the catalog.
     shard_up: Family<[(&'static str, String); 1], Number>,
+    shard_term: Family<[(&'static str, String); 1], Number>,
+    instances: InstanceGauges,
     registry: Registry,
+}
+
+/// Gauges with one series per instance in the catalog.
+#[derive(Debug, Default)]
+struct InstanceGauges {
+    up: Family<InstanceLabels, Number>,
+    acknowledging: Family<InstanceLabels, Number>,
+    lag: Family<InstanceLabels, Gauge<f64, AtomicU64>>,
+}
+
+impl InstanceGauges {
+    fn register(registry: &mut Registry) -> Self {
+        let this = Self::default();
+        registry.register(
+            "instance_up",
+            "1 if the instance responds, else 0",
+            this.up.clone(),
+        );
+        let help = "1 if the instance is a replica that acknowledges commits, else 0";
+        registry.register("instance_acknowledging", help, this.acknowledging.clone());
+        let help = "How far the instance is behind its primary; absent if unknown";
+        registry.register("instance_lag_seconds", help, this.lag.clone());
+        this
+    }
+
+    fn sample(&self, cluster: &Cluster) {
+        self.up.clear();
+        self.acknowledging.clear();
+        self.lag.clear();
+        for view in instances::list(cluster) {
+            let lag_ms = if view.is_primary() {
+                Some(0)
+            } else {
+                view.lag_ms
+            };
+            let acknowledges =
+                view.semi_sync.as_deref() == Some(ha::InstanceSummary::ACKNOWLEDGING);
+            let labels = [
+                ("shard", view.shard),
+                ("name", view.name),
+                ("role", view.role),
+                ("zone", view.zone),
+            ];
+            self.up
+                .get_or_create(&labels)
+                .set(u64::from(view.reachable));
+            self.acknowledging
+                .get_or_create(&labels)
+                .set(u64::from(acknowledges));
+            if let Some(ms) = lag_ms {
+                self.lag.get_or_create(&labels).set(ms as f64 / 1_000.0);
+            }
+        }
+    }
 }
 
 impl Default for ClusterGauges {
@@ -43,7 +101,12 @@ impl Default for ClusterGauges {
         let shard_up = Family::default();
         let help = "1 if the last health check of the shard succeeded, else 0";
         registry.register("shard_up", help, shard_up.clone());
+        let shard_term = Family::default();
+        let help = "Term of the shard's primary, which increases with each failover and switchover";
+        registry.register("shard_term", help, shard_term.clone());
         Self {
+            shard_term,
+            instances: InstanceGauges::register(&mut registry),
             epoch,
             tables,
             jobs,
@@ -68,6 +131,14 @@ impl ClusterGauges {
             let up = self.shard_up.get_or_create(&[("shard", name.clone())]);
             up.set(u64::from(handle.health.status() == HealthStatus::Up));
         }
+        self.shard_term.clear();
+        for shard in catalog.shards.values() {
+            let term = self
+                .shard_term
+                .get_or_create(&[("shard", shard.name.clone())]);
+            term.set(u64::from(shard.term));
+        }
+        self.instances.sample(cluster);
         // Writing to a String cannot fail.
         let _ = encode_registry(page, &self.registry);
     }

@@ -1,7 +1,8 @@
 //! Alerts, and shard health as seen by this proxy's latest health checks.
 
-use crate::Controller;
+use crate::{Controller, instances};
 use admin_types::alert::{AlertView, SilenceView};
+use admin_types::instance::InstanceView;
 use admin_types::shard::ShardHealth;
 use catalog::silence::Silence;
 use meta_client::clock::now_ms;
@@ -25,6 +26,11 @@ impl Controller {
         };
         view.silences = silences.map(silence).collect();
         view
+    }
+
+    /// Returns the instances of all shards, each shard's primary first.
+    pub async fn instances(&self) -> Vec<InstanceView> {
+        instances::list_with_progress(self.cluster()).await
     }
 
     /// Returns the health of every shard in the catalog.

@@ -31,7 +31,7 @@ pub(crate) async fn inspect(
             Severity::Warning,
             subject,
             "the server has no replica",
-            "its data is lost if the machine fails: attach a replica",
+            "its data is lost if the machine fails: add a replica with shardctl instance add",
         ),
         None => Finding::ok(
             subject,
@@ -79,14 +79,13 @@ async fn lossy_replication(
     ];
     let wrong = Vec::from_iter(checks.iter().filter(|(ok, _)| !ok).map(|(_, text)| *text));
     let text = format!("a failover can lose commits: {}", wrong.join(", "));
-    let advice =
-        "use GTIDs and semi-synchronous replication with AFTER_SYNC and a very long timeout";
+    let advice = "add the replicas with shardctl instance add, which sets up lossless semi-sync";
     Ok((!wrong.is_empty()).then(|| Finding::new(Severity::Warning, subject, text, advice)))
 }
 
 /// Counts registered replicas; `None` if the server denies the query. Other binlog readers, such as
 /// resharding jobs, do not register.
-async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardError> {
+pub(crate) async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardError> {
     if conn.version.contains("MariaDB") {
         let status = rows(conn, "SHOW GLOBAL STATUS LIKE 'Slaves_connected'").await?;
         return Ok(status.first().and_then(|row| row.get(1)?.parse().ok()));

@@ -1,7 +1,7 @@
 //! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
-use crate::{Cluster, drift, probe};
+use crate::{Cluster, drift, instances, probe};
 use admin_types::report::{Finding, Report, Severity};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
@@ -24,6 +24,7 @@ fn is_behind(p: &ProxyView, epoch: u64) -> bool {
 pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let mut out = Vec::new();
     shards(cluster, &mut out).await;
+    out.extend(crate::transaction_mode::inspect(cluster).await);
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {
@@ -63,6 +64,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             continue;
         };
         out.extend(probe::inspect(&subject, handle.privileged_login()).await);
+        out.extend(instances::inspect_problems(cluster, s));
         let version = handle.health.detail().version;
         versions
             .entry(version)
@@ -71,6 +73,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         // An unresponsive server has already been reported above.
         if let Ok(found) = drift::read(handle.privileged_login(), &catalog).await {
             tables.insert(s.id, found);
+            out.extend(instances::inspect_servers(cluster, s).await);
             out.extend(undo_triggers(&subject, handle.privileged_login()).await);
         }
     }

@@ -18,6 +18,17 @@ pub(crate) fn command(
             transition,
         });
     }
+    if catalog.provisioning_job(id).is_some() {
+        let transition = match request {
+            JobRequest::Pause => JobTransition::Pause,
+            JobRequest::Resume => JobTransition::Resume,
+            JobRequest::Cancel | JobRequest::ForceCancel => JobTransition::Cancel { force: false },
+        };
+        return Ok(Command::Job {
+            job: id,
+            transition,
+        });
+    }
     let missing = || {
         Rejected::Invalid(format!(
             "job {} has ended or does not exist; see shardctl job list",

@@ -19,6 +19,7 @@ mod health;
 mod host_checks;
 mod import;
 mod inspection;
+mod instances;
 mod job_control;
 mod name_case;
 mod ownership;
@@ -37,6 +38,7 @@ mod statistics;
 mod table_refresh;
 pub mod traces;
 mod traffic;
+mod transaction_mode;
 mod transactions;
 
 pub use accounts::OwnAccounts;

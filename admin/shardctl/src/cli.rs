@@ -68,10 +68,20 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: cluster::Verb,
     },
-    /// Add, list and remove shards and external servers.
+    /// Add, list and remove shards and external servers; replace their primaries.
     Shard {
         #[command(subcommand)]
         verb: shard::Verb,
+    },
+    /// Add, list, remove and rebuild the replicas of shards.
+    Instance {
+        #[command(subcommand)]
+        verb: instance::Verb,
+    },
+    /// List, evacuate and restore availability zones.
+    Zone {
+        #[command(subcommand)]
+        verb: zone::Verb,
     },
     /// List and import databases.
     Database {

@@ -154,6 +154,24 @@ impl Client {
             .await
     }
 
+    /// Like [`Client::execute`], but returns the response instead of printing it.
+    pub(crate) async fn submit(
+        &self,
+        command: AdminCommand,
+        options: &ChangeOptions,
+        confirmation: Option<&str>,
+    ) -> Result<CommandResponse, CliError> {
+        if let Some(question) = confirmation.filter(|_| !options.dry_run) {
+            output::confirm(question, options.yes)?;
+        }
+        let request = CommandRequest {
+            command,
+            dry_run: options.dry_run,
+            expected_epoch: options.expected_epoch,
+        };
+        self.post("/v1/commands", &request).await
+    }
+
     /// Like [`Client::execute`], but describes the command with `summary`.
     pub(crate) async fn execute_as(
         &self,
@@ -162,16 +180,8 @@ impl Client {
         options: &ChangeOptions,
         confirmation: Option<&str>,
     ) -> Result<u8, CliError> {
-        if let Some(question) = confirmation.filter(|_| !options.dry_run) {
-            output::confirm(question, options.yes)?;
-        }
         let is_plan = options.dry_run && matches!(command, AdminCommand::Reshard { .. });
-        let request = CommandRequest {
-            command,
-            dry_run: options.dry_run,
-            expected_epoch: options.expected_epoch,
-        };
-        let response: CommandResponse = self.post("/v1/commands", &request).await?;
+        let response = self.submit(command, options, confirmation).await?;
         if self.format == Format::Json {
             return output::json(&response);
         }

@@ -7,6 +7,7 @@ mod cli;
 mod client;
 mod output;
 mod password;
+mod replication;
 mod subcommands;
 mod summary;
 
@@ -91,6 +92,8 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
     match &cli.command {
         Command::Cluster { verb } => subcommands::cluster::run(&client, verb).await,
         Command::Shard { verb } => subcommands::shard::run(&client, verb).await,
+        Command::Instance { verb } => subcommands::instance::run(&client, verb).await,
+        Command::Zone { verb } => subcommands::zone::run(&client, verb).await,
         Command::Database { verb } => subcommands::database::run(&client, verb).await,
         Command::Table { verb } => subcommands::table::run(&client, verb).await,
         Command::Rule { verb } => subcommands::rule::run(&client, verb).await,

@@ -2,6 +2,7 @@
 
 use admin_types::alert::SilenceCommand;
 use admin_types::command::AdminCommand;
+use admin_types::instance::ReplicationCommand;
 use admin_types::job::JobRequest;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
@@ -111,6 +112,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
         C::ControlJob { job, request } => describe_job(*job, *request),
+        C::Replication(command) => describe_replication(command),
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
         C::User(command) => describe_user(command),
@@ -163,6 +165,35 @@ fn step(goal: Goal) -> &'static str {
     }
 }
 
+fn describe_replication(command: &ReplicationCommand) -> (Verb, String) {
+    use ReplicationCommand as R;
+    match command {
+        R::AddInstance {
+            shard, host, port, ..
+        } => (ADD, format!("{host}:{port} as a replica of shard {shard}")),
+        R::RemoveInstance { instance, .. } => {
+            (("Removed", "remove"), format!("instance {instance}"))
+        }
+        R::RebuildInstance { instance, .. } => {
+            (("Started", "start"), format!("rebuilding {instance}"))
+        }
+        R::SetInstanceZone { instance, zone } => {
+            (CHANGE, format!("the zone of {instance} to '{zone}'"))
+        }
+        R::SetFailoverMode { shard, mode } => (
+            CHANGE,
+            format!("the failover mode of shard {shard} to {}", mode.name()),
+        ),
+        R::Switchover { shard, .. } => (("Switched", "switch"), format!("over shard {shard}")),
+        R::Failover { shard, .. } => (("Failed", "fail"), format!("over shard {shard}")),
+        R::EvacuateZone {
+            zone,
+            evacuated: true,
+        } => (("Evacuated", "evacuate"), format!("zone {zone}")),
+        R::EvacuateZone { zone, .. } => (("Returned", "return"), format!("zone {zone} to service")),
+    }
+}
+
 fn describe_traffic(command: &TrafficCommand) -> (Verb, String) {
     match command {
         TrafficCommand::PutTrafficRule { .. } => (CREATE, "the traffic rule".to_string()),
@@ -185,6 +216,10 @@ fn describe_user(command: &UserCommand) -> (Verb, String) {
     match command {
         UserCommand::CreateUser { name, .. } => (CREATE, format!("user {name}")),
         UserCommand::SetPassword { name, .. } => (CHANGE, format!("the password of user {name}")),
+        UserCommand::SetReadPreference { name, reads } => (
+            CHANGE,
+            format!("the read preference of user {name} to {reads}"),
+        ),
         UserCommand::DropUser { name } => (DROP, format!("user {name}")),
         UserCommand::Grant {
             name,

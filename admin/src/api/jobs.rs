@@ -1,4 +1,4 @@
-//! `/v1/jobs`: resharding, DDL and import jobs, with their history.
+//! `/v1/jobs`: resharding, DDL, import and provisioning jobs, with their history.
 
 use super::{ApiResult, App, api_error};
 use admin_types::job::{JobPart, JobView};
@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use catalog::job_history::JobRecord;
 use catalog::reshard::{Goal, TableProgress};
-use catalog::{Job, JobId, JobState, Reshard, State as MetaState};
+use catalog::{Job, JobId, JobLease, JobState, Reshard, State as MetaState};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -40,6 +40,8 @@ fn view(state: &MetaState, record: &JobRecord) -> JobView {
         add_shard_progress(&mut view, state, job);
     } else if let Some(reshard) = state.catalog.reshards.get(&record.job) {
         add_reshard_progress(&mut view, state, (record.job, reshard));
+    } else if let Some((lease, ..)) = state.catalog.provisioning_job(record.job) {
+        add_provision_progress(&mut view, state, lease);
     }
     view
 }
@@ -62,6 +64,19 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
     view.parts = job.progress().into_iter().map(part).collect();
     let (done, all) = (job.changed_shards(false).len(), view.parts.len());
     view.progress = format!("{done} of {all} shards");
+}
+
+fn add_provision_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {
+    view.owner = owner_name(state, lease.owner);
+    if lease.state == JobState::Paused {
+        view.state = "paused".to_string();
+    } else if let Some(progress) = state.provisioning.get(&lease.id) {
+        let (done, total) = (progress.done_bytes >> 20, progress.total_bytes >> 20);
+        view.progress = match total {
+            0 => progress.stage.clone(),
+            _ => format!("{}: {done} of about {total} MiB", progress.stage),
+        };
+    }
 }
 
 fn add_reshard_progress(view: &mut JobView, state: &MetaState, (id, reshard): (JobId, &Reshard)) {

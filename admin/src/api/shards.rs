@@ -27,6 +27,10 @@ async fn list_shards(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
             .count(),
         leaving: catalog.is_leaving(s.id),
         external: catalog.external_servers.contains_key(&s.id),
+        primary: s.primary().name.clone(),
+        replicas: s.replicas().len(),
+        failover: s.replication.failover,
+        last_outcome: s.replication.last_outcome.clone(),
     };
     let all = catalog
         .shards

@@ -23,6 +23,7 @@ async fn list_users(State(app): State<App>) -> ApiResult<Vec<UserView>> {
     let view = |(name, user): (&String, &User)| UserView {
         name: name.clone(),
         grants: user.grants.iter().map(grant).collect(),
+        reads: user.reads,
     };
     Ok(Json(state.catalog.users.iter().map(view).collect()))
 }

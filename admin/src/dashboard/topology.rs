@@ -1,7 +1,8 @@
-//! The Topology page: shards, proxies and metadata nodes.
+//! The Topology page: shards, instances, proxies and metadata nodes.
 
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
+use admin_types::instance::InstanceView;
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
@@ -34,6 +35,8 @@ struct NodeRow {
 struct Topology {
     layout: Layout,
     shards: Vec<ShardHealth>,
+    /// Empty if no shard has a replica.
+    instances: Vec<InstanceView>,
     proxies: Vec<ProxyRow>,
     nodes: Vec<NodeRow>,
     /// The error, if the metadata nodes could not be listed.
@@ -77,9 +80,14 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         Ok(view) => (nodes(&view), None),
         Err(e) => (Vec::new(), Some(e.to_string())),
     };
+    let mut instances = dashboard.controller.instances().await;
+    if instances.iter().all(InstanceView::is_primary) {
+        instances.clear();
+    }
     html(&Topology {
         layout,
         shards: dashboard.controller.shard_health(),
+        instances,
         proxies: rows,
         nodes,
         nodes_error,

@@ -1,6 +1,7 @@
 //! Request and response types of `POST /v1/commands`.
 
 use crate::alert::SilenceCommand;
+use crate::instance::ReplicationCommand;
 use crate::job::JobRequest;
 use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
 use crate::traffic::TrafficCommand;
@@ -146,6 +147,9 @@ pub enum AdminCommand {
         /// What the job is to do.
         request: JobRequest,
     },
+    /// Changes the instances or the primary of a shard.
+    #[serde(untagged)]
+    Replication(ReplicationCommand),
     /// Creates or drops a traffic rule.
     #[serde(untagged)]
     Traffic(TrafficCommand),
@@ -191,6 +195,7 @@ impl AdminCommand {
             | AdminCommand::SetReshardGoal { .. }
             | AdminCommand::SetReshardLimits { .. }
             | AdminCommand::ControlJob { .. }
+            | AdminCommand::Replication(_)
             | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)
             | AdminCommand::User(_) => Vec::new(),

@@ -7,6 +7,7 @@ pub mod alert;
 pub mod command;
 pub mod counters;
 pub mod database;
+pub mod instance;
 pub mod job;
 pub mod log;
 pub mod report;

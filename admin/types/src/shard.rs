@@ -1,5 +1,6 @@
 //! Response type of `GET /v1/shards`, and shard health for the dashboard.
 
+use catalog::replication::{FailoverMode, PrimaryChangeOutcome};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -25,6 +26,18 @@ pub struct ShardView {
     /// True for an external server, whose tables are not served.
     #[serde(default)]
     pub external: bool,
+    /// Instance name of the primary.
+    #[serde(default)]
+    pub primary: String,
+    /// Number of replicas.
+    #[serde(default)]
+    pub replicas: usize,
+    /// Who replaces a failed primary.
+    #[serde(default)]
+    pub failover: FailoverMode,
+    /// How the last failover or switchover ended.
+    #[serde(default)]
+    pub last_outcome: Option<PrimaryChangeOutcome>,
 }
 
 /// A shard's health as seen by one proxy.

@@ -1,6 +1,6 @@
 //! Response types of `GET /v1/users`, and the commands for users and privileges.
 
-use catalog::{Command, PrivilegeSet, Verifiers};
+use catalog::{Command, PrivilegeSet, ReadPreference, Verifiers};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,6 +11,9 @@ pub struct UserView {
     pub name: String,
     /// The user's privileges by database.
     pub grants: Vec<GrantView>,
+    /// Where the user's reads run.
+    #[serde(default)]
+    pub reads: ReadPreference,
 }
 
 /// A user's privileges on one database.
@@ -39,6 +42,13 @@ pub enum UserCommand {
         name: String,
         /// Password hashes, as printed by `shardwright hash-password`.
         password: Verifiers,
+    },
+    /// Chooses where a user's reads run.
+    SetReadPreference {
+        /// User name.
+        name: String,
+        /// The instances that may serve the reads.
+        reads: ReadPreference,
     },
     /// Drops a user.
     DropUser {
@@ -70,6 +80,9 @@ impl From<UserCommand> for Command {
         match command {
             UserCommand::CreateUser { name, password } => Command::CreateUser { name, password },
             UserCommand::SetPassword { name, password } => Command::SetPassword { name, password },
+            UserCommand::SetReadPreference { name, reads } => {
+                Command::SetReadPreference { name, reads }
+            }
             UserCommand::DropUser { name } => Command::DropUser { name },
             UserCommand::Grant {
                 name,

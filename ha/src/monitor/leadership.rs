@@ -3,6 +3,7 @@
 //! The lease only decides when to take over. It is the proxy's heartbeat, without the long wait for fencing.
 
 use super::{AUDIT_USER, Monitor};
+use catalog::replication::LeaderCommand;
 use catalog::{Catalog, Command};
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ impl Monitor {
 
     /// Changes the leader. A failure needs no handling: the next round decides again.
     pub(super) async fn set_leader(&self, to: u64, instead_of: u64) {
-        let command = Command::SetFailoverLeader { to, instead_of };
+        let command = Command::Leader(LeaderCommand::Replace { to, instead_of });
         let proposed = self.meta.propose_as(AUDIT_USER, command, None);
         if let Ok(Ok(_)) = tokio::time::timeout(META_TIMEOUT, proposed).await {
             tracing::info!(to, instead_of, "changed the failover leader");

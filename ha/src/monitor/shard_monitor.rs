@@ -7,7 +7,7 @@ use crate::machine::{FailoverMachine, NextStep, ServerAction, Task};
 use crate::observation::{FailoverPolicy, Observations, ProbeFailure, ReceiverState, ReplicaSet};
 use crate::server::{InstanceError, ReplicationLogin};
 use crate::topology::{PositionHistory, SyncPoint};
-use catalog::replication::LeaderStep;
+use catalog::replication::{LeaderCommand, LeaderStep};
 use catalog::{Catalog, Change, Command, InstanceId, Shard, ShardId};
 use futures_util::future::join_all;
 use meta_client::clock::now_ms;
@@ -249,13 +249,13 @@ impl ShardMonitor {
         if !why.is_empty() {
             tracing::warn!(shard = shard.name, "{why}");
         }
-        let command = Command::AsFailoverLeader {
+        let command = Command::Leader(LeaderCommand::Step {
             leader,
             shard: self.id,
             version: shard.replication.version,
             step,
             why,
-        };
+        });
         let proposed = self.monitor.meta.propose_as(AUDIT_USER, command, None);
         if let Ok(Err(error)) = timeout(ACTION_TIMEOUT, proposed).await {
             tracing::warn!(shard = shard.name, %error, "cannot record a replication step");

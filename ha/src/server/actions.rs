@@ -101,6 +101,29 @@ impl InstanceConn {
         })
     }
 
+    /// Prepares a server for being overwritten: only the management account can write to it afterwards.
+    pub(crate) async fn isolate(&mut self) -> Result<(), InstanceError> {
+        self.mark(TermMarker::None).await?;
+        // A commit that waits for an acknowledgement must find its client gone when semi-sync ends.
+        self.kill_matching(CLIENTS).await?;
+        self.protect().await?;
+        self.detach().await?;
+        // They would keep the binlog from being reset.
+        self.kill_matching("COMMAND LIKE 'Binlog Dump%'").await?;
+        if !self.mariadb {
+            self.set_globals(&["super_read_only = OFF"]).await?;
+        }
+        Ok(())
+    }
+
+    /// On a MySQL clone: drops the donor's replication settings and accounts, and protects the server.
+    pub(crate) async fn forget_donor(&mut self) -> Result<(), InstanceError> {
+        self.isolate().await?;
+        self.drop_replication_accounts("LIKE 'shardwright\\_repl\\_%'")
+            .await?;
+        self.protect().await
+    }
+
     async fn mark(&mut self, marker: TermMarker) -> Result<(), InstanceError> {
         let timeout = format!("rpl_semi_sync_source_timeout = {}", marker.timeout_ms());
         self.set_globals(&[&timeout]).await

@@ -5,7 +5,8 @@ mod apply;
 use crate::definition::TableDefinition;
 use crate::job::{Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
-use crate::replication::{InstanceCommand, LeaderStep};
+use crate::read_preference::ReadPreference;
+use crate::replication::{InstanceCommand, LeaderCommand};
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
@@ -35,26 +36,8 @@ pub enum Command {
         /// False returns the zone to service.
         evacuated: bool,
     },
-    /// Changes the proxy that manages replication.
-    SetFailoverLeader {
-        /// The new leader's incarnation; 0 for none.
-        to: u64,
-        /// The expected current leader.
-        instead_of: u64,
-    },
-    /// Applies a step of the failover leader, unless the leader or the shard has changed.
-    AsFailoverLeader {
-        /// The leader's incarnation.
-        leader: u64,
-        /// Shard id.
-        shard: ShardId,
-        /// The shard's replication version that the step was decided on.
-        version: u64,
-        /// The step.
-        step: LeaderStep,
-        /// The audit record; empty for none.
-        why: String,
-    },
+    /// Changes the failover leader, or records its progress.
+    Leader(LeaderCommand),
     /// Adds an external server, or changes the address of the one with this name.
     PutExternalServer {
         /// Name of the external server.
@@ -106,19 +89,24 @@ pub enum Command {
         /// The change to apply. Table and group ids that are 0 are allocated here.
         effect: Effect,
     },
+    /// Finishes a provisioning job, and makes its instance an active replica.
+    FinishProvisioning {
+        /// Job id.
+        job: JobId,
+    },
     /// Removes a job without applying its effect.
     AbandonJob {
         /// Job id.
         job: JobId,
     },
-    /// Changes the owner or state of a DDL or import job.
+    /// Changes the owner or state of a DDL, import or provisioning job.
     Job {
         /// Job id.
         job: JobId,
         /// The change.
         transition: JobTransition,
     },
-    /// Applies a command only if a DDL or import job still has this owner.
+    /// Applies a command only if a job still has this owner.
     AsJobOwner {
         /// Job id.
         job: JobId,
@@ -156,6 +144,13 @@ pub enum Command {
         name: String,
         /// Verifiers of the new password.
         password: Verifiers,
+    },
+    /// Chooses where a user's reads run.
+    SetReadPreference {
+        /// User name.
+        name: String,
+        /// The instances that may serve the reads.
+        reads: ReadPreference,
     },
     /// Drops a user.
     DropUser {
@@ -274,31 +269,22 @@ impl Command {
     /// Describes the command for the audit log. Returns `None` for internal job steps.
     pub(crate) fn audit_text(&self) -> Option<String> {
         Some(match self {
-            Command::PutShard { name, host, port } => format!(
-                "set the address of shard {name} to \
-                {host}:{port}"
-            ),
-            Command::PutExternalServer { name, host, port } => format!(
-                "set the address of external server \
-                {name} to {host}:{port}"
-            ),
+            Command::PutShard { name, host, port } => {
+                format!("set the address of shard {name} to {host}:{port}")
+            }
+            Command::PutExternalServer { name, host, port } => {
+                format!("set the address of external server {name} to {host}:{port}")
+            }
             Command::Instance(command) => command.audit_text(),
             Command::EvacuateZone { zone, evacuated } if *evacuated => {
                 format!("evacuated zone {zone}")
             }
             Command::EvacuateZone { zone, .. } => format!("returned zone {zone} to service"),
-            Command::SetFailoverLeader { to: 0, .. } => "the failover leader resigned".to_string(),
-            Command::SetFailoverLeader { to, .. } => {
-                format!("incarnation {to} is the failover leader")
-            }
-            Command::AsFailoverLeader { why, .. } => {
-                Some(why.clone()).filter(|why| !why.is_empty())?
-            }
+            Command::Leader(command) => command.audit_text()?,
             Command::RemoveExternalServer { name } => format!("removed external server {name}"),
-            Command::DisableShard {
-                name,
-                disabled: true,
-            } => format!("disabled shard {name}"),
+            Command::DisableShard { name, disabled } if *disabled => {
+                format!("disabled shard {name}")
+            }
             Command::DisableShard { name, .. } => format!("enabled shard {name}"),
             Command::PutRule { table, rule } => {
                 format!("set the sharding rule for {table}: {}", rule.clause)
@@ -307,9 +293,13 @@ impl Command {
             Command::StartJob(new) => new.statement_text(),
             Command::Job { job, transition } => transition.audit_text(*job),
             Command::AsJobOwner { command, .. } => command.audit_text()?,
+            Command::FinishProvisioning { job } => format!("finished provisioning job {}", job.0),
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
             Command::CreateUser { name, .. } => format!("created user {name}"),
             Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
+            Command::SetReadPreference { name, reads } => {
+                format!("set the read preference of user {name} to {reads}")
+            }
             Command::DropUser { name } => format!("dropped user {name}"),
             Command::Grant {
                 name,
@@ -324,18 +314,12 @@ impl Command {
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
-                let names: Vec<_> = tables.iter().map(|t| t.table.to_string()).collect();
-                format!(
-                    "reloaded table definitions from the shards: {}",
-                    names.join(", ")
-                )
+                let names = Vec::from_iter(tables.iter().map(|t| t.table.to_string())).join(", ");
+                format!("reloaded table definitions from the shards: {names}")
             }
             Command::PutTrafficRule(rule) => {
-                format!(
-                    "added a traffic rule for {}: {}",
-                    rule.describe_match(),
-                    rule.effect()
-                )
+                let (statements, effect) = (rule.describe_match(), rule.effect());
+                format!("added a traffic rule for {statements}: {effect}")
             }
             Command::DropTrafficRule { number } => format!("dropped traffic rule {number}"),
             Command::NameCluster { name } => format!("set the cluster name to {name}"),

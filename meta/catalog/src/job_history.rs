@@ -61,7 +61,7 @@ pub struct JobRecord {
     pub rows: u64,
     /// How long statements were buffered during the cutover, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// The last error of a DDL or import job; empty if there was none.
+    /// The last error of a DDL, import or provisioning job; empty if there was none.
     pub error: String,
 }
 
@@ -158,6 +158,36 @@ impl JobHistory {
                 if completes {
                     record.error.clear();
                 }
+            }
+        }
+    }
+
+    /// Records the provisioning jobs that a change started or ended.
+    pub(crate) fn record_provisioning(
+        &mut self,
+        (before, now): (&Catalog, &Catalog),
+        by: (&str, u64),
+    ) {
+        for (lease, shard, instance) in now.provisioning_jobs() {
+            if before.provisioning_job(lease.id).is_none() {
+                let text = format!("copy shard {} to instance {}", shard.name, instance.name);
+                self.push(JobRecord::new(lease.id, lease.job_type, &text, by));
+            }
+        }
+        for (lease, shard, instance) in before.provisioning_jobs() {
+            let has_ended = now.provisioning_job(lease.id).is_none();
+            let Some(record) = self.record_mut(lease.id).filter(|_| has_ended) else {
+                continue;
+            };
+            let instance = now
+                .shards
+                .get(&shard.id)
+                .and_then(|s| s.instance(instance.id));
+            if instance.is_some_and(|i| i.is_active()) {
+                record.ended = Some((by.1, JobOutcome::Completed));
+                record.error.clear();
+            } else {
+                record.ended = Some((by.1, JobOutcome::Cancelled));
             }
         }
     }

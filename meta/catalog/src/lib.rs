@@ -20,6 +20,7 @@ pub mod job_history;
 pub mod key;
 pub mod model;
 mod name_case;
+pub mod read_preference;
 pub mod record;
 pub mod replication;
 pub mod reshard;
@@ -50,6 +51,7 @@ pub use model::{
     AutoIncrement, Catalog, Database, GroupId, KeyColumn, PendingRule, Placement, ShardId, Table,
     TableId, TableName, Tables,
 };
+pub use read_preference::ReadPreference;
 pub use record::TableRecord;
 pub use reshard::{NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
 pub use shard::{Instance, InstanceId, InstanceState, Role, Shard};

@@ -5,9 +5,11 @@
 
 mod instance_command;
 mod leader_step;
+mod provisioning;
 
 pub use instance_command::InstanceCommand;
-pub use leader_step::LeaderStep;
+pub use leader_step::{LeaderCommand, LeaderStep};
+pub use provisioning::ProvisionProgress;
 
 use crate::shard::{Instance, InstanceId, Shard};
 use crate::{Catalog, Rejected, ShardId, TableName};
@@ -110,7 +112,7 @@ pub struct PrimaryChange {
 }
 
 /// How a failover or switchover ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PrimaryChangeOutcome {
     /// See [`PrimaryChange::epoch`].
     pub epoch: u64,
@@ -131,6 +133,12 @@ impl Shard {
     /// Returns true if the cluster configures the replication of this shard.
     pub fn is_managed(&self) -> bool {
         !self.replicas().is_empty() && self.replication.failover != FailoverMode::External
+    }
+
+    /// Describes the failover or switchover in progress, such as `switchover: draining`.
+    pub fn change_in_progress(&self) -> Option<String> {
+        let change = self.replication.change?;
+        Some(format!("{}: {}", change.kind.name(), change.phase.name()))
     }
 
     fn instance_mut(&mut self, id: InstanceId) -> Result<&mut Instance, Rejected> {
@@ -200,14 +208,6 @@ impl Catalog {
     fn shard_mut(&mut self, id: ShardId) -> Result<&mut Shard, Rejected> {
         let found = self.shards.get_mut(&id);
         found.ok_or_else(|| Rejected::Missing(format!("shard {}", id.0)))
-    }
-
-    pub(crate) fn set_failover_leader(&mut self, to: u64, instead_of: u64) -> Result<(), Rejected> {
-        if self.failover_leader != instead_of {
-            return invalid("another proxy has become the failover leader");
-        }
-        self.failover_leader = to;
-        Ok(())
     }
 
     pub(crate) fn evacuate_zone(&mut self, zone: &str, evacuated: bool) -> Result<(), Rejected> {

@@ -103,6 +103,25 @@ pub const SETTINGS: &[Setting] = &[
         "5000",
         "How long a switchover waits for open transactions, and then for the new primary to catch up.",
     ),
+    integer(
+        "replica_lag_max_ms",
+        500,
+        3_600_000,
+        "2000",
+        "A replica serves reads only while it has every commit that is older than this.",
+    ),
+    choice(
+        "transaction_mode",
+        &["auto", "xa", "compensating"],
+        "Commit protocol of distributed transactions. auto is compensating if the shards are MariaDB and \
+         the catalog has a replica, otherwise xa.",
+    ),
+    choice(
+        "undo_log_setup",
+        &["auto", "ahead", "on_demand"],
+        "When tables get undo triggers: ahead of their first distributed transaction, or on demand. auto is \
+         ahead while the cluster's transaction mode is compensating.",
+    ),
     choice(
         "without_replica",
         &["continue", "wait"],

@@ -20,6 +20,16 @@ pub enum Role {
     Replica,
 }
 
+impl Role {
+    /// Returns the name that users see.
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Primary => "primary",
+            Role::Replica => "replica",
+        }
+    }
+}
+
 /// Whether a replica takes part in its shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -33,6 +43,9 @@ pub enum InstanceState {
         job: JobId,
         /// The incarnation that runs the job; 0 if none does.
         owner: u64,
+        /// True if the job waits for an operator to resume it.
+        #[serde(default, skip_serializing_if = "is_default")]
+        paused: bool,
     },
     /// The instance has transactions that the primary lacks. It is not used until it is rebuilt.
     Quarantined {

@@ -8,6 +8,7 @@ use crate::job::{Effect, JobId};
 use crate::job_history::JobHistory;
 use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
+use crate::replication::ProvisionProgress;
 use crate::reshard::ReshardProgress;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -99,7 +100,14 @@ pub enum Change {
         /// The current progress.
         progress: ReshardProgress,
     },
-    /// Records the last error of a DDL or import job in the history.
+    /// Reports the progress of a provisioning job, for display.
+    ReportProvisionProgress {
+        /// Job id.
+        job: JobId,
+        /// The current progress.
+        progress: ProvisionProgress,
+    },
+    /// Records the last error of a DDL, import or provisioning job in the history.
     ReportJobError {
         /// Job id.
         job: JobId,
@@ -190,6 +198,9 @@ pub struct State {
     /// The progress of running resharding jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, ReshardProgress>,
+    /// The progress of unfinished provisioning jobs, for display.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub provisioning: BTreeMap<JobId, ProvisionProgress>,
     /// Recent jobs, including unfinished ones.
     pub job_history: JobHistory,
     /// Number of changes applied so far.
@@ -286,6 +297,11 @@ impl State {
                     self.reshards.insert(*job, progress.clone());
                 }
             }
+            Change::ReportProvisionProgress { job, progress } => {
+                if self.catalog.provisioning_job(*job).is_some() {
+                    self.provisioning.insert(*job, progress.clone());
+                }
+            }
             Change::Set { name, value } => self.catalog.set(name, value.as_deref())?,
         }
         Ok(ChangeResult::Done {
@@ -304,6 +320,9 @@ impl State {
         let (history, catalogs) = (&mut self.job_history, (&self.catalog, &next));
         history.record_jobs(catalogs, command.finishes_job(), by);
         history.record_reshards(catalogs, &self.reshards, by);
+        history.record_provisioning(catalogs, by);
+        self.provisioning
+            .retain(|job, _| next.provisioning_job(*job).is_some());
         self.catalog = next;
         Ok(())
     }
@@ -366,7 +385,9 @@ impl Change {
                 format!("resolved transaction {transaction} manually: {how}")
             }
             Change::RecordRepair(what) => what.clone(),
-            Change::ReportReshardProgress { .. } | Change::ReportJobError { .. } => return None,
+            Change::ReportReshardProgress { .. }
+            | Change::ReportProvisionProgress { .. }
+            | Change::ReportJobError { .. } => return None,
             Change::Set { name, value } => match value {
                 Some(v) => format!("set {name} = {v}"),
                 None => format!("reset {name} to its default"),

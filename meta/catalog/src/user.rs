@@ -1,6 +1,7 @@
 //! Cluster users, their password verifiers, and their privileges by database.
 
 use crate::command::Rejected;
+use crate::read_preference::ReadPreference;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -200,13 +201,19 @@ pub struct User {
     /// Privileges by database. Those under `*` apply to all databases.
     #[serde(default)]
     pub grants: BTreeMap<String, PrivilegeSet>,
+    /// Where the user's reads run, unless a session or statement chooses otherwise.
+    #[serde(default, skip_serializing_if = "ReadPreference::is_primary")]
+    pub reads: ReadPreference,
 }
 
 impl User {
     /// Builds a user without privileges.
     pub fn new(password: Verifiers) -> Self {
-        let grants = BTreeMap::new();
-        Self { password, grants }
+        Self {
+            password,
+            grants: BTreeMap::new(),
+            reads: ReadPreference::default(),
+        }
     }
 
     /// Grants privileges on a database.

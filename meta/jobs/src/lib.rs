@@ -1,4 +1,4 @@
-//! The runner of all durable jobs: resharding, schema changes and imports.
+//! The runner of all durable jobs: resharding, schema changes, imports and provisioning.
 //!
 //! Every job is recorded in the catalog with its owner, a proxy incarnation ([`catalog::JobLease`]). Each
 //! process has one [`JobRunner`], which takes over the jobs whose owner has lost its lease, and runs those
@@ -8,5 +8,5 @@
 mod retry;
 mod runner;
 
-pub use retry::{JobError, record_failure, run_with_retries};
+pub use retry::{JobError, record_failure, retry_job, run_with_retries};
 pub use runner::{IncarnationSource, JobHandler, JobRunner};

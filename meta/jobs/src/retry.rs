@@ -1,4 +1,4 @@
-//! Retries the attempts of a DDL or import job, and pauses the job when retrying cannot help.
+//! Retries the attempts of a job, and pauses the job when retrying cannot help.
 
 use catalog::{Change, Command, Job, JobLease, JobTransition};
 use meta_client::MetaService;
@@ -30,17 +30,38 @@ pub async fn run_with_retries(
     lease: JobLease,
     attempt: impl AsyncFn(Job) -> Result<(), JobError>,
 ) {
-    let current = || {
+    let attempt = async || {
         let job = meta.watch().borrow().jobs.get(&lease.id).cloned();
-        job.filter(|job| job.owner == lease.owner && job.state == lease.state)
+        match job {
+            Some(job) => attempt(job).await,
+            None => Ok(()),
+        }
+    };
+    retry_job(meta, lease, ATTEMPTS_MAX, attempt).await;
+}
+
+/// Calls `attempt` while `lease` holds, and pauses the job once `attempts_max` attempts have failed.
+pub async fn retry_job(
+    meta: &dyn MetaService,
+    lease: JobLease,
+    attempts_max: u32,
+    attempt: impl AsyncFn() -> Result<(), JobError>,
+) {
+    let is_held = || {
+        meta.watch()
+            .borrow()
+            .job_leases()
+            .any(|current| current == lease)
     };
     let mut delay = DELAY_MIN;
     for number in 1.. {
-        let Some(job) = current() else { break };
-        let error = match attempt(job).await {
-            Ok(()) if current().is_none() => break,
+        if !is_held() {
+            break;
+        }
+        let error = match attempt().await {
+            Ok(()) if !is_held() => break,
             Ok(()) => JobError::Permanent("the attempt succeeded without ending the job".into()),
-            Err(JobError::Transient(why)) if number >= ATTEMPTS_MAX => JobError::Permanent(why),
+            Err(JobError::Transient(why)) if number >= attempts_max => JobError::Permanent(why),
             Err(error) => error,
         };
         record_failure(meta, lease, &error).await;
@@ -59,7 +80,12 @@ pub async fn record_failure(meta: &dyn MetaService, lease: JobLease, error: &Job
     };
     // Both changes are advisory. If they are lost, the next attempt makes them.
     let _ = meta.submit(AUDIT_USER, report, None).await;
-    if !meta.watch().borrow().jobs.contains_key(&job) {
+    if !meta
+        .watch()
+        .borrow()
+        .job_leases()
+        .any(|current| current.id == job)
+    {
         return;
     }
     tracing::warn!(job = job.0, %error, "job failed");

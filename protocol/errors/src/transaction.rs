@@ -131,6 +131,11 @@ area! {
         "The transaction is on shard {coordinator} and this statement needs shard {shard}, but \
          shardwright_transaction_mode is single; set it to auto, or end the transaction first";
 
+    /// A replica runs only statements that take no locks and leave no state.
+    NeedsPrimary = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This statement needs the primary, but the READ ONLY transaction reads from a replica; end the \
+         transaction first, or begin it with shardwright_reads = primary";
+
     /// After a crash, MariaDB's binary log can contain XA transactions that the server does not have, or the
     /// reverse. This stops replication (MDEV-32020).
     XaUnsafe { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -144,7 +149,9 @@ area! {
          {why}. Modify it first, use a separate transaction, or use another shardwright_transaction_mode";
 
     /// In `compensating` mode, triggers write the undo log, and they do not fire for rows that a foreign key
-    /// action deletes or updates. Only the transaction's first shard, the coordinator, can make such changes.
+    /// action changes. A participant supports ON DELETE CASCADE, unless the cascade is a cycle, or the child
+    /// table has a DELETE trigger, cannot have an undo log, or is used by the statement itself. Only the
+    /// transaction's first shard, the coordinator, can make other such changes.
     CascadeNotUndoable { key: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Changes cascaded by foreign key {key} cannot be undone on a participant shard; use a separate \
          transaction";
@@ -163,8 +170,9 @@ area! {
         "The statement runs a stored program or EXECUTE on participant shard {shard}, where its changes \
          could not be undone; run it first in the transaction, or in a separate transaction";
 
-    /// The first time a transaction modifies a table on a participant shard, the proxy sets up an undo log
-    /// for the table. This requires a moment in which the table is not in use.
+    /// A transaction modified a table on a participant shard before the table had an undo log. Setting one up
+    /// requires a moment in which the table is not in use. The cluster setting `undo_log_setup` lets the
+    /// proxies do that ahead of time.
     UndoSetupFailed { table: String, shard: String, why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
         "The transaction was rolled back on every shard: shard {shard} could not set up the undo log for \
          table {table} ({why}); retry the transaction";

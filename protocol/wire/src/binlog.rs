@@ -13,6 +13,7 @@ pub use table_map::TableMap;
 pub use values::FieldValue;
 
 use crate::command::ClientCommand;
+use crate::packet::put_packet_parts;
 use crate::read::{Malformed, Reader};
 
 /// Length of an event header, in bytes.
@@ -23,6 +24,12 @@ const CHECKSUM_LEN: usize = 4;
 const LOAD_HEAD_LEN: usize = 13;
 /// Event flag: generated for the reader and not stored in any binlog file.
 const ARTIFICIAL: u16 = 0x20;
+/// The code of MySQL's COM_BINLOG_DUMP_GTID.
+const DUMP_GTID: u8 = 0x1e;
+/// Flag of COM_BINLOG_DUMP_GTID: the request has a GTID set.
+const THROUGH_GTID: u16 = 4;
+/// Offset of the first event in a binlog file.
+pub const FIRST_EVENT_OFFSET: u32 = 4;
 
 mod kind {
     pub(super) const QUERY: u8 = 2;
@@ -32,6 +39,7 @@ mod kind {
     pub(super) const EXECUTE_LOAD_QUERY: u8 = 18;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const INCIDENT: u8 = 26;
+    pub(super) const MYSQL_GTID: u8 = 33;
     pub(super) const XA_PREPARE: u8 = 38;
     /// Version 1 row events, also used by MariaDB: write, update, delete.
     pub(super) const ROWS_1: std::ops::RangeInclusive<u8> = 23..=25;
@@ -41,6 +49,7 @@ mod kind {
     pub(super) const PARTIAL_UPDATE: u8 = 39;
     /// MySQL: a compressed transaction.
     pub(super) const TRANSACTION_PAYLOAD: u8 = 40;
+    pub(super) const MARIADB_GTID: u8 = 162;
     /// MariaDB: compressed query and row events.
     pub(super) const COMPRESSED: std::ops::RangeInclusive<u8> = 165..=171;
 }
@@ -66,6 +75,8 @@ pub enum EventContent<'a> {
         /// Byte offset in the file.
         position: u64,
     },
+    /// The transaction with this id begins.
+    Gtid(BinlogGtid),
     /// Maps a table id to a table for the row events that follow.
     TableMap(TableMap),
     /// Changed rows.
@@ -91,6 +102,30 @@ pub enum EventContent<'a> {
     /// An event that describes no change.
     Other,
 }
+
+/// The global id of one transaction. Preparing and committing an XA branch are two transactions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BinlogGtid {
+    /// MariaDB's `domain-server-sequence`.
+    MariaDb {
+        /// The replication domain.
+        domain: u32,
+        /// The `server_id` of the server that first committed the transaction.
+        server: u32,
+        /// The transaction's number in the domain.
+        sequence: u64,
+    },
+    /// MySQL's `uuid:sequence`. Tagged GTIDs are not decoded.
+    MySql {
+        /// The `server_uuid` of the server that first committed the transaction.
+        uuid: u128,
+        /// The transaction's number on that server.
+        sequence: u64,
+    },
+}
+
+/// A MySQL server's UUID and ranges of its sequence numbers, both ends included.
+pub type UuidRanges<'a> = (u128, &'a [(u64, u64)]);
 
 /// The operation of a row event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,6 +161,27 @@ pub fn put_dump(out: &mut Vec<u8>, server_id: u32, file: &[u8], position: u32) {
     ClientCommand::BinlogDump.put(out, &[&body]);
 }
 
+/// Appends MySQL's COM_BINLOG_DUMP_GTID, which streams every transaction that is not in `known`.
+pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]) {
+    let mut set = (known.len() as u64).to_le_bytes().to_vec();
+    for (uuid, ranges) in known {
+        set.extend_from_slice(&uuid.to_be_bytes());
+        set.extend_from_slice(&(ranges.len() as u64).to_le_bytes());
+        for (first, last) in *ranges {
+            set.extend_from_slice(&first.to_le_bytes());
+            set.extend_from_slice(&last.saturating_add(1).to_le_bytes());
+        }
+    }
+    let mut head = vec![DUMP_GTID];
+    head.extend_from_slice(&THROUGH_GTID.to_le_bytes());
+    head.extend_from_slice(&server_id.to_le_bytes());
+    // The file name is empty.
+    head.extend_from_slice(&0u32.to_le_bytes());
+    head.extend_from_slice(&u64::from(FIRST_EVENT_OFFSET).to_le_bytes());
+    head.extend_from_slice(&(set.len() as u32).to_le_bytes());
+    put_packet_parts(out, &mut 0, &[&head], &[&set]);
+}
+
 /// Parses an event. If `checksummed`, the trailing checksum is skipped unverified, since TCP already checks
 /// the data.
 pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
@@ -138,23 +194,36 @@ pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
     let mut r = Reader::new(&bytes[..end]);
     let written_s = r.u32("timestamp")?;
     let kind = r.u8("event type")?;
-    r.u32("server id")?;
+    let server = r.u32("server id")?;
     r.u32("event size")?;
     let next = r.u32("next position")?;
     let flags = r.u16("event flags")?;
     Ok(Event {
         next_position: (next != 0 && flags & ARTIFICIAL == 0).then_some(next),
         written_s,
-        content: content(kind, r)?,
+        content: content(kind, server, r)?,
     })
 }
 
-fn content(kind: u8, mut r: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
+fn content(kind: u8, server: u32, mut r: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
     Ok(match kind {
         kind::ROTATE => EventContent::Rotate {
             position: r.u64("position")?,
             file: r.rest(),
         },
+        kind::MARIADB_GTID => EventContent::Gtid(BinlogGtid::MariaDb {
+            sequence: r.u64("sequence number")?,
+            domain: r.u32("domain")?,
+            server,
+        }),
+        kind::MYSQL_GTID => {
+            r.u8("GTID flags")?;
+            let bytes = r.bytes(16, "server UUID")?.iter();
+            EventContent::Gtid(BinlogGtid::MySql {
+                uuid: bytes.fold(0, |uuid, byte| uuid << 8 | u128::from(*byte)),
+                sequence: r.u64("sequence number")?,
+            })
+        }
         kind::TABLE_MAP => EventContent::TableMap(TableMap::read(r)?),
         kind::XID => EventContent::Committed,
         kind::QUERY => statement(r, 0)?,

@@ -29,6 +29,9 @@ impl ClientState {
             self.class.account = account;
         }
         self.update_access(&catalog);
+        let user = catalog.users.get(&self.user.name);
+        let user = user.filter(|_| self.user.is_catalog_user());
+        self.reads.of_user = user.map(|u| u.reads).unwrap_or_default();
         self.account_epoch = Some(catalog.epoch);
     }
 

@@ -65,6 +65,12 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
     }
     if let Err(error) = &done {
         ownership::record_client_failure(s, error);
+    } else if s.branches.locked().next().is_none() {
+        Box::pin(
+            s.worker
+                .restore_undo_logs(run.catalog, &s.client.ddl.changed),
+        )
+        .await;
     }
     done
 }

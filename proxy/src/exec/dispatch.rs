@@ -9,6 +9,7 @@ pub(crate) mod planned_statement;
 pub(crate) mod prepare_metadata;
 pub(crate) mod query_plan;
 pub(crate) mod record_stats;
+pub(crate) mod replica_read;
 pub(crate) mod statement;
 pub(crate) mod stored_functions;
 pub(crate) mod temporary_join;

@@ -104,6 +104,8 @@ pub(crate) struct Branch {
     counted_before: Option<Box<StatusVariables>>,
     /// The permit for this connection, if connections per user are limited.
     pub user_permit: Option<OwnedSemaphorePermit>,
+    /// For a connection to a replica: the catalog epoch whose preceding changes it is known to have.
+    pub replica_epoch: Option<u64>,
     /// Makes a switchover wait for the running statement or the open transaction.
     pub primary_use: Option<EpochGuard>,
 }
@@ -134,6 +136,7 @@ impl Branch {
             is_new: true,
             counted_before: None,
             user_permit: None,
+            replica_epoch: None,
             primary_use: None,
         }
     }
@@ -177,6 +180,11 @@ impl Branch {
     /// Pins the connection if its state has changed in a way that the proxy does not track.
     pub(crate) fn note_unknown_state(&mut self) {
         self.pins.stored_code |= self.lease.state_is_unknown();
+    }
+
+    /// Returns true if session state has ended up on a replica, where later writes must not follow it.
+    pub(crate) fn is_pinned_to_replica(&self) -> bool {
+        self.replica_epoch.is_some() && !self.pins.is_empty()
     }
 
     /// Returns true if this branch can be prepared before it commits.

@@ -1,6 +1,7 @@
 //! A session's shard connections, at most one per shard, and the transaction that spans them.
 
 mod failover;
+mod replicas;
 mod statement_failure;
 
 use super::branch::{Branch, Pins};
@@ -61,6 +62,8 @@ pub(crate) struct Branches {
     pub lost_locks: bool,
     /// Makes a switchover of any shard wait for the running cross-shard statement.
     pub cross_shard_use: Option<EpochGuard>,
+    /// Whether the running statement reads from replicas.
+    pub replica_use: replicas::ReplicaUse,
 }
 
 impl Branches {
@@ -202,7 +205,7 @@ impl Branches {
         let is_in_doubt = branch.conn().is_ok_and(|c| c.has_prepared_branch());
         match (
             branch.pins.is_empty(),
-            branch.lease.is_dirty() || is_in_doubt,
+            branch.lease.is_dirty() || is_in_doubt || branch.is_pinned_to_replica(),
         ) {
             (false, false) => self.list.push(branch),
             (_, true) => self.lost_locks |= branch.abandon(),
@@ -228,6 +231,7 @@ impl Branches {
         drop(admitted);
         let is_relative = self.write_set.is_relative;
         let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
+        self.replica_use.has_written |= writes;
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         branch.wrote = true;
@@ -284,6 +288,9 @@ impl Branches {
             // A statement prepared in another database selected it there, and it cannot be deselected.
             let database = VIRTUAL_DATABASE;
             return Err(NameError::VirtualDatabasePinned { database }.into());
+        }
+        if self.replica_use.demand.is_some() {
+            Box::pin(self.connect_to_replica(worker, client, shard, wanted)).await;
         }
         if worker.may_fail_over() {
             Box::pin(self.connect_with_failover(worker, client, shard, wanted)).await?;
@@ -381,6 +388,11 @@ impl Branches {
                 let (coordinator, shard) = (name(coordinator_id), name(shard));
                 return Err(TransactionError::SecondShard { coordinator, shard }.into());
             }
+            TransactionMode::Xa if open.gid.is_none() => {
+                if let Some(shard) = worker.shared.xa_risk() {
+                    return Err(TransactionError::XaUnsafe { shard }.into());
+                }
+            }
             TransactionMode::Xa | TransactionMode::Auto | TransactionMode::Compensating => {}
         }
         let gid = match open.gid {
@@ -405,6 +417,9 @@ impl Branches {
             // An aborted statement left no state that the session relies on, and its prefix is not a change.
             if !branch.lease.is_dirty() {
                 branch.note_unknown_state();
+            }
+            if !branch.open && branch.is_pinned_to_replica() {
+                branch.lease.discard();
             }
         }
         if self.list.iter().any(|b| b.lease.is_dirty()) {

@@ -13,7 +13,7 @@ use crate::registry::SessionInfo;
 use crate::statistics::recorder::RunningStatement;
 use crate::users::LoginUser;
 use crate::worker::Worker;
-use catalog::Catalog;
+use catalog::{Catalog, ReadPreference};
 use errors::ClientError;
 use router::args::ParamRef;
 use router::args::text_keys::TextKeyCache;
@@ -22,6 +22,7 @@ use shard::ConnClass;
 use stats::trace::TraceContext;
 use std::cell::OnceCell;
 use std::sync::Arc;
+use std::time::Instant;
 use txn::{Gid, TransactionMode};
 
 /// A session's settings for distributed transactions.
@@ -34,6 +35,24 @@ pub(crate) struct TransactionChoice {
     pub consistent_read: bool,
     /// The id of the last distributed transaction that committed or tried to.
     pub last_gid: Option<Gid>,
+}
+
+/// A session's state for read/write splitting.
+#[derive(Debug, Default)]
+pub(crate) struct ReadChoice {
+    /// The user's preference in the catalog.
+    pub of_user: ReadPreference,
+    /// SET shardwright_reads.
+    pub of_session: Option<ReadPreference>,
+    /// When the session's last write or commit ended. Survives a reset, which connection pools send.
+    pub last_write: Option<Instant>,
+}
+
+impl ReadChoice {
+    /// Returns the preference for statements without a hint.
+    pub(crate) fn preference(&self) -> ReadPreference {
+        self.of_session.unwrap_or(self.of_user)
+    }
 }
 
 /// The client-visible state of a session.
@@ -67,6 +86,8 @@ pub(crate) struct ClientState {
     pub transactions: TransactionChoice,
     /// The transaction mode for sessions that have not set one.
     pub default_mode: TransactionMode,
+    /// Where the session's reads run.
+    pub reads: ReadChoice,
     /// Prepared statements.
     pub statements: Statements,
     /// Close the session after the response, as for COMMIT RELEASE.
@@ -90,6 +111,7 @@ impl ClientState {
         self.last = LastStatement::default();
         self.counters = Counters::default();
         self.transactions = TransactionChoice::default();
+        self.reads.of_session = None;
         self.statements.clear();
     }
 
@@ -124,15 +146,8 @@ impl ClientState {
 
     /// Returns the effective commit mode for distributed transactions.
     pub(crate) fn transaction_mode(&self, worker: &Worker) -> TransactionMode {
-        let shared = &worker.shared;
         let mode = self.transactions.mode.unwrap_or(self.default_mode);
-        match mode {
-            // XA is crash-safe on MySQL.
-            TransactionMode::Compensating if !worker.flavor.get().mariadb => TransactionMode::Xa,
-            TransactionMode::Auto if shared.xa_risk().is_none() => TransactionMode::Xa,
-            TransactionMode::Auto => TransactionMode::Compensating,
-            chosen => chosen,
-        }
+        mode.effective(&worker.catalog(), worker.flavor.get())
     }
 
     /// Returns the context for planning the session's statements.

@@ -35,6 +35,9 @@ impl Session {
         // An aborted statement may have left this set.
         self.branches.move_watch = None;
         self.branches.end_claims();
+        if self.branches.end_replica_use() && self.worker.has_replicas() {
+            self.client.reads.last_write = Some(std::time::Instant::now());
+        }
         self.publish();
         self.record(&done);
         match done {

@@ -6,9 +6,11 @@ use super::exec_error::ExecError;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::TransactionError;
+use router::plan::ddl::steps::shards_of;
 use shard::BranchName;
 use std::rc::Rc;
 use txn::in_doubt::age;
+use txn::undo::policy::cascade_children;
 use txn::undo::setup::UndoSetup;
 
 impl Branches {
@@ -49,7 +51,8 @@ impl Branches {
         if let Some(limit) = self.undo_limit(worker) {
             return Err(TransactionError::UndoLimit { limit }.into());
         }
-        for table in tables.iter() {
+        let (children, mut logged_children) = (self.cascade_targets(worker, shard), Vec::new());
+        for table in tables.iter().chain(&children) {
             let mut setup = worker.ensure_undo_log(shard, table, true).await;
             if matches!(setup, Ok(UndoSetup::Busy(_))) {
                 // This transaction may be what is using the table; a retry will find the undo log ready.
@@ -63,7 +66,14 @@ impl Branches {
                 let (table, shard) = (table.to_string(), name());
                 return Err(TransactionError::UndoSetupFailed { table, shard, why }.into());
             }
+            let is_child = children.contains(table);
             let why = match setup {
+                Ok(UndoSetup::Ready) if is_child => {
+                    logged_children.push(table.clone());
+                    continue;
+                }
+                // The shard refuses the cascade if it reaches a row of this table.
+                Ok(_) if is_child => continue,
                 Ok(UndoSetup::Ready | UndoSetup::Missing | UndoSetup::Busy(_)) => continue,
                 Ok(UndoSetup::Unsupported(why)) => why.to_string(),
                 Ok(UndoSetup::Refused(why)) => why,
@@ -74,7 +84,25 @@ impl Branches {
         }
         let bytes = tables.iter().map(|t| worker.image_bytes(shard, t));
         self.image_bytes = bytes.max().unwrap_or(0);
-        Ok(tables)
+        if logged_children.is_empty() {
+            return Ok(tables);
+        }
+        Ok(tables.iter().cloned().chain(logged_children).collect())
+    }
+
+    /// Returns the other tables on a shard to which the running statement's deletes may cascade.
+    fn cascade_targets(&self, worker: &Worker, shard: ShardId) -> Vec<TableName> {
+        if !self.write_set.may_delete {
+            return Vec::new();
+        }
+        let (catalog, tables) = (worker.catalog(), &self.write_set.tables);
+        let is_here = |name: &TableName| {
+            let table = catalog.tables.get(name);
+            table.is_some_and(|t| shards_of(&catalog, t).contains(&shard))
+        };
+        let children = tables.iter().flat_map(|t| cascade_children(&catalog, t));
+        let children = children.filter(|child| !tables.contains(child) && is_here(child));
+        children.cloned().collect()
     }
 
     /// Returns the name of the undo limit that the transaction has reached, if any. The limits bound the time

@@ -3,6 +3,7 @@
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::dispatch::admission::check_safe_update;
+use crate::exec::dispatch::replica_read;
 use crate::session::{ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
@@ -29,6 +30,10 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);
     for (item, value) in explain(&planned, &cx) {
         set.row([item, value]);
+    }
+    let reads = replica_read::preference(s, &planned, (text, &lexed.tokens));
+    if !reads.is_primary() {
+        set.row(["read preference".to_string(), reads.to_string()]);
     }
     if let Some(advice) = advice((ctx, &planned), (text, &lexed), &cx) {
         set.row(["advice".to_string(), advice]);

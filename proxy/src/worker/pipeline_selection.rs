@@ -5,6 +5,7 @@
 
 use super::Worker;
 use super::pipelines::ProfilePipelines;
+use super::replica_selection::ReadReplica;
 use catalog::{InstanceId, ShardId};
 use router::ReadDependencies;
 use shard::{ConnClass, Pipeline, Profile, Settings, ShardPool};
@@ -37,10 +38,11 @@ impl Requirements<'_> {
 
 impl Worker {
     /// Returns the pipeline for a read with this session profile, opening one if needed. A new pipeline
-    /// accepts requests immediately. Returns `None` if there is no room for another.
+    /// accepts requests immediately. Returns `None` if there is no room for another. It leads to
+    /// `replica`, or else to the primary.
     pub(crate) fn pipeline(
         &self,
-        shard: ShardId,
+        (shard, replica): (ShardId, Option<&ReadReplica>),
         class: ConnClass,
         settings: &Rc<Settings>,
         database: Option<&Rc<str>>,
@@ -68,12 +70,15 @@ impl Worker {
                 any_database: !needs.database,
             }
         };
-        let instance = self.primary_of(shard)?;
+        let instance = replica.map(|r| r.id).or_else(|| self.primary_of(shard))?;
         if let Some(pipe) = self.find_pipeline(instance, &wanted) {
             return Some(pipe);
         }
         // Getting the pool may close the pipelines of an old pool, so no borrow may be held here.
-        let pool = self.pool(shard).ok()?;
+        let pool = match replica {
+            Some(replica) => replica.pool.clone(),
+            None => self.pool(shard).ok()?,
+        };
         let mut by_instance = self.pipelines.by_instance.borrow_mut();
         self.open_pipeline(by_instance.entry(instance).or_default(), &pool, &wanted)
     }

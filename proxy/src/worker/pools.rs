@@ -1,10 +1,12 @@
-//! A worker's connection pools, created on demand for each instance. Currently only primaries have pools.
+//! A worker's connection pools, created on demand for each instance.
 
 use super::failover_buffer::Progress;
 use super::{InstancePool, Worker};
-use catalog::{Catalog, InstanceId, ShardId};
+use catalog::{Catalog, Instance, InstanceId, Shard, ShardId};
 use errors::AvailabilityError;
-use shard::{ConnClass, InstanceHealth, PoolCounts, ServerConn, ShardError, ShardPool};
+use shard::{
+    ConnClass, InstanceHealth, PoolCounts, ServerConn, ShardError, ShardHandle, ShardPool,
+};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -55,6 +57,21 @@ impl Worker {
         let Some(primary) = current.map(|s| s.primary()) else {
             return Err(unreachable("its address is changing; try again"));
         };
+        Ok(self.open_pool(shard, primary.id, handle))
+    }
+
+    /// Returns the pool of a replica. Call [`Self::pool`] first, which drops outdated pools.
+    pub(super) fn replica_pool(&self, shard: &Shard, replica: &Instance) -> Option<Rc<ShardPool>> {
+        if let Some(p) = self.pools.borrow().get(&replica.id) {
+            return Some(p.pool.clone());
+        }
+        let shards = self.shared.shards();
+        let primary = shards.get(&shard.name).filter(|h| h.is_current(shard))?;
+        let handle = self.shared.replicas.get(primary, replica);
+        Some(self.open_pool(shard.id, replica.id, &handle))
+    }
+
+    fn open_pool(&self, shard: ShardId, id: InstanceId, handle: &ShardHandle) -> Rc<ShardPool> {
         let (shared, worker) = (self.shared.clone(), self.index);
         let limits = move |health: &InstanceHealth| shared.pool_limits(worker, health);
         let (login, health) = (handle.login.clone(), handle.health.clone());
@@ -65,8 +82,8 @@ impl Worker {
             shard,
             pool: pool.clone(),
         };
-        self.pools.borrow_mut().insert(primary.id, entry);
-        Ok(pool)
+        self.pools.borrow_mut().insert(id, entry);
+        pool
     }
 
     /// Returns true if the shard's primary passed its last health check and is not being replaced.
@@ -89,7 +106,8 @@ impl Worker {
             let now = new.shards.get(&old.id).filter(|now| now.term == old.term);
             for instance in old.instances() {
                 let same = now.and_then(|now| now.instance(instance.id));
-                if same.is_none_or(|same| same.address() != instance.address()) {
+                if same.is_none_or(|i| (i.address(), i.role) != (instance.address(), instance.role))
+                {
                     self.drop_pool(instance.id);
                 }
             }
@@ -99,10 +117,10 @@ impl Worker {
     /// Drops the pools whose account was replaced or whose term has ended. Existing leases last until their
     /// work ends.
     fn drop_old_accounts(&self) {
-        let handles = self.shared.shards();
+        let (handles, catalog) = (self.shared.shards(), self.catalog());
         let is_old = |p: &InstancePool| {
             let pool = &p.pool;
-            let now = handles.get(&*pool.login.shard).map(|h| &h.login);
+            let now = handles.get(catalog.shard_name(p.shard)).map(|h| &h.login);
             pool.login.term.has_ended()
                 || now.is_none_or(|l| {
                     (&l.user, &l.password) != (&pool.login.user, &pool.login.password)

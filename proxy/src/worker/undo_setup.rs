@@ -2,16 +2,22 @@
 
 use super::Worker;
 use super::undo_table_cache::UndoTable;
-use catalog::definition::Action;
 use catalog::{Catalog, Job, JobKind, Placement, ShardId, TableName};
-use shard::ShardError;
-use std::time::Instant;
+use router::IdentifierSet;
+use shard::{ServerConn, ShardError};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 use txn::undo::driver::connect;
+use txn::undo::policy::{cascade_children, is_set_up_ahead};
 use txn::undo::retention::trust_period;
-use txn::undo::setup::{UndoSetup, enable_undo_log, enable_undo_log_or_yield, row_bytes};
+use txn::undo::setup::{
+    UndoSetup, enable_undo_log, enable_undo_log_or_yield, is_undo_log_ready, row_bytes,
+};
 
 /// Maximum number of tables related by foreign keys whose undo triggers are created in advance.
 const RELATED_MAX: usize = 16;
+/// How long a session waits for another that checks an undo log on the same shard, before it checks too.
+const FILL_WAIT: Duration = Duration::from_secs(2);
 
 impl Worker {
     /// Ensures that a shard writes an undo log for changes to a table from now on. A caller that is
@@ -23,15 +29,16 @@ impl Worker {
         table: &TableName,
         in_transaction: bool,
     ) -> Result<UndoSetup, ShardError> {
-        let (catalog, known) = (self.catalog(), &self.undo_tables);
-        if known.epoch.replace(catalog.epoch) != catalog.epoch {
-            known.ready.borrow_mut().clear();
-        }
-        let retention = self.shared.transactions.undo_log_retention();
-        let found = known.find(shard, table);
-        if found.is_some_and(|r| r.since.elapsed() < trust_period(retention)) {
+        if self.knows_undo_log(shard, table) {
             return Ok(UndoSetup::Ready);
         }
+        let known = &self.undo_tables;
+        let filling = known.filling.borrow_mut().entry(shard).or_default().clone();
+        let mut turn = tokio::time::timeout(FILL_WAIT, filling.lock()).await.ok();
+        if self.knows_undo_log(shard, table) {
+            return Ok(UndoSetup::Ready);
+        }
+        let catalog = self.catalog();
         if is_being_changed(&catalog, table) {
             return Ok(UndoSetup::Busy("a schema change is in progress".into()));
         }
@@ -39,33 +46,77 @@ impl Worker {
         let Some(handle) = shards.get(catalog.shard_name(shard)) else {
             return Ok(UndoSetup::Missing);
         };
-        let since = Instant::now();
+        let (since, retention) = (
+            Instant::now(),
+            self.shared.transactions.undo_log_retention(),
+        );
         let mut conn = connect(handle.privileged_login()).await?;
         let stable = |other: &TableName| is_stable(&self.catalog(), other);
-        let setup = if in_transaction {
-            enable_undo_log_or_yield(&mut conn, table, retention, &stable).await?
-        } else {
-            enable_undo_log(&mut conn, table, retention, &stable).await?
-        };
-        for other in related(&catalog, table).filter(|_| setup == UndoSetup::Ready) {
-            let ahead = enable_undo_log_or_yield(&mut conn, other, retention, &stable).await?;
-            // The first transaction that changes that table tries again.
-            if matches!(ahead, UndoSetup::Busy(_)) {
-                break;
+        let was_ready = is_undo_log_ready(&mut conn, table, retention, &stable).await?;
+        if !was_ready {
+            // The setup may wait for the transactions that are queued behind this one.
+            drop(turn.take());
+            let setup = if in_transaction {
+                enable_undo_log_or_yield(&mut conn, table, retention, &stable).await?
+            } else {
+                enable_undo_log(&mut conn, table, retention, &stable).await?
+            };
+            if setup != UndoSetup::Ready {
+                return Ok(setup);
             }
         }
-        if setup == UndoSetup::Ready && known.epoch.get() == catalog.epoch {
-            let row_bytes = row_bytes(&mut conn, table).await?;
-            known.put(
-                table,
-                UndoTable {
-                    shard,
-                    since,
-                    row_bytes,
-                },
-            );
+        if !(was_ready && is_set_up_ahead(&catalog, self.flavor.get())) {
+            drop(turn.take());
+            for other in related(&catalog, table) {
+                // The first transaction that changes that table tries again.
+                if !self.prepare_undo_log(&mut conn, other).await? {
+                    break;
+                }
+            }
         }
-        Ok(setup)
+        let row_bytes = row_bytes(&mut conn, table).await?;
+        if known.epoch.get() == catalog.epoch {
+            let found = UndoTable {
+                shard,
+                since,
+                row_bytes,
+            };
+            known.put(table, found);
+        }
+        Ok(UndoSetup::Ready)
+    }
+
+    /// Returns true if the worker has recently found the undo log ready, under the current catalog epoch.
+    fn knows_undo_log(&self, shard: ShardId, table: &TableName) -> bool {
+        let (epoch, known) = (self.epoch(), &self.undo_tables);
+        if known.epoch.replace(epoch) != epoch {
+            known.ready.borrow_mut().clear();
+        }
+        let trusted = trust_period(self.shared.transactions.undo_log_retention());
+        let found = known.find(shard, table);
+        found.is_some_and(|r| r.since.elapsed() < trusted)
+    }
+
+    /// Sets up the undo log of a table that no statement needs yet. Returns false if the table is in use.
+    pub(super) async fn prepare_undo_log(
+        &self,
+        conn: &mut ServerConn,
+        table: &TableName,
+    ) -> Result<bool, ShardError> {
+        let stable = |other: &TableName| is_stable(&self.catalog(), other);
+        if !stable(table) {
+            return Ok(true);
+        }
+        // A schema change must wait as for a statement, or the table could get triggers while it is altered.
+        let names = Rc::new(IdentifierSet::of(Some(&table.database), b"", &[]).with(Some(table)));
+        let now = self.shared.registry.now_ms();
+        let _in_use = self.in_use.begin(self.epoch(), 0, now, &names);
+        let retention = self.shared.transactions.undo_log_retention();
+        if is_undo_log_ready(conn, table, retention, &stable).await? {
+            return Ok(true);
+        }
+        let setup = enable_undo_log_or_yield(conn, table, retention, &stable).await?;
+        Ok(!matches!(setup, UndoSetup::Busy(_)))
     }
 
     /// Returns the estimated size of a row image of the table, in bytes.
@@ -90,7 +141,10 @@ fn is_stable(catalog: &Catalog, table: &TableName) -> bool {
 /// Returns the tables that a transaction is likely to change after this one. Their undo logs need triggers on
 /// this table, which cannot be created once the transaction uses it. Reference tables are excluded, because
 /// every table that refers to them would pay the cost.
-fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item = &'c TableName> {
+pub(super) fn related<'c>(
+    catalog: &'c Catalog,
+    table: &'c TableName,
+) -> impl Iterator<Item = &'c TableName> {
     let cascading = cascade_children(catalog, table);
     let refers = |child: &TableName, parent: &TableName| {
         let child = catalog.tables.get(child);
@@ -108,20 +162,4 @@ fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item
     related
         .filter(|name| is_stable(catalog, name))
         .take(RELATED_MAX)
-}
-
-/// Returns the tables to which a delete from this table cascades, nearest first.
-fn cascade_children<'c>(catalog: &'c Catalog, table: &'c TableName) -> Vec<&'c TableName> {
-    let (mut found, mut next) = (vec![table], 0);
-    while let Some(parent) = found.get(next).copied().filter(|_| next < RELATED_MAX) {
-        for child in catalog.tables.values() {
-            let mut keys = child.definition.foreign_keys.iter();
-            let cascades = keys.any(|k| k.table == *parent && k.on_delete == Action::Cascade);
-            if cascades && !found.contains(&&child.name) {
-                found.push(&child.name);
-            }
-        }
-        next += 1;
-    }
-    found.split_off(1)
 }

@@ -3,7 +3,9 @@
 use catalog::{ShardId, TableName};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::time::Instant;
+use tokio::sync::Mutex;
 
 /// A shard on which undo logging is enabled for a table.
 #[derive(Clone, Copy)]
@@ -20,6 +22,8 @@ pub(super) struct UndoTable {
 pub(crate) struct UndoTableCache {
     pub(super) epoch: Cell<u64>,
     pub(super) ready: RefCell<HashMap<TableName, Vec<UndoTable>>>,
+    /// Held by the session that fills the cache for a shard, so that the others use its result.
+    pub(super) filling: RefCell<HashMap<ShardId, Rc<Mutex<()>>>>,
 }
 
 impl UndoTableCache {

@@ -1,16 +1,20 @@
 //! Checkpoints of a job, stored on the source shards. Repeating work is harmless but skipping it is not, so a
 //! position is saved only after all rows before it are copied.
+//!
+//! A checkpoint follows the changes that it covers in the source's binlog, so a replica that has the
+//! checkpoint has those changes too.
 
 use crate::ReshardError;
 use crate::model::primary_key::Literal;
 use crate::model::table_names::Layout;
+use crate::server::primaries::Primaries;
 use catalog::{JobId, TableId};
-use shard::{BinlogPosition, ServerConn};
+use shard::{BinlogPosition, GtidSet, ResumePoint, ServerConn};
 use sql::ident::quote_string;
 
 /// The pseudo table id under which the binlog position is stored.
 const LOG: TableId = TableId(0);
-/// Separates the literals of a key.
+/// Separates the literals of a key, and the parts of a binlog checkpoint.
 const SEPARATOR: &str = "\n";
 
 /// How far a table's backfill has progressed.
@@ -105,20 +109,29 @@ impl Checkpoint {
         self.write(conn, table, (&stored, rows)).await
     }
 
-    /// Returns the binlog position before which every change is copied.
-    pub(crate) async fn binlog_position(
+    /// Returns the point before which every change is copied, and true if the shadow tables need a repair
+    /// because a shard has had another primary. Returns `None` if this server cannot resume.
+    pub(crate) async fn resume_point(
         self,
         conn: &mut ServerConn,
-    ) -> Result<Option<BinlogPosition>, ReshardError> {
+        primaries: &Primaries,
+    ) -> Result<Option<(ResumePoint, bool)>, ReshardError> {
         let Some((stored, _)) = self.read(conn, LOG).await? else {
             return Ok(None);
         };
-        // After a failover, the stored position belongs to another server's binlog.
+        let mut parts = stored.split(SEPARATOR);
+        let [position, gtids, earlier] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let gtids = gtids.parse::<GtidSet>().ok().filter(|g| !g.is_empty());
+        let needs_repair = !primaries.agree_with(earlier);
+        // The position may be in another server's binlog, or in this one's before it was rebuilt.
         let own = conn.server_id().await?.to_string();
-        Ok(stored.split_once('/').and_then(|(server, stored)| {
-            let (file, offset) = stored.rsplit_once(':').filter(|_| server == own)?;
+        let position = position.split_once('/').and_then(|(server, stored)| {
+            let is_valid = server == own && !(needs_repair && gtids.is_some());
+            let (file, offset) = stored.rsplit_once(':').filter(|_| is_valid)?;
             Some(BinlogPosition::new(file, offset.parse().ok()?))
-        }))
+        });
+        let can_resume = position.is_some() || gtids.is_some();
+        Ok(can_resume.then_some((ResumePoint { position, gtids }, needs_repair)))
     }
 
     /// True if rows copied before the stored binlog position may differ from their shadow rows.
@@ -127,13 +140,20 @@ impl Checkpoint {
         Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
     }
 
-    pub(crate) async fn set_binlog_position(
+    /// Stores a point in this server's binlog. `primaries` is `None` while the shadow tables need a repair.
+    pub(crate) async fn set_resume_point(
         self,
         conn: &mut ServerConn,
-        position: &BinlogPosition,
+        (point, primaries): (&ResumePoint, Option<&Primaries>),
         has_mismatches: bool,
     ) -> Result<(), ReshardError> {
-        let stored = format!("{}/{position}", conn.server_id().await?);
+        let own = conn.server_id().await?;
+        let parts = [
+            point.position.as_ref().map(|at| format!("{own}/{at}")),
+            point.gtids.as_ref().map(GtidSet::to_string),
+            primaries.map(Primaries::to_string),
+        ];
+        let stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
         self.write(conn, LOG, (&stored, has_mismatches.into()))
             .await
     }
@@ -147,4 +167,13 @@ impl Checkpoint {
         conn.run(&sql).await?;
         Ok(())
     }
+}
+
+/// Commits a small write. With semi-sync, a replica then has everything that the server logged before it.
+pub(crate) async fn commit_probe(conn: &mut ServerConn) -> Result<(), ReshardError> {
+    // No job has the id 0.
+    let sql = "INSERT INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
+               VALUES (0, 'there', 0, '', 0) ON DUPLICATE KEY UPDATE copied_rows = copied_rows + 1";
+    conn.run(sql).await?;
+    Ok(())
 }

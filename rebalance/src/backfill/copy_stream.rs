@@ -7,6 +7,9 @@
 //! as [`crate::backfill::commit_wait`] does for a chunk, would not keep up with busy writers.
 //!
 //! Some values are altered by copying, so a row that is copied again is also verified again.
+//!
+//! A primary sends a transaction to binlog readers before a replica has it, so a stream can act on a change
+//! that a failover then loses. The new primary's binlog does not name such rows; see [`CopyStream::repair`].
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
@@ -19,8 +22,9 @@ use crate::model::primary_key::{ChangedRows, Literal};
 use crate::model::row_placement::RowPlacer;
 use crate::model::table_names::{Layout, quoted};
 use crate::server::connections::{Role, Servers, ShardConns};
+use crate::server::primaries::Primaries;
 use catalog::{ShardId, TableName};
-use shard::{BinlogPosition, RowStream, ServerConn};
+use shard::{BinlogPosition, ResumePoint, RowStream, ServerConn};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -41,6 +45,10 @@ const TRIES: u32 = 20;
 pub(crate) struct SharedState {
     pub servers: Servers,
     pub checkpoint: Checkpoint,
+    /// The primaries when the streams started. Binlog positions are comparable only on those.
+    pub primaries: Primaries,
+    /// True from a change of primary until a verification has copied every differing row again.
+    pub needs_repair: Cell<bool>,
     pub tables: Rc<Vec<MovingTable>>,
     pub placer: RowPlacer,
     /// True once cutover has renamed the serving tables away; rows are then read under the new names.
@@ -61,6 +69,31 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
+    pub(crate) fn new(
+        servers: Servers,
+        (checkpoint, primaries): (Checkpoint, Primaries),
+        tables: Rc<Vec<MovingTable>>,
+    ) -> Self {
+        let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
+        Self {
+            servers,
+            checkpoint,
+            primaries,
+            needs_repair: Cell::new(false),
+            placer: RowPlacer::default(),
+            is_renamed_away: Cell::new(false),
+            // The warnings that an earlier driver or attempt received are lost.
+            needs_verification: Cell::new(tables.iter().any(may_differ)),
+            tables,
+            // Paused until the limits are applied.
+            is_paused: Cell::new(true),
+            stream_limiter: Default::default(),
+            rows_per_second: Cell::new(0),
+            work_percent: Cell::new(100),
+            relocation_lock: tokio::sync::Mutex::default(),
+        }
+    }
+
     /// Returns the current quoted name of the serving table.
     pub(crate) fn serving(&self, table: &MovingTable) -> String {
         let name: &TableName = if self.is_renamed_away.get() && !table.keeps_source {
@@ -75,8 +108,6 @@ impl SharedState {
 /// The progress of a copy stream, as seen by the tasks that wait for it.
 #[derive(Default)]
 pub(crate) struct StreamState {
-    /// The server whose binlog is being read.
-    pub server_id: Cell<u64>,
     /// All changes before this position are copied.
     pub applied: RefCell<BinlogPosition>,
     /// Like `applied`, but ignoring undecided transactions, of which there may always be some.
@@ -125,29 +156,59 @@ pub(crate) struct CopyStream {
     readers: ShardConns,
     writers: ShardConns,
     checkpointed_at: Instant,
-    checkpointed_position: BinlogPosition,
+    checkpointed: ResumePoint,
 }
 
 impl CopyStream {
+    fn new(source: ShardId, shared: Rc<SharedState>, (read, write): (Role, Role)) -> Self {
+        CopyStream {
+            source,
+            state: Rc::default(),
+            changes: Rc::default(),
+            readers: ShardConns::new(shared.servers.clone(), read),
+            writers: ShardConns::new(shared.servers.clone(), write),
+            checkpointed_at: Instant::now(),
+            checkpointed: ResumePoint::default(),
+            shared,
+        }
+    }
+
+    /// Copies differing rows again. Their sources are unknown, so all are read, and all streams pause.
+    pub(crate) async fn repair(
+        shared: &Rc<SharedState>,
+        streams: &StreamStates,
+        mismatches: &BTreeSet<Mismatch>,
+    ) -> Result<(), ReshardError> {
+        let (Some(source), false) = (streams.keys().next(), mismatches.is_empty()) else {
+            return Ok(());
+        };
+        let roles = (Role::RepairRead, Role::RepairWrite);
+        let (mut stream, mut guards) = (Self::new(*source, shared.clone(), roles), Vec::new());
+        for other in streams.values() {
+            guards.push(other.step_lock.lock().await);
+        }
+        for (n, table) in shared.tables.iter().enumerate() {
+            let rows = mismatches.iter().filter(|m| m.0 == n);
+            let rows: Vec<&str> = rows.map(|m| &*m.1).collect();
+            for some in rows.chunks(CHANGED_MAX) {
+                let rows = some.join(" OR ");
+                stream.replace_rows(table, &table.sources, &rows).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Connects to the source shard and loads the checkpoint.
     pub(crate) async fn open(
         source: ShardId,
         shared: Rc<SharedState>,
         changes: Rc<ChangeQueue>,
     ) -> Result<CopyStream, ReshardError> {
-        let servers = shared.servers.clone();
-        let mut stream = CopyStream {
-            source,
-            state: Rc::default(),
-            changes,
-            readers: ShardConns::new(servers.clone(), Role::Read(source)),
-            writers: ShardConns::new(servers, Role::Write(source)),
-            checkpointed_at: Instant::now(),
-            checkpointed_position: BinlogPosition::default(),
-            shared: shared.clone(),
-        };
+        let roles = (Role::Read(source), Role::Write(source));
+        let mut stream = Self::new(source, shared.clone(), roles);
+        stream.changes = changes;
         let conn = stream.readers.on(source).await?;
-        stream.state.server_id.set(conn.server_id().await?);
+        shared.primaries.check(source, conn).await?;
         let end = conn.binlog_position().await?;
         stream.state.initial_end.replace(end.unwrap_or_default());
         if shared.checkpoint.had_mismatches(conn).await? {
@@ -213,16 +274,15 @@ impl CopyStream {
             keys,
             reached,
             seen,
+            resume,
         } = self.changes.take()?;
         let any = !keys.is_empty();
         if any {
             self.copy_keys(keys).await?;
         }
-        self.state.applied.replace(reached.clone());
+        self.state.applied.replace(reached);
         self.state.seen.replace(seen);
-        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL
-            && self.checkpointed_position != reached
-        {
+        if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL && self.checkpointed != resume {
             let (checkpoint, source) = (self.shared.checkpoint, self.source);
             // Skip this while statements are buffered: the cutover is about to recheck the rows.
             if !self.shared.is_renamed_away.get() {
@@ -232,10 +292,13 @@ impl CopyStream {
             let has_mismatches =
                 state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
             let conn = self.readers.on(source).await?;
+            let primaries = &self.shared.primaries;
+            primaries.check(source, conn).await?;
+            let primaries = (!self.shared.needs_repair.get()).then_some(primaries);
             checkpoint
-                .set_binlog_position(conn, &reached, has_mismatches)
+                .set_resume_point(conn, (&resume, primaries), has_mismatches)
                 .await?;
-            (self.checkpointed_at, self.checkpointed_position) = (Instant::now(), reached);
+            (self.checkpointed_at, self.checkpointed) = (Instant::now(), resume);
         }
         Ok(any)
     }
@@ -336,6 +399,24 @@ impl CopyStream {
         } else {
             vec![self.source]
         };
+        self.replace_rows(table, &sources, &rows).await?;
+        // Before that, the full verification is still to come.
+        if self.state.is_backfilled() {
+            let serving = shared.serving(table);
+            let more =
+                find_mismatches(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
+            self.add_mismatches(more).await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the shadow rows that match the condition `rows` with those of `sources`.
+    async fn replace_rows(
+        &mut self,
+        table: &MovingTable,
+        sources: &[ShardId],
+        rows: &str,
+    ) -> Result<(), ReshardError> {
         // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
         for target in &table.targets {
             let sql = format!("DELETE FROM {} WHERE {rows}", table.shadow_sql());
@@ -347,14 +428,8 @@ impl CopyStream {
             "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
             table.selected
         );
-        for source in &sources {
+        for source in sources {
             self.copy_result(table, *source, &sql).await?;
-        }
-        // Before that, the full verification is still to come.
-        if self.state.is_backfilled() {
-            let more =
-                find_mismatches(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
-            self.add_mismatches(more).await?;
         }
         Ok(())
     }
@@ -431,7 +506,7 @@ impl CopyStream {
         let serving = shared.serving(table);
         let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
         let chunk = table.key.between(low.as_deref(), high.as_deref());
-        // MariaDB's snapshots are consistent with its binlog; see `start_position`.
+        // MariaDB's snapshots are consistent with its binlog; see `start_point`.
         if !conn.version.contains("MariaDB") {
             commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
         }

@@ -8,8 +8,9 @@ use crate::ddl::{check_constraints, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::{Layout, MOVE_DATABASE};
 use crate::server::connections::{Role, Servers};
+use crate::server::primaries::Primaries;
 use catalog::{SameName, ShardId};
-use shard::{BinlogPosition, ServerConn};
+use shard::{BinlogPosition, ResumePoint, ServerConn};
 use sql::Flavor;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
@@ -19,21 +20,31 @@ use std::time::{Duration, Instant};
 const PREPARED_TIMEOUT: Duration = Duration::from_secs(60);
 const PREPARED_POLL: Duration = Duration::from_millis(50);
 
-/// Creates the shadow tables unless the job has a checkpoint, and returns each source's binlog position for
-/// catch-up. Returns `None` if a checkpoint is missing in the rollback window.
+/// Where catch-up starts.
+#[derive(Default)]
+pub(crate) struct CatchUpStart {
+    /// By source shard.
+    pub points: BTreeMap<ShardId, ResumePoint>,
+    /// True if a shard has had another primary since the shadow tables were created or last repaired.
+    pub needs_repair: bool,
+}
+
+/// Creates the shadow tables unless the job has a checkpoint. Returns `None` if a checkpoint is missing in
+/// the rollback window.
 pub(crate) async fn prepare(
     servers: &Servers,
     plan: &CopyPlan,
-    checkpoint: Checkpoint,
-) -> Result<Option<BTreeMap<ShardId, BinlogPosition>>, ReshardError> {
-    let mut known = BTreeMap::new();
+    (checkpoint, primaries): (Checkpoint, &Primaries),
+) -> Result<Option<CatchUpStart>, ReshardError> {
+    let mut known = CatchUpStart::default();
     for shard in plan.sources() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
-        if let Some(position) = checkpoint.binlog_position(&mut conn).await? {
-            known.insert(shard, position);
+        if let Some((point, needs_repair)) = checkpoint.resume_point(&mut conn, primaries).await? {
+            known.points.insert(shard, point);
+            known.needs_repair |= needs_repair;
         }
     }
-    if known.len() == plan.sources().len() {
+    if known.points.len() == plan.sources().len() {
         return Ok(Some(known));
     }
     if plan.serving == Layout::New {
@@ -42,15 +53,15 @@ pub(crate) async fn prepare(
     let catalog = servers.meta.watch().borrow().clone();
     triggers::create_definers(servers, &catalog, plan).await?;
     create_shadow_tables(servers, plan).await?;
-    let mut out = BTreeMap::new();
+    let mut out = CatchUpStart::default();
     for shard in plan.sources() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
         checkpoint.clear(&mut conn).await?;
-        let position = start_position(&mut conn).await?;
+        let point = start_point(&mut conn).await?;
         checkpoint
-            .set_binlog_position(&mut conn, &position, false)
+            .set_resume_point(&mut conn, (&point, Some(primaries)), false)
             .await?;
-        out.insert(shard, position);
+        out.points.insert(shard, point);
     }
     Ok(Some(out))
 }
@@ -101,10 +112,12 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
     Ok(())
 }
 
-/// Returns a binlog position such that every earlier change is visible to subsequent reads.
-async fn start_position(conn: &mut ServerConn) -> Result<BinlogPosition, ReshardError> {
+/// Returns a point in the binlog such that every earlier change is visible to subsequent reads.
+async fn start_point(conn: &mut ServerConn) -> Result<ResumePoint, ReshardError> {
     let none = || ReshardError::new("the binary log is disabled (log_bin is off)");
-    let position = if conn.version.contains("MariaDB") {
+    // On MySQL, logged changes may not be committed yet; each chunk waits for that.
+    let mut point = conn.binlog_end().await?.ok_or_else(none)?;
+    if conn.version.contains("MariaDB") {
         conn.run("START TRANSACTION WITH CONSISTENT SNAPSHOT")
             .await?;
         let sql = "SHOW STATUS WHERE Variable_name IN \
@@ -120,18 +133,16 @@ async fn start_position(conn: &mut ServerConn) -> Result<BinlogPosition, Reshard
         let file = value("Binlog_snapshot_file").filter(|f| !f.is_empty());
         let offset = value("Binlog_snapshot_position").and_then(|p| p.parse().ok());
         let (file, offset) = file.zip(offset).ok_or_else(none)?;
-        BinlogPosition::new(&file, offset)
-    } else {
-        // Logged changes may not be committed yet; each chunk waits for that.
-        conn.binlog_position().await?.ok_or_else(none)?
-    };
+        // The GTIDs may be slightly ahead, but commits are ordered: the checkpoint's own waits for theirs.
+        point.position = Some(BinlogPosition::new(&file, offset));
+    }
     // Rows of prepared branches are in the binlog before this position, but not yet visible.
     let before = conn.prepared_branches().await?;
     let until = Instant::now() + PREPARED_TIMEOUT;
     loop {
         let now = conn.prepared_branches().await?;
         match before.iter().find(|b| now.contains(b)) {
-            None => return Ok(position),
+            None => return Ok(point),
             Some([.., name]) if Instant::now() > until => {
                 let text = format!("a transaction is still prepared on {}: {name}", conn.shard);
                 return Err(ReshardError::new(text));

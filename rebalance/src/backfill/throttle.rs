@@ -1,6 +1,7 @@
 //! Throttles the backfill in favor of applications: it pauses while a server is overloaded or a replica lags.
 
 use crate::ReshardError;
+use crate::backfill::checkpoint::commit_probe;
 use crate::backfill::copy_stream::SharedState;
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::replica_lag::Replicas;
@@ -127,10 +128,7 @@ async fn threads_running(conn: &mut ServerConn) -> Result<u64, ReshardError> {
 
 /// Measures how long a small write takes to commit.
 async fn commit_latency(conn: &mut ServerConn) -> Result<Duration, ReshardError> {
-    // No job has the id 0.
-    let sql = "INSERT INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
-               VALUES (0, 'there', 0, '', 0) ON DUPLICATE KEY UPDATE copied_rows = copied_rows + 1";
     let began = Instant::now();
-    conn.run(sql).await?;
+    commit_probe(conn).await?;
     Ok(began.elapsed())
 }

@@ -7,14 +7,14 @@ use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::ChangedRows;
 use crate::server::settings;
 use catalog::ShardId;
-use shard::{BinlogPosition, BinlogStream, ServerConn};
+use shard::{BinlogPosition, BinlogStream, GtidSet, ResumePoint, ServerConn};
 use sql::Flavor;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
-use wire::binlog::{Event, EventContent, Rows, TableMap, event};
+use wire::binlog::{BinlogGtid, Event, EventContent, Rows, TableMap, event};
 
 /// Limit on queued keys; beyond it, reading pauses until some are copied.
 const KEYS_MAX: usize = 1_000_000;
@@ -35,6 +35,8 @@ struct Pending {
     reached: BinlogPosition,
     /// Like `reached`, but ignoring prepared and open transactions.
     seen: BinlogPosition,
+    /// The last transaction boundary at or before `reached`.
+    resume: ResumePoint,
     /// Timestamp of the oldest change in `keys`, in seconds since the Unix epoch.
     written_s: u32,
     failed: Option<ReshardError>,
@@ -47,6 +49,8 @@ pub(crate) struct ChangeBatch {
     pub reached: BinlogPosition,
     /// Like `reached`, but ignoring prepared and open transactions.
     pub seen: BinlogPosition,
+    /// Where reading can resume once the batch is copied.
+    pub resume: ResumePoint,
 }
 
 /// The changes of one shard, queued between its binlog reader and its copy stream.
@@ -69,6 +73,7 @@ impl ChangeQueue {
             keys: std::mem::take(&mut pending.keys),
             reached: pending.reached.clone(),
             seen: pending.seen.clone().max(pending.reached.clone()),
+            resume: pending.resume.clone(),
         })
     }
 
@@ -107,11 +112,13 @@ impl ChangeQueue {
 pub(crate) async fn read_binlog(
     (source, mut conn): (ShardId, ServerConn),
     server_id: u32,
-    from: BinlogPosition,
+    from: ResumePoint,
     tables: Rc<Vec<MovingTable>>,
     changes: Rc<ChangeQueue>,
 ) {
-    changes.pending.borrow_mut().reached = from.clone();
+    let position = from.position.clone().unwrap_or_default();
+    changes.pending.borrow_mut().reached = position.clone();
+    changes.pending.borrow_mut().resume = from.clone();
     let read = async {
         // The server may have restarted with other options since the preflight checks.
         let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
@@ -128,7 +135,10 @@ pub(crate) async fn read_binlog(
             open: Vec::new(),
             in_transaction: false,
             prepared: HashMap::new(),
-            position: from,
+            position,
+            is_seeking: from.position.is_none(),
+            gtids: from.gtids,
+            open_gtid: None,
             changes: changes.clone(),
         };
         reader.run(log).await
@@ -154,6 +164,12 @@ struct BinlogReader {
     /// Rows of prepared XA branches by xid; they change when the branch commits.
     prepared: HashMap<Vec<u8>, Vec<TableChange>>,
     position: BinlogPosition,
+    /// True until the first transaction after a start from GTIDs: `position` may precede skipped ones.
+    is_seeking: bool,
+    /// The transactions read so far; `None` if the server's GTIDs are not used.
+    gtids: Option<GtidSet>,
+    /// The id of the transaction being read.
+    open_gtid: Option<BinlogGtid>,
     changes: Rc<ChangeQueue>,
 }
 
@@ -178,6 +194,10 @@ impl BinlogReader {
                 let file = String::from_utf8_lossy(file);
                 self.position = BinlogPosition::new(&file, *position);
             }
+            EventContent::Gtid(gtid) => {
+                self.end_transaction();
+                (self.open_gtid, self.is_seeking) = (Some(*gtid), false);
+            }
             EventContent::TableMap(map) => self.map(map),
             EventContent::Rows(rows) => {
                 self.rows(rows)?;
@@ -187,7 +207,7 @@ impl BinlogReader {
             }
             EventContent::Committed => self.commit(event.written_s),
             EventContent::Prepared(xid) => {
-                self.in_transaction = false;
+                self.end_transaction();
                 let rows = std::mem::take(&mut self.open);
                 if !rows.is_empty() {
                     self.prepared.insert(xid.clone(), rows);
@@ -217,7 +237,11 @@ impl BinlogReader {
         let mut pending = self.changes.pending.borrow_mut();
         // Open and prepared transactions must be read again after a restart.
         if self.prepared.is_empty() && !self.in_transaction {
-            pending.reached = self.position.clone()
+            pending.reached = self.position.clone();
+            if self.open_gtid.is_none() && !self.is_seeking {
+                let (position, gtids) = (Some(self.position.clone()), self.gtids.clone());
+                pending.resume = ResumePoint { position, gtids };
+            }
         } else {
             pending.seen = self.position.clone()
         }
@@ -288,8 +312,15 @@ impl BinlogReader {
         )))
     }
 
-    fn commit(&mut self, written_s: u32) {
+    fn end_transaction(&mut self) {
         self.in_transaction = false;
+        if let (Some(gtid), Some(gtids)) = (self.open_gtid.take(), &mut self.gtids) {
+            gtids.advance(gtid);
+        }
+    }
+
+    fn commit(&mut self, written_s: u32) {
+        self.end_transaction();
         self.flush_open(written_s);
     }
 
@@ -314,13 +345,14 @@ impl BinlogReader {
             self.in_transaction = true;
             return Ok(());
         }
+        self.end_transaction();
         if let Some(xid) = text.strip_prefix("XA COMMIT ") {
             let rows = self.prepared.remove(xid.trim().as_bytes());
             self.changes.enqueue(rows.unwrap_or_default(), written_s);
         } else if let Some(xid) = text.strip_prefix("XA ROLLBACK ") {
             self.prepared.remove(xid.trim().as_bytes());
         } else {
-            self.commit(written_s);
+            self.flush_open(written_s);
             let database = String::from_utf8_lossy(database);
             statement_events::check(&self.tables, (&database, &text), self.flavor)?;
         }

@@ -352,21 +352,12 @@ impl<'r> Cutover<'r> {
         }
     }
 
-    /// Fails if a shard's primary has changed: the binlog being read belongs to the former one.
+    /// Fails if a shard's primary has changed: the binlog being read, or the rows that were verified, belong
+    /// to the former one.
     pub(crate) async fn check_servers(&mut self) -> Result<(), ReshardError> {
-        let servers = run_on_all(&mut self.conns, |_, conn| async move {
-            Ok(conn.server_id().await?)
-        });
-        let servers = collect_results(servers.await)?;
-        for (shard, stream) in self.streams {
-            if servers.get(shard) != Some(&stream.server_id.get()) {
-                let shard = self.servers.name(*shard);
-                return Err(ReshardError::new(format!(
-                    "another server has taken over {shard}: catch-up restarts on it"
-                )));
-            }
-        }
-        Ok(())
+        let primaries = &self.shared.primaries;
+        let checked = run_on_all(&mut self.conns, |shard, conn| primaries.check(shard, conn));
+        collect_results(checked.await).map(drop)
     }
 
     /// Waits until the shadow tables have every change made so far; `reached` gives a stream's position.
@@ -433,9 +424,11 @@ impl<'r> Cutover<'r> {
             serving: plan.serving.other(),
             ..self.shared.checkpoint
         };
+        let primaries = Some(&self.shared.primaries);
         let begun = run_on_all(&mut self.conns, |_, conn| async move {
-            if let Some(position) = conn.binlog_position().await? {
-                back.set_binlog_position(conn, &position, false).await?;
+            if let Some(end) = conn.binlog_end().await? {
+                back.set_resume_point(conn, (&end, primaries), false)
+                    .await?;
             }
             Ok(())
         });

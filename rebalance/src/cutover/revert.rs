@@ -1,6 +1,7 @@
 //! Reverts an aborted cutover on the shards: table names, foreign keys and triggers.
 
 use crate::ReshardError;
+use crate::backfill::checkpoint::commit_probe;
 use crate::cutover::operations::has_foreign_keys;
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -76,6 +77,10 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         if !table.triggers.is_empty() {
             triggers::restore(&mut conn, &table.name, &table.triggers).await?;
         }
+    }
+    if !servers.replicas(shard).is_empty() {
+        // An interrupted revert may have left names that no replica has yet; a failover would undo them.
+        commit_probe(&mut conn).await?;
     }
     Ok(())
 }

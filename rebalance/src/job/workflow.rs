@@ -16,19 +16,18 @@ use crate::cutover::table_stages::TableCutover;
 use crate::cutover::{blockers, external_rename};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::row_placement::RowPlacer;
 use crate::model::table_names::Layout;
 use crate::preflight::job_checks::server_obstacles;
 use crate::progress::STAGE_READY;
 use crate::server::connections::Role;
 use crate::server::fencing::{Unfenceable, find_unfenceable};
+use crate::server::primaries::Primaries;
 use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
 use crate::verify::{PassProgress, Verifier, VerifyPass};
 use catalog::reshard::ReshardLimits;
 use catalog::{Reshard, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::clock::now_ms;
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -43,7 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FENCING_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a new proxy may take to create its accounts.
 const ACCOUNT_GRACE: Duration = Duration::from_secs(1);
-/// The lowest replica server id used for reading a shard's binlog.
+/// The lowest replica server id used for reading a shard's binlog; far above the usual ids of replicas.
 const SERVER_ID: u32 = 1 << 30;
 
 /// Whether every proxy can be fenced.
@@ -97,34 +96,22 @@ impl<'c> Workflow<'c> {
             job: cx.job(),
             serving: plan.serving,
         };
-        let Some(from) = prepare(&cx.servers, &plan, checkpoint).await? else {
+        let primaries = Primaries::read(&cx.servers, &affected).await?;
+        let Some(start) = prepare(&cx.servers, &plan, (checkpoint, &primaries)).await? else {
             return Ok(None);
         };
         let tables = Rc::new(plan.tables.clone());
-        let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
-        let shared = Rc::new(SharedState {
-            servers: cx.servers.clone(),
-            checkpoint,
-            tables: tables.clone(),
-            placer: RowPlacer::default(),
-            is_renamed_away: Cell::new(false),
-            // The warnings that an earlier driver or attempt received are lost.
-            needs_verification: Cell::new(tables.iter().any(may_differ)),
-            // Paused until the limits are applied.
-            is_paused: Cell::new(true),
-            stream_limiter: Default::default(),
-            rows_per_second: Cell::new(0),
-            work_percent: Cell::new(100),
-            relocation_lock: tokio::sync::Mutex::default(),
-        });
+        let shared = SharedState::new(cx.servers.clone(), (checkpoint, primaries), tables.clone());
+        shared.needs_repair.set(start.needs_repair);
+        let shared = Rc::new(shared);
         let (mut streams, mut all, mut tasks) =
             (StreamStates::new(), BTreeMap::new(), JoinSet::new());
-        for (source, position) in from {
+        for (source, from) in start.points {
             let changes = Rc::new(ChangeQueue::default());
             let log = cx.servers.open(source, Role::Binlog(source)).await?;
             let server_id = SERVER_ID + (cx.job().0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
             let log = (source, log);
-            let follower = read_binlog(log, server_id, position, tables.clone(), changes.clone());
+            let follower = read_binlog(log, server_id, from, tables.clone(), changes.clone());
             tasks.spawn_local(follower);
             let stream = CopyStream::open(source, shared.clone(), changes.clone()).await?;
             streams.insert(source, stream.state.clone());
@@ -220,13 +207,14 @@ impl<'c> Workflow<'c> {
     }
 
     /// Starts a new verification if the last one is invalidated; in the rollback window, only once a rollback
-    /// is requested.
+    /// is requested or a repair is needed.
     fn restart_verification(&mut self, reshard: &Reshard) {
         let is_needed = self.plan.serving == Layout::Old || wants_cutover(reshard);
+        let needs_repair = self.shared.needs_repair.get();
         match &self.pass {
             // The pass has not started, and will see everything written so far.
             Some(pass) if pass.is_new() => self.shared.needs_verification.set(false),
-            None if is_needed && self.shared.needs_verification.take() => {
+            None if needs_repair || is_needed && self.shared.needs_verification.take() => {
                 self.pass = Some(VerifyPass::new(self.shared.clone()));
             }
             _ => {}
@@ -280,11 +268,15 @@ impl<'c> Workflow<'c> {
         let Some(pass) = &mut self.pass else {
             return Ok(());
         };
-        match pass.step().await? {
+        match pass.step(&self.streams).await? {
             PassProgress::Partial(table, chunks) => self.cx.report.record_verified(table, chunks),
             PassProgress::Complete(mismatches) => {
                 self.mismatches = mismatches;
                 (self.pass, self.permit) = (None, None);
+                // A row that the repair replaced may have displaced another one.
+                if !self.shared.needs_verification.get() {
+                    self.shared.needs_repair.set(false);
+                }
             }
         }
         Ok(())

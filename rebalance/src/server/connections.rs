@@ -2,7 +2,7 @@
 //! driver's connections. A proxy that has lost the job notices when it next opens a connection.
 
 use crate::ReshardError;
-use catalog::{JobId, ShardId};
+use catalog::{InstanceState, JobId, ShardId};
 use meta_client::MetaService;
 use shard::account::lock_name;
 use shard::{ConnClass, Login, ServerConn, ShardDirectory};
@@ -38,6 +38,10 @@ pub(crate) enum Role {
     Cutover,
     /// Compares rows.
     Verify,
+    /// Reads rows for a repair.
+    RepairRead,
+    /// Writes rows for a repair.
+    RepairWrite,
     /// Probes the server's load.
     Monitor,
     /// Reads the binlog of this shard.
@@ -53,6 +57,7 @@ impl Role {
     fn all(sources: &[ShardId]) -> Vec<Role> {
         let of_stream = |s: &ShardId| [Role::Binlog(*s), Role::Read(*s), Role::Write(*s)];
         let mut all = vec![Role::Prepare, Role::Cutover, Role::Verify, Role::Monitor];
+        all.extend([Role::RepairRead, Role::RepairWrite]);
         all.extend(sources.iter().flat_map(of_stream));
         all
     }
@@ -67,6 +72,8 @@ impl Role {
             Role::Prepare => "prepare".to_string(),
             Role::Cutover => "switch".to_string(),
             Role::Verify => "compare".to_string(),
+            Role::RepairRead => "repair_read".to_string(),
+            Role::RepairWrite => "repair_write".to_string(),
             Role::Monitor => "measure".to_string(),
             Role::Binlog(s) => format!("follow_{}", s.0),
             Role::Read(s) => format!("read_{}", s.0),
@@ -98,6 +105,15 @@ impl Servers {
             .borrow()
             .external_servers
             .contains_key(&shard)
+    }
+
+    /// Returns the host and port of each active replica that the catalog has for a shard.
+    pub(crate) fn replicas(&self, shard: ShardId) -> Vec<(String, u16)> {
+        let catalog = self.meta.watch().borrow().clone();
+        let all = catalog.shards.get(&shard).into_iter();
+        let all = all.flat_map(|shard| shard.replicas());
+        let active = all.filter(|replica| replica.state == InstanceState::Active);
+        active.map(|r| (r.host.clone(), r.port)).collect()
     }
 
     /// Returns the most privileged login for a shard.

@@ -3,7 +3,7 @@
 use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::ShardId;
-use shard::{ConnClass, Login, ServerConn};
+use shard::{ConnClass, Login, PrimaryTerm, ServerConn};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// How often a primary's replica list is refreshed.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The replicas that a primary reports.
+/// The replicas of a shard.
 struct ReplicaList {
     at: Instant,
     replicas: Vec<Replica>,
@@ -70,13 +70,18 @@ impl Replicas {
         None
     }
 
-    /// Lists a primary's replicas. They accept the primary's login, because accounts are replicated.
+    /// Lists the replicas in the catalog or, if there are none, those that the primary reports.
     async fn list(
         &self,
         shard: ShardId,
         conn: &mut ServerConn,
     ) -> Result<Vec<Replica>, ReshardError> {
         let primary = self.servers.login(shard)?;
+        let managed = self.servers.replicas(shard);
+        if !managed.is_empty() {
+            let at = |(host, port): &(String, u16)| Replica::at(&primary, host, *port);
+            return Ok(managed.iter().map(at).collect());
+        }
         let sql = if conn.version.contains("MariaDB") {
             "SHOW SLAVE HOSTS"
         } else {
@@ -100,22 +105,29 @@ impl Replicas {
             let (Some(host), Some(port)) = (host, port) else {
                 continue;
             };
-            let login = Login {
-                host: host.as_str().into(),
-                port,
-                ..primary.clone()
-            };
-            out.push(Replica {
-                login,
-                conn: None,
-                is_unreachable: false,
-            });
+            out.push(Replica::at(&primary, host, port));
         }
         Ok(out)
     }
 }
 
 impl Replica {
+    /// A replica accepts the primary's login, because accounts are replicated.
+    fn at(primary: &Login, host: &str, port: u16) -> Self {
+        let login = Login {
+            host: host.into(),
+            port,
+            // A connection of the primary's term would refuse any other server.
+            term: PrimaryTerm::default(),
+            ..primary.clone()
+        };
+        Self {
+            login,
+            conn: None,
+            is_unreachable: false,
+        }
+    }
+
     async fn lag_s(&mut self) -> Option<u64> {
         if self.is_unreachable {
             return None;

@@ -1,4 +1,5 @@
-//! MySQL's SET_VAR optimizer hint, which sets a variable for the whole statement wherever the hint appears.
+//! Hints in comments: MySQL's SET_VAR, which sets a variable for the whole statement wherever it appears, and
+//! the proxy's `shardwright_reads`.
 
 use crate::lexer::{Token, TokenKind};
 use std::ops::Range;
@@ -23,6 +24,24 @@ pub struct SetVar {
     pub variable: String,
     /// Byte range of the hint within its comment.
     pub range: Range<usize>,
+}
+
+/// Returns the value of a comment `/* shardwright_reads=value */` before or after a statement's first token.
+/// Comments are not part of the digest, so this must be read from the text of each execution.
+pub fn reads_hint<'t>(text: &'t [u8], tokens: &[Token]) -> Option<&'t [u8]> {
+    const NAME: &[u8] = b"shardwright_reads";
+    let [first, second, ..] = tokens else {
+        return None;
+    };
+    let gaps = [0..first.start, first.end..second.start];
+    gaps.into_iter().find_map(|gap| {
+        let gap = text.get(gap.start as usize..gap.end as usize)?;
+        let mut windows = gap.windows(NAME.len());
+        let at = windows.position(|w| w.eq_ignore_ascii_case(NAME))?;
+        let rest = gap.get(at + NAME.len()..)?.trim_ascii_start();
+        let value = rest.strip_prefix(b"=")?.trim_ascii_start();
+        value.split(|b| !b.is_ascii_alphabetic()).next()
+    })
 }
 
 fn is_harmless(name: &str) -> bool {

@@ -10,6 +10,8 @@ use crate::{Op, TokenKind};
 pub enum Show {
     /// SHOW SHARDS
     Shards,
+    /// SHOW INSTANCES
+    Instances,
     /// SHOW SHARDED TABLES
     ShardedTables,
     /// SHOW PROXY SESSIONS
@@ -245,9 +247,10 @@ fn shardwright_show(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_all(&["TRANSACTION", "STATUS"]) {
         return Some(Show::TransactionStatus(c.name_or_string()?));
     }
-    let all: [(&[&str], Show); 8] = [
+    let all: [(&[&str], Show); 9] = [
         (&["GLOBAL", "TRANSACTIONS"], Show::GlobalTransactions),
         (&["SHARDS"], Show::Shards),
+        (&["INSTANCES"], Show::Instances),
         (&["SHARDED", "TABLES"], Show::ShardedTables),
         (&["PROXY", "SESSIONS"], Show::ProxySessions),
         (&["PROXY", "STATUS"], Show::ProxyStatus),

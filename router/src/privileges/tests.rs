@@ -116,6 +116,7 @@ fn read_privilege_allows_only_reads() {
         "lock tables shop_t read",
         "set global max_connections = 1",
         "show shards",
+        "show instances",
         "show create user root",
         "select * from shop_t into outfile '/x'",
         "select load_file('/etc/passwd')",

@@ -7,6 +7,7 @@
 use super::AccountId;
 use catalog::EffectivePrivileges;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
@@ -131,25 +132,49 @@ impl AccountRegistry {
 pub type Credentials = (Arc<str>, Arc<str>);
 
 /// Credentials of the accounts that one incarnation has created on one shard.
-#[derive(Debug, Default)]
-pub struct AccountsOnShard(RwLock<HashMap<AccountId, Credentials>>);
+#[derive(Debug)]
+pub struct AccountsOnShard {
+    all: RwLock<HashMap<AccountId, Credentials>>,
+    origin: Instant,
+    /// Microseconds from `origin` to the creation of the latest account.
+    added_us: AtomicU64,
+}
+
+impl Default for AccountsOnShard {
+    fn default() -> Self {
+        Self {
+            all: RwLock::default(),
+            origin: Instant::now(),
+            added_us: AtomicU64::new(0),
+        }
+    }
+}
 
 impl AccountsOnShard {
+    /// Returns when the latest account was created. A replica that is further behind may lack its privileges.
+    pub fn last_added(&self) -> Instant {
+        self.origin + Duration::from_micros(self.added_us.load(Ordering::Acquire))
+    }
+
     /// Returns the credentials of an account, if it has been created.
     pub fn get(&self, id: AccountId) -> Option<Credentials> {
-        let all = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let all = self.all.read().unwrap_or_else(PoisonError::into_inner);
         all.get(&id).cloned()
     }
 
     /// Records a newly created account.
     pub fn put(&self, id: AccountId, credentials: Credentials) {
-        let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
+        if all.get(&id) != Some(&credentials) {
+            let now_us = self.origin.elapsed().as_micros() as u64;
+            self.added_us.store(now_us, Ordering::Release);
+        }
         all.insert(id, credentials);
     }
 
     /// Removes accounts that no longer exist on the shard, so that the map does not grow forever.
     pub fn retain(&self, is_there: impl Fn(AccountId) -> bool) {
-        let mut all = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
         all.retain(|id, _| is_there(*id));
     }
 }

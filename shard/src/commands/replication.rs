@@ -3,6 +3,7 @@
 use crate::conn::ServerConn;
 use crate::conn::ServerResponse;
 use crate::error::ShardError;
+use crate::gtid::GtidSet;
 use crate::term::TermMarker;
 use errors::AvailabilityError;
 use sql::Flavor;
@@ -24,7 +25,10 @@ impl ServerConn {
             // Without log_slave_updates, a replica's binlog lacks what it has replicated.
             let sql =
                 "SELECT CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) LIMIT 1";
-            return Ok(missing_on_mariadb(wanted, &self.cell_of(sql, 0).await?));
+            let applied = self.cell_of(sql, 0).await?;
+            let parse = |text: &str| text.parse::<GtidSet>().map_err(|e| e.to_string());
+            let missing = parse(wanted).and_then(|w| Ok(w.minus(&parse(&applied)?)));
+            return Ok(missing.map_err(|e| self.broken(e))?.to_string());
         }
         let wanted = quote_string(&wanted.replace('\n', ""), false);
         let sql = format!("SELECT GTID_SUBTRACT({wanted}, @@global.gtid_executed) LIMIT 1");
@@ -64,33 +68,5 @@ impl ServerConn {
     pub async fn run_write(&mut self, sql: &str) -> Result<ServerResponse, ShardError> {
         self.require_writable().await?;
         self.run(sql).await
-    }
-}
-
-/// Both lists hold `domain-server-sequence`. The server counts: a promoted replica reuses sequence numbers.
-fn missing_on_mariadb(wanted: &str, applied: &str) -> String {
-    fn parse(gtid: &str) -> Option<(&str, u64)> {
-        let (origin, sequence) = gtid.trim().rsplit_once('-')?;
-        Some((origin, sequence.parse().ok()?))
-    }
-    let is_applied = |(origin, sequence)| {
-        let mut applied = applied.split(',').filter_map(parse);
-        applied.any(|(o, s)| o == origin && s >= sequence)
-    };
-    let missing = wanted
-        .split(',')
-        .filter(|gtid| !parse(gtid).is_some_and(is_applied));
-    missing.collect::<Vec<_>>().join(",")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn own_writes_of_a_replica_do_not_hide_its_lag() {
-        assert_eq!(missing_on_mariadb("0-1-9", ",0-1-10"), "");
-        assert_eq!(missing_on_mariadb("0-1-9", "0-2-30,0-1-8"), "0-1-9");
-        assert_eq!(missing_on_mariadb("0-1-9,1-1-2", "0-1-9,"), "1-1-2");
     }
 }

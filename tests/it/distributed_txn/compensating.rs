@@ -1,8 +1,7 @@
 //! Distributed transactions in mode `compensating` (without XA), as clients see them.
 
-use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
-use crate::harness::configured::{ProxyProcess, Server, servers_of, verifiers};
+use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
 use crate::harness::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -402,7 +401,7 @@ async fn undo_triggers_are_hidden_from_clients() {
 }
 
 #[tokio::test]
-async fn cascading_deletes_are_allowed_only_on_the_coordinator() {
+async fn deletes_cascade_on_every_shard() {
     let (mut c, _, [a, b]) = session("cascades").await;
     run(
         &mut c,
@@ -412,17 +411,12 @@ async fn cascading_deletes_are_allowed_only_on_the_coordinator() {
              SHARD BY HASH (t) WITH cascades.t",
             &format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)"),
             &format!("INSERT INTO child VALUES (1, {a}), (1, {b})"),
-            "BEGIN",
-            &format!("DELETE FROM t WHERE id = {a}"),
-            &format!("UPDATE t SET v = 2 WHERE id = {b}"),
+            "DELETE FROM t WHERE v = 1",
         ],
     )
     .await;
-    let (code, text) = error_of(&mut c, &format!("DELETE FROM t WHERE id = {b}")).await;
-    assert!(code == 1235 && text.contains("foreign key up"), "{text}");
-    run(&mut c, &["COMMIT"]).await;
-    assert_eq!(number(&mut c, "SELECT SUM(v) FROM t").await, Some(2));
-    assert_eq!(number(&mut c, "SELECT COUNT(*) FROM child").await, Some(1));
+    assert_eq!(c.affected_rows(), 2);
+    assert_eq!(number(&mut c, "SELECT COUNT(*) FROM child").await, Some(0));
 }
 
 #[tokio::test]
@@ -482,81 +476,5 @@ async fn undo_log_bytes_and_duration_are_limited() {
         // The refused statement leaves no change, and the limits reset for the next transaction.
         run(&mut c, &["COMMIT", "DELETE FROM t WHERE id <= 10"]).await;
         assert_eq!(number(&mut c, "SELECT COUNT(*) FROM t").await, Some(90));
-    }
-}
-
-#[tokio::test]
-async fn shards_with_replicas_use_compensation_instead_of_xa() {
-    let cluster = Cluster::start("replicated", 2, &[]);
-    let mut c = connect(cluster.port).await;
-    run(
-        &mut c,
-        &[
-            "CREATE DATABASE auto",
-            "USE auto",
-            "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
-        ],
-    )
-    .await;
-    let servers = servers_of(&cluster, 2);
-    // After COM_REGISTER_SLAVE the server counts the connection as a replica for as long as it stays open.
-    let register = |port: u16| {
-        let mut replica = Raw::log_in_at(port);
-        let mut request = vec![0x15];
-        request.extend(u32::from(port).to_le_bytes());
-        // Empty host, user and password; then the port, the rank and the primary's server id.
-        request.extend([0; 3 + 2 + 4 + 4]);
-        replica.send(0, &request);
-        assert_eq!(replica.read().unwrap()[0], 0);
-        replica
-    };
-    let replicas: Vec<Raw> = servers.iter().map(|s| register(s.port)).collect();
-    let count_triggers =
-        "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'auto'";
-    let (until, mut id) = (Instant::now() + DEADLINE, 0);
-    loop {
-        id += 10;
-        let rows: Vec<String> = (id..id + 10).map(|n| format!("({n}, 1)")).collect();
-        run(
-            &mut c,
-            &[&format!("INSERT INTO t VALUES {}", rows.join(", "))],
-        )
-        .await;
-        let mut triggers = Some(0);
-        for server in &servers {
-            let of_shard = number(&mut connect(server.port).await, count_triggers).await;
-            triggers = triggers.max(of_shard);
-        }
-        if triggers == Some(3) {
-            break;
-        }
-        assert!(Instant::now() < until, "the replicas were not detected");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    assert_eq!(
-        number(&mut c, "SELECT SUM(v) FROM t").await,
-        Some(i64::from(id))
-    );
-    let xa = "SET shardwright_transaction_mode = xa";
-    assert_eq!(error_of(&mut c, xa).await.0, 1235);
-    xa_with_replicas_lifts_the_refusal(&servers, xa).await;
-    drop(replicas);
-    cluster.stop();
-}
-
-async fn xa_with_replicas_lifts_the_refusal(servers: &[Server], xa: &str) {
-    let [native, _] = verifiers("pw");
-    for is_set in [false, true] {
-        let text = format!(
-            "[transactions]\nxa_with_replicas = {is_set}\n\
-             [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
-        );
-        let proxy = ProxyProcess::start(&format!("xa-with-replicas-{is_set}"), servers, &text);
-        let mut c = connect_as(proxy.port, "app", "pw").await;
-        if is_set {
-            run(&mut c, &[xa]).await
-        } else {
-            assert!(error_of(&mut c, xa).await.1.contains("xa_with_replicas"))
-        }
     }
 }

@@ -29,7 +29,21 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a quickstart in a new directory; `more` holds extra command-line arguments.
     pub fn start(name: &str, shards: u16, more: &[&str]) -> Cluster {
-        Self::start_in(TestDir::new(name), shards, more)
+        let cluster = Self::start_in(TestDir::new(name), shards, more);
+        if let Some(mode) = transaction_mode() {
+            cluster.set("transaction_mode", &mode);
+        }
+        cluster
+    }
+
+    /// Changes a cluster setting.
+    pub fn set(&self, name: &str, value: &str) {
+        let out = Command::new(crate::harness::binaries::shardctl())
+            .args(["--endpoint", &format!("127.0.0.1:{}", self.admin)])
+            .args(["settings", "set", name, value])
+            .output()
+            .unwrap();
+        assert!(out.status.success(), "{out:?}");
     }
 
     /// Stops the quickstart and starts it again on the same data.
@@ -134,6 +148,11 @@ pub fn cached_install_env() -> [(&'static str, String); 2] {
     let path = format!("{ours}:{}:/usr/sbin", std::env::var("PATH").unwrap());
     let made = run_dir().join("new-servers").display().to_string();
     [("PATH", path), ("SHARDWRIGHT_NEW_SERVERS", made)]
+}
+
+/// Returns the transaction mode that the environment selects for every cluster.
+pub fn transaction_mode() -> Option<String> {
+    std::env::var("SHARDWRIGHT_TRANSACTION_MODE").ok()
 }
 
 /// The cluster that most tests share.

@@ -207,6 +207,8 @@ pub struct Pair {
     any_order: bool,
     /// Treat an error as a difference, even if both sides return it.
     without_errors: bool,
+    /// Skip the writes that mode `compensating` refuses on a participant.
+    is_compensating: bool,
     /// Executions of each read, as text and prepared.
     runs: [usize; 2],
     /// A read counts as [`READ_RUNS`] comparisons in every tier.
@@ -227,6 +229,8 @@ impl Pair {
             theirs,
             any_order: false,
             without_errors: false,
+            is_compensating: crate::harness::cluster::transaction_mode()
+                .is_some_and(|m| m == "compensating"),
             runs: READ_RUNS,
             compared: 0,
             different: Vec::new(),
@@ -243,6 +247,12 @@ impl Pair {
         self
     }
 
+    /// For a proxy in mode `compensating`.
+    pub fn compensating(mut self) -> Pair {
+        self.is_compensating = true;
+        self
+    }
+
     /// Requires every statement to succeed.
     pub fn without_errors(mut self) -> Pair {
         self.without_errors = true;
@@ -252,6 +262,11 @@ impl Pair {
     async fn compare(&mut self, sql: &str, prepared: bool, sorted: bool) {
         let sorted = sorted || self.any_order && !crate::query::schemas::script::has_order(sql);
         let ours = see(&mut self.ours, sql, prepared, Params::Empty, sorted).await;
+        let is_undo =
+            |text: &str| text.contains("began on another shard") || text.contains("be undone");
+        if self.is_compensating && matches!(&ours, Seen::Error(1235, _, text) if is_undo(text)) {
+            return;
+        }
         let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
         if self.without_errors && matches!(theirs, Seen::Error(..)) {
             return self.different.push(format!("{sql}\n  theirs: {theirs:?}"));

@@ -33,6 +33,18 @@ pub(super) async fn wanted(
         return Ok(Err(why));
     }
     let mut wanted = undo.link_triggers(&links(table, &neighbours), has_snapshot_isolation);
+    if undo.has_delete_actions() {
+        let mut family = CascadeGraph {
+            table: table.clone(),
+            definitions: neighbours.clone(),
+            indexes: BTreeMap::new(),
+        };
+        for name in neighbours.keys() {
+            let indexes = indexes(conn, name).await?;
+            family.indexes.insert(name.clone(), indexes);
+        }
+        wanted.push(undo.cascade_trigger(&family));
+    }
     let lineage = lineage(conn, table, neighbours).await?;
     let walks = undo.walk_triggers(&lineage, has_snapshot_isolation);
     Ok(walks.map(|walks| {
@@ -41,7 +53,21 @@ pub(super) async fn wanted(
     }))
 }
 
-/// Creates the missing triggers of `wanted` and drops the outdated ones.
+/// Returns true if [`create`] would create and drop no trigger.
+pub(super) async fn are_current(
+    conn: &mut ServerConn,
+    undo: &UndoTable,
+    wanted: Vec<ForeignKeyTrigger>,
+    is_stable: IsStable<'_>,
+) -> Result<bool, ShardError> {
+    let existing = triggers_serving(conn, undo.table()).await?;
+    let wanted: Found = wanted.into_iter().map(|t| (t.on, t.name)).collect();
+    let mut different = existing.symmetric_difference(&wanted);
+    Ok(!different.any(|(on, _)| on == undo.table() || is_stable(on)))
+}
+
+/// Creates the missing triggers of `wanted` and drops the outdated ones. Then lets deletes cascade to the
+/// table.
 pub(super) async fn create(
     conn: &mut ServerConn,
     undo: &UndoTable,
@@ -64,7 +90,21 @@ pub(super) async fn create(
     }
     // Drop the old triggers last: others rely on them until the new ones exist.
     existing.retain(|(on, _)| may_change(on));
-    drop_all(conn, existing).await
+    drop_all(conn, existing).await?;
+    if undo.accepts_cascades {
+        let grant = format!("GRANT DELETE ON {} TO {DEFINER}", undo.base_table());
+        conn.run_write(&grant).await?;
+    }
+    Ok(())
+}
+
+/// Stops the triggers of parent tables from deleting rows of `table`, which is about to lose its undo log.
+pub(super) async fn refuse_cascades(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<(), ShardError> {
+    let table = quote_qualified(&table.database, &table.table);
+    revoke(conn, &[format!("REVOKE DELETE ON {table} FROM {DEFINER}")]).await
 }
 
 /// Drops the foreign key triggers that serve the undo of `table`, wherever they are.

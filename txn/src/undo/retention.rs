@@ -1,14 +1,16 @@
 //! Retention of undo tables and triggers. They are dropped once no transaction has needed them for a while,
-//! so tables that only single-shard transactions write have no trigger overhead.
+//! so tables that only single-shard transactions write have no trigger overhead. While undo logs are set up
+//! ahead of time ([`super::policy`]), the proxies renew all of them instead.
 //!
 //! Before relying on a table's triggers, a proxy records an expiry time, under the lock that also covers
 //! dropping them ([`super::setup`]). It stops relying on them well before that time.
 
 use super::name::undo_table;
-use super::setup::{absent, lock, remove, undo_tables, unlock};
+use super::setup::{absent, lock, remove, texts, undo_tables, unlock};
 use super::table::UndoTable;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The table of expiry times.
@@ -36,6 +38,55 @@ pub(super) async fn note(
         retention.as_secs().max(1)
     );
     conn.run_write(&sql).await.map(drop)
+}
+
+/// Deletes the expiry time of a table's undo log, so that only a complete undo log has one. The caller holds
+/// the setup lock.
+pub(super) async fn forget(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
+    let sql = format!(
+        "DELETE FROM {EXPIRY_TABLE} WHERE images = '{}'",
+        undo_table(table)
+    );
+    conn.run_write(&sql).await.map(drop)
+}
+
+/// Returns true if the expiry time of a table's undo log needs no renewal yet.
+pub(super) async fn is_fresh(
+    conn: &mut ServerConn,
+    table: &TableName,
+    retention: Duration,
+) -> Result<bool, ShardError> {
+    let sql = format!(
+        "SELECT COUNT(*) FROM {EXPIRY_TABLE} WHERE images = '{}' \
+         AND needed_until > NOW() + INTERVAL {} SECOND",
+        undo_table(table),
+        retention.saturating_sub(trust_period(retention)).as_secs()
+    );
+    Ok(conn.run(&sql).await?.number() == Some(1))
+}
+
+/// Extends the expiry time of every undo log that has not expired, and removes their tables from `tables`.
+/// Returns false, and does neither, if another proxy holds the setup lock for too long.
+pub async fn renew_all(
+    conn: &mut ServerConn,
+    retention: Duration,
+    tables: &mut Vec<TableName>,
+) -> Result<bool, ShardError> {
+    if !lock(conn).await? {
+        return Ok(false);
+    }
+    let renew = format!(
+        "UPDATE {EXPIRY_TABLE} SET needed_until = GREATEST(needed_until, NOW() + INTERVAL {} SECOND) \
+         WHERE needed_until > NOW()",
+        retention.as_secs()
+    );
+    let renewed = conn.run_write(&renew).await;
+    unlock(conn).await?;
+    renewed?;
+    let list = format!("SELECT images FROM {EXPIRY_TABLE} WHERE needed_until > NOW()");
+    let retained = BTreeSet::from_iter(texts(conn, &list).await?.concat());
+    tables.retain(|table| !retained.contains(&undo_table(table)));
+    Ok(true)
 }
 
 /// Undo triggers that proxies may rely on but the shard lacks, as (table, trigger name). Triggers that

@@ -1,6 +1,7 @@
 //! Creates and drops undo tables and their triggers on a shard. Every operation is safe to interrupt at any
 //! point and to start from several proxies at once.
 
+use super::foreign_key_locks::ForeignKeyTrigger;
 use super::lock_bypass::LockBypass;
 use super::name::{
     EVENTS, PROVISIONAL, SCHEMA, lock_table_of, revoke_on_system_tables, table_hash, trigger,
@@ -99,14 +100,63 @@ async fn enable_under_lock(
     classify_error(done)
 }
 
-async fn create(
+/// Returns true if a table's undo log is complete, and retained for so long that a proxy may rely on it. This
+/// takes no lock and writes nothing, so any number of sessions can do it after a restart or a failover.
+pub async fn is_undo_log_ready(
     conn: &mut ServerConn,
     table: &TableName,
+    retention: Duration,
     is_stable: IsStable<'_>,
-) -> Result<UndoSetup, ShardError> {
+) -> Result<bool, ShardError> {
+    let check = async {
+        if !retention::is_fresh(conn, table, retention).await? {
+            return Ok(false);
+        }
+        match survey(conn, table).await? {
+            Ok(found) if found.is_logging() => {
+                foreign_key_triggers::are_current(conn, &found.undo, found.for_keys, is_stable)
+                    .await
+            }
+            _ => Ok(false),
+        }
+    };
+    match check.await {
+        // The setup classifies the error if it recurs.
+        Err(ShardError::Server { .. }) => Ok(false),
+        other => other,
+    }
+}
+
+/// What a table's undo log needs on a shard, and what exists of it.
+struct Survey {
+    undo: UndoTable,
+    /// True if the undo table exists and matches the table.
+    fits: bool,
+    /// Names of the table's own undo triggers that exist.
+    existing: Vec<String>,
+    /// Name and CREATE statement of those that it needs.
+    wanted: Vec<(String, String)>,
+    for_keys: Vec<ForeignKeyTrigger>,
+}
+
+impl Survey {
+    fn is_logging(&self) -> bool {
+        self.fits
+            && self
+                .wanted
+                .iter()
+                .all(|(name, _)| self.existing.contains(name))
+    }
+}
+
+/// Reads the state of a table's undo log, or why it can have none.
+async fn survey(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<Result<Survey, UndoSetup>, ShardError> {
     let mut undo = match read(conn, table).await? {
-        None => return Ok(UndoSetup::Missing),
-        Some(Err(why)) => return Ok(UndoSetup::Unsupported(why)),
+        None => return Ok(Err(UndoSetup::Missing)),
+        Some(Err(why)) => return Ok(Err(UndoSetup::Unsupported(why))),
         Some(Ok(undo)) => undo,
     };
     let fits = comment(conn, table).await? == Some(undo.comment());
@@ -116,11 +166,35 @@ async fn create(
     let existing = triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
     let isolation = texts(conn, "SHOW VARIABLES LIKE 'innodb_snapshot_isolation'").await?;
     let wanted = undo.triggers(!isolation.is_empty());
-    let for_keys = match foreign_key_triggers::wanted(conn, &undo, !isolation.is_empty()).await? {
-        Ok(triggers) => triggers,
-        Err(why) => return Ok(UndoSetup::Unsupported(why)),
+    let for_keys = foreign_key_triggers::wanted(conn, &undo, !isolation.is_empty()).await?;
+    let survey = |for_keys| Survey {
+        undo,
+        fits,
+        existing,
+        wanted,
+        for_keys,
     };
-    if fits && wanted.iter().all(|(name, _)| existing.contains(name)) {
+    Ok(for_keys.map(survey).map_err(UndoSetup::Unsupported))
+}
+
+async fn create(
+    conn: &mut ServerConn,
+    table: &TableName,
+    is_stable: IsStable<'_>,
+) -> Result<UndoSetup, ShardError> {
+    let found = match survey(conn, table).await? {
+        Ok(found) => found,
+        Err(outcome) => return Ok(outcome),
+    };
+    let is_logging = found.is_logging();
+    let Survey {
+        undo,
+        fits,
+        existing,
+        wanted,
+        for_keys,
+    } = found;
+    if is_logging {
         foreign_key_triggers::create(conn, &undo, for_keys, is_stable).await?;
         return Ok(UndoSetup::Ready);
     }
@@ -191,6 +265,9 @@ pub(super) async fn remove(
     let log_table = undo_table(table);
     if comment(conn, table).await?.is_none() {
         // Triggers outlive an undo table that was dropped directly on the server.
+        if !triggers(conn, table, &EVENTS).await?.is_empty() {
+            withdraw(conn, table).await?;
+        }
         drop_triggers(conn, table, &[&WRAPPER_KINDS[..], &EVENTS].concat()).await?;
         return Ok(None);
     }
@@ -206,6 +283,7 @@ pub(super) async fn remove(
     if conn.run(&sql).await?.number() != Some(0) {
         return in_doubt();
     }
+    withdraw(conn, table).await?;
     drop_triggers(conn, table, &EVENTS).await?;
     // Check again: DROP TRIGGER has waited for open transactions.
     if conn.run(&sql).await?.number() != Some(0) {
@@ -220,6 +298,12 @@ pub(super) async fn remove(
     let sql = format!("DROP TABLE IF EXISTS {lock_table}, {log_table}");
     conn.run_write(&sql).await?;
     Ok(None)
+}
+
+/// Stops other tables' triggers and other sessions from relying on a table's undo triggers.
+async fn withdraw(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
+    retention::forget(conn, table).await?;
+    foreign_key_triggers::refuse_cascades(conn, table).await
 }
 
 async fn drop_triggers(

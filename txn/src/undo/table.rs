@@ -7,7 +7,7 @@ use super::restrictions::NotUndoable;
 use super::user_triggers::AssignedColumns;
 use super::{column, generated_columns, name, update_ignore};
 use catalog::TableName;
-use catalog::definition::{Column, TableDefinition};
+use catalog::definition::{Action, Column, TableDefinition};
 use sql::ident::{quote_qualified, quote_string};
 
 /// Columns that an undo table has in addition to those of its base table.
@@ -63,8 +63,10 @@ pub struct UndoTable {
     pub(super) children: Vec<ForeignKeyColumns>,
     /// Keys whose values get lock records, the primary key first.
     pub(super) locked_keys: Vec<LockedKey>,
-    /// Cascades that the triggers must reject, because they could not be undone.
+    /// Referential actions that the triggers must perform themselves or reject.
     pub(super) cascades: Vec<Cascade>,
+    /// True if the triggers of parent tables may delete rows of this table ([`super::cascade_delete`]).
+    pub(super) accepts_cascades: bool,
     /// Columns that the table's user triggers assign.
     pub(super) assigned: Vec<AssignedColumns>,
     /// The lock-check bypass for the triggers. Set only while they are being created.
@@ -122,8 +124,11 @@ impl UndoTable {
             columns: c.columns.clone(),
         });
         let cascades = |c: &&Cascade| c.on_delete || !c.on_update.is_empty();
+        let mut actions = definition.foreign_keys.iter().map(|key| key.on_delete);
         Ok(UndoTable {
             table: table.clone(),
+            accepts_cascades: actions.any(|a| a == Action::Cascade)
+                && !has_delete_trigger(definition),
             key,
             unique: unique.collect(),
             refusable: update_ignore::refusable(definition, &columns, &metadata.indexed),
@@ -191,6 +196,14 @@ impl UndoTable {
             quote_string(&self.comment(), false)
         )
     }
+}
+
+/// Returns true if a user trigger fires on DELETE. A cascade does not fire it, but an explicit delete would.
+pub(super) fn has_delete_trigger(definition: &TableDefinition) -> bool {
+    definition
+        .triggers
+        .iter()
+        .any(|t| t.event.ends_with("DELETE"))
 }
 
 /// Formats a gid as a SQL hexadecimal literal.

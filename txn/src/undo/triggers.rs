@@ -84,21 +84,16 @@ impl UndoTable {
         )
     }
 
-    /// SQL that rejects changes which cascade to other rows, since no trigger sees those.
+    /// SQL that rejects updates which cascade to other rows, since no trigger sees those.
     fn refuse(&self, event: &str) -> String {
-        let refused = self.cascades.iter().filter_map(|cascade| {
-            let when = match event {
-                "delete" if cascade.on_delete => "TRUE".to_string(),
-                "update" if !cascade.on_update.is_empty() => self.changes(&cascade.on_update),
-                _ => return None,
-            };
-            let key = cascade.key.clone();
-            let error = ClientError::from(TransactionError::CascadeNotUndoable { key });
-            let (code, text) = (error.code(), quote_string(&error.to_string(), false));
-            Some(format!(
-                "IF {when} THEN SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; ",
-                code.sqlstate, code.number
-            ))
+        let cascades = self.cascades.iter();
+        let cascades = cascades.filter(|c| event == "update" && !c.on_update.is_empty());
+        let refused = cascades.map(|cascade| {
+            let (when, refusal) = (
+                self.changes(&cascade.on_update),
+                refuse_cascade(&cascade.key),
+            );
+            format!("IF {when} THEN {refusal}END IF; ")
         });
         refused.collect()
     }
@@ -114,4 +109,15 @@ impl UndoTable {
         });
         changed.collect::<Vec<_>>().join(" OR ")
     }
+}
+
+/// SQL that fails because the action of this foreign key could not be undone.
+pub(super) fn refuse_cascade(key: &str) -> String {
+    let key = key.to_string();
+    let error = ClientError::from(TransactionError::CascadeNotUndoable { key });
+    let (code, text) = (error.code(), quote_string(&error.to_string(), false));
+    format!(
+        "SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; ",
+        code.sqlstate, code.number
+    )
 }

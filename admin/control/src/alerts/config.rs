@@ -23,6 +23,8 @@ pub struct AlertsConfig {
     pub in_doubt_ms: u64,
     /// Threshold for the age of an unfinished job.
     pub job_minutes: u64,
+    /// Threshold for the lag of a replica.
+    pub replica_lag_s: u64,
     /// Interval between inspections, whose critical findings (full disks, lagging nodes) raise alerts.
     pub inspect_minutes: u64,
 }
@@ -38,6 +40,7 @@ impl Default for AlertsConfig {
             slow_per_minute: 60,
             in_doubt_ms: 5_000,
             job_minutes: 60,
+            replica_lag_s: 30,
             inspect_minutes: 10,
         }
     }

@@ -47,6 +47,7 @@ impl Evaluator {
         self.responding = counters.proxies.iter().map(|p| p.incarnation).collect();
         let mut out = Vec::new();
         shards(cluster, &mut out);
+        replication(cluster, config, &mut out);
         load(cluster, config, &mut out).await;
         in_doubt(&counters, config, &mut out);
         pools(&counters, &mut out);
@@ -99,6 +100,35 @@ fn shards(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             let why = handle.health.detail().error;
             let text = format!("the shard does not respond: {why}; statements that need it fail");
             out.push(condition("ShardDown", format!("shard {name}"), true, text));
+        }
+    }
+}
+
+/// Reports the problems that the replication monitor sees, and replicas that lag.
+fn replication(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+    for shard in cluster.catalog().shards.values() {
+        let Some(report) = cluster.topology.report(shard.id) else {
+            continue;
+        };
+        for problem in &report.problems {
+            let (kind, subject) = (problem.kind, problem.subject(shard));
+            out.push(condition(
+                kind.name(),
+                subject,
+                kind.is_critical(),
+                &problem.text,
+            ));
+        }
+        for replica in shard.replicas() {
+            let lag = report.instances.get(&replica.id).and_then(|seen| seen.lag);
+            let lag_s = lag.map_or(0, |lag| lag.as_secs());
+            if config.replica_lag_s > 0 && lag_s >= config.replica_lag_s {
+                let subject = format!("instance {}", replica.name);
+                let text = format!(
+                    "the replica is {lag_s} s behind its primary, which delays a failover; check its load"
+                );
+                out.push(condition("ReplicaLagging", subject, false, text));
+            }
         }
     }
 }

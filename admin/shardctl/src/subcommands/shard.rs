@@ -1,4 +1,6 @@
-//! `shardctl shard`: adds, lists and removes shards and external servers.
+//! `shardctl shard`: adds, lists and removes shards and external servers, and replaces primaries.
+
+mod primary;
 
 use crate::CliResult;
 use crate::cli::{ChangeOptions, Format};
@@ -60,6 +62,8 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
+    #[command(flatten)]
+    Primary(primary::PrimaryVerb),
     /// Stop placing new tables on a shard; its existing data is still served.
     Disable {
         /// Shard name.
@@ -125,6 +129,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             pause_ms_max,
             options,
         } => remove(client, names, (*drain, *pause_ms_max), options).await,
+        Verb::Primary(verb) => primary::run(client, verb).await,
         Verb::Disable { name, options } => {
             let (name, disabled) = (name.clone(), true);
             client
@@ -251,9 +256,14 @@ fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {
             s.port.to_string(),
             state.to_string(),
             s.tables.to_string(),
+            s.replicas.to_string(),
+            s.failover.name().to_string(),
         ]
     };
     let rows = list.iter().map(row).collect();
-    table(&["shard", "host", "port", "state", "tables"], rows);
+    let head = [
+        "shard", "host", "port", "state", "tables", "replicas", "failover",
+    ];
+    table(&head, rows);
     Ok(0)
 }

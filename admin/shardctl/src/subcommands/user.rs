@@ -43,6 +43,16 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
+    /// Choose whether replicas serve a user's reads, effective from the next statement.
+    Set {
+        /// User name.
+        name: String,
+        /// Where reads run: primary, replica, or any (the primary and the replicas).
+        #[arg(long)]
+        reads: catalog::ReadPreference,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
     /// Drop a user; its sessions are closed at their next statement.
     Drop {
         /// User name.
@@ -76,7 +86,8 @@ pub(crate) enum Verb {
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let mut generated = None;
-    let (command, options, confirmation) = match verb {
+    let mut new_password = |from| password(from).map(|new| generated.insert(new).verifiers.clone());
+    let (command, options, question) = match verb {
         Verb::List => return show(client, None).await,
         Verb::Show { name } => return show(client, Some(name)).await,
         Verb::Add {
@@ -84,9 +95,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password: from,
             options,
         } => {
-            let (name, new) = (name.clone(), password(from)?);
-            let password = new.verifiers.clone();
-            generated = Some(new);
+            let (name, password) = (name.clone(), new_password(from)?);
             (UserCommand::CreateUser { name, password }, options, None)
         }
         Verb::Password {
@@ -94,10 +103,17 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password: from,
             options,
         } => {
-            let (name, new) = (name.clone(), password(from)?);
-            let password = new.verifiers.clone();
-            generated = Some(new);
+            let (name, password) = (name.clone(), new_password(from)?);
             (UserCommand::SetPassword { name, password }, options, None)
+        }
+        Verb::Set {
+            name,
+            reads,
+            options,
+        } => {
+            let (name, reads) = (name.clone(), *reads);
+            let command = UserCommand::SetReadPreference { name, reads };
+            (command, options, None)
         }
         Verb::Drop { name, options } => {
             let question = format!("This drops user {name} and its grants.");
@@ -110,11 +126,10 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             privileges,
             options,
         } => {
-            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
             let command = UserCommand::Grant {
-                name,
-                database,
-                privileges,
+                name: name.clone(),
+                database: database.clone(),
+                privileges: *privileges,
             };
             (command, options, None)
         }
@@ -124,17 +139,15 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             privileges,
             options,
         } => {
-            let (name, database, privileges) = (name.clone(), database.clone(), *privileges);
             let command = UserCommand::Revoke {
-                name,
-                database,
-                privileges,
+                name: name.clone(),
+                database: database.clone(),
+                privileges: *privileges,
             };
             (command, options, None)
         }
     };
-    let command = AdminCommand::User(command);
-    let done = client.execute(command, options, confirmation.as_deref());
+    let done = client.execute(AdminCommand::User(command), options, question.as_deref());
     let done = done.await?;
     if let Some(generated) = generated.filter(|_| !options.dry_run) {
         generated.print_if_generated();
@@ -167,5 +180,8 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
         }
     }
     table(&["user", "database", "privileges"], rows);
+    for u in list.iter().filter(|u| !u.reads.is_primary()) {
+        println!("Read preference of {}: {}", u.name, u.reads);
+    }
     Ok(0)
 }

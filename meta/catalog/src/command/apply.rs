@@ -4,7 +4,7 @@ use super::{Command, DefinitionUpdate, Rejected};
 use crate::job::{Effect, Job, JobId, NewJob};
 use crate::model::*;
 use crate::record::TableRecord;
-use crate::shard::{InstanceId, Shard};
+use crate::shard::{InstanceId, InstanceState, Shard};
 use crate::user::{EVERYWHERE, Privilege, PrivilegeSet, User, VIRTUAL_DATABASE, Verifiers};
 use std::sync::Arc;
 
@@ -23,16 +23,7 @@ impl Catalog {
             Command::PutShard { name, host, port } => self.put_shard(name, host, *port)?,
             Command::Instance(command) => self.change_instances(command)?,
             Command::EvacuateZone { zone, evacuated } => self.evacuate_zone(zone, *evacuated)?,
-            Command::SetFailoverLeader { to, instead_of } => {
-                self.set_failover_leader(*to, *instead_of)?
-            }
-            Command::AsFailoverLeader {
-                leader,
-                shard,
-                version,
-                step,
-                ..
-            } => self.apply_leader_step(*leader, (*shard, *version), step)?,
+            Command::Leader(command) => self.apply_leader_command(command)?,
             Command::PutExternalServer { name, host, port } => {
                 self.put_external_server(name, host, *port)?
             }
@@ -49,6 +40,9 @@ impl Catalog {
                 self.job_mut(*job)?.record_progress(*shard, progress);
             }
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
+            Command::FinishProvisioning { job } => {
+                self.set_provisioning_state(*job, InstanceState::Active)?
+            }
             Command::AbandonJob { job } => self.abandon_job(*job)?,
             Command::Job { job, transition } => self.transition_job(*job, *transition)?,
             Command::AsJobOwner {
@@ -67,10 +61,8 @@ impl Catalog {
                 }
             }
             Command::CreateUser { name, password } => self.create_user(name, password)?,
-            Command::SetPassword { name, password } => {
-                password.check()?;
-                self.user_mut(name)?.password = password.clone();
-            }
+            Command::SetPassword { name, password } => self.set_password(name, password)?,
+            Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
             Command::DropUser { name } => {
                 self.user_mut(name)?;
                 self.users_mut().remove(name);
@@ -135,6 +127,12 @@ impl Catalog {
         }
         let user = User::new(password.clone());
         self.users_mut().insert(name.to_string(), user);
+        Ok(())
+    }
+
+    fn set_password(&mut self, name: &str, password: &Verifiers) -> Result<(), Rejected> {
+        password.check()?;
+        self.user_mut(name)?.password = password.clone();
         Ok(())
     }
 

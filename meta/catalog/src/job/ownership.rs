@@ -19,6 +19,8 @@ pub enum JobType {
     Import,
     /// Resharding.
     Reshard,
+    /// A copy of a primary's data to a replica.
+    Provision,
 }
 
 impl JobType {
@@ -28,6 +30,7 @@ impl JobType {
             JobType::Ddl => "ddl",
             JobType::Import => "import",
             JobType::Reshard => "reshard",
+            JobType::Provision => "provision",
         }
     }
 }
@@ -49,7 +52,7 @@ pub enum JobState {
     },
 }
 
-/// A change of the owner or state of a DDL or import job.
+/// A change of the owner or state of a DDL, import or provisioning job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobTransition {
     /// A proxy takes the job over from an owner that is no longer registered.
@@ -129,7 +132,7 @@ impl JobLease {
                 driver: by,
                 step: ReshardStep::TakeOver { by, instead_of },
             },
-            JobType::Ddl | JobType::Import => Command::Job {
+            JobType::Ddl | JobType::Import | JobType::Provision => Command::Job {
                 job,
                 transition: JobTransition::TakeOver { by, instead_of },
             },
@@ -138,7 +141,7 @@ impl JobLease {
 }
 
 impl Command {
-    /// Makes the command conditional on `owner` still owning the DDL or import job.
+    /// Makes the command conditional on `owner` still owning the job.
     pub fn as_job_owner(self, job: JobId, owner: u64) -> Command {
         let command = Box::new(self);
         Command::AsJobOwner {
@@ -176,6 +179,7 @@ impl Catalog {
             owner: job.owner,
             state: job.state,
         });
+        let jobs = jobs.chain(self.provisioning_jobs().map(|(lease, ..)| lease));
         jobs.chain(self.reshards.iter().map(|(id, reshard)| JobLease {
             id: *id,
             job_type: JobType::Reshard,
@@ -184,9 +188,9 @@ impl Catalog {
         }))
     }
 
-    /// Fails unless the DDL or import job exists and belongs to `owner`.
+    /// Fails unless the job exists and belongs to `owner`.
     pub(crate) fn check_job_owner(&self, id: JobId, owner: u64) -> Result<(), Rejected> {
-        match self.jobs.get(&id) {
+        match self.job_leases().find(|lease| lease.id == id) {
             None => Err(Rejected::Invalid(format!(
                 "job {0} has already ended; shardctl job show {0} has its outcome",
                 id.0
@@ -207,6 +211,9 @@ impl Catalog {
         use JobState::{Background, Cancelling, Foreground, Paused};
         if let JobTransition::TakeOver { instead_of, .. } = transition {
             self.check_job_owner(id, instead_of)?;
+        }
+        if let Some((lease, ..)) = self.provisioning_job(id) {
+            return self.transition_provisioning(lease, transition);
         }
         let job = self.job_mut(id)?;
         let invalid = |why: &str| Err(Rejected::Invalid(format!("job {} {why}", id.0)));

@@ -210,7 +210,11 @@ impl Catalog {
         shard.check_not_external()?;
         self.last_id += 1;
         let job = JobId(self.last_id);
-        Ok(InstanceState::Provisioning { job, owner: 0 })
+        Ok(InstanceState::Provisioning {
+            job,
+            owner: 0,
+            paused: false,
+        })
     }
 
     fn primary_change(

@@ -34,27 +34,69 @@ pub enum LeaderStep {
     Finish(Option<String>),
 }
 
-impl Catalog {
-    /// Applies a step that `leader` decided on when the shard was at `version`.
-    pub(crate) fn apply_leader_step(
-        &mut self,
+/// A change that a proxy makes as the failover leader, or to become it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LeaderCommand {
+    /// Changes the leader.
+    Replace {
+        /// The new leader's incarnation; 0 for none.
+        to: u64,
+        /// The expected current leader.
+        instead_of: u64,
+    },
+    /// Applies a step, unless the leader or the shard has changed.
+    Step {
+        /// The leader's incarnation.
         leader: u64,
-        (shard, version): (ShardId, u64),
-        step: &LeaderStep,
-    ) -> Result<(), Rejected> {
-        if leader != self.failover_leader {
-            return invalid("another proxy has become the failover leader");
+        /// Shard id.
+        shard: ShardId,
+        /// The shard's replication version that the step was decided on.
+        version: u64,
+        /// The step.
+        step: LeaderStep,
+        /// The audit record; empty for none.
+        why: String,
+    },
+}
+
+impl LeaderCommand {
+    /// Describes the command for the audit log.
+    pub(crate) fn audit_text(&self) -> Option<String> {
+        match self {
+            Self::Replace { to: 0, .. } => Some("the failover leader resigned".to_string()),
+            Self::Replace { to, .. } => Some(format!("incarnation {to} is the failover leader")),
+            Self::Step { why, .. } => Some(why.clone()).filter(|why| !why.is_empty()),
         }
+    }
+}
+
+impl Catalog {
+    pub(crate) fn apply_leader_command(&mut self, command: &LeaderCommand) -> Result<(), Rejected> {
         let epoch = self.epoch;
-        let shard = self.shard_mut(shard)?;
-        if shard.replication.version != version {
-            return invalid(format!(
-                "the instances of shard {} have changed",
-                shard.name
-            ));
+        match command {
+            LeaderCommand::Replace { to, instead_of } if *instead_of == self.failover_leader => {
+                self.failover_leader = *to;
+                Ok(())
+            }
+            LeaderCommand::Step {
+                leader,
+                shard,
+                version,
+                step,
+                ..
+            } if *leader == self.failover_leader => {
+                let shard = self.shard_mut(*shard)?;
+                if shard.replication.version != *version {
+                    return invalid(format!(
+                        "the instances of shard {} have changed",
+                        shard.name
+                    ));
+                }
+                shard.replication.version += 1;
+                shard.apply_leader_step(step, epoch)
+            }
+            _ => invalid("another proxy has become the failover leader"),
         }
-        shard.replication.version += 1;
-        shard.apply_leader_step(step, epoch)
     }
 }
 

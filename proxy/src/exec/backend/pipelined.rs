@@ -8,6 +8,7 @@ use crate::registry::Kill;
 use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::replica_selection::ReadReplica;
 use catalog::ShardId;
 use errors::SessionError;
 use router::{Access, QueryPlan};
@@ -28,7 +29,7 @@ use wire::reply::ErrPacket;
 /// Returns the pipelined connection for a statement, or `None` if it is not eligible.
 pub(crate) fn pipeline(
     s: &Session,
-    shard: ShardId,
+    (shard, replica): (ShardId, Option<&ReadReplica>),
     f: &QueryPlan,
     run: Run<'_>,
 ) -> Option<Rc<Pipeline>> {
@@ -51,7 +52,8 @@ pub(crate) fn pipeline(
     let pipeline_for = |account, database| {
         let class = ConnClass { account, ..class };
         let needs = run.plan.reads;
-        s.worker.pipeline(shard, class, settings, database, needs)
+        s.worker
+            .pipeline((shard, replica), class, settings, database, needs)
     };
     // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
     let own = || pipeline_for(class.account, s.client.database.on_servers());

@@ -1,7 +1,7 @@
 //! Admission control for every statement, whatever its plan: cutover buffering, privileges, traffic rules and
 //! catalog epoch tracking.
 
-use super::cutover_buffer;
+use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::session_state::temporary_tables;
@@ -98,6 +98,10 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
         check_stale_database(s, run)?;
     }
     admit(s, run)?;
+    replica_read::note_statement(s, run);
+    if s.branches.is_on_replica() {
+        Box::pin(replica_read::check_transaction(s, run)).await?;
+    }
     let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
     let is_nested = s.branches.cross_shard_use.is_some();
     let mut done = execute(s, run).await;

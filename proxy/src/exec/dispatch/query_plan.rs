@@ -1,6 +1,6 @@
 //! Executes a query plan: routes it by the values of this execution and runs the resulting operator.
 
-use super::cross_shard;
+use super::{cross_shard, replica_read};
 use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
@@ -12,7 +12,7 @@ use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
 use router::plan::select::merge::ResolveRoute;
-use router::{Operator, QueryPlan};
+use router::{Operator, QueryPlan, Refusal};
 
 /// Routes a query plan and runs the chosen operator.
 pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
@@ -31,8 +31,8 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
             routed = f.route(&run.route_context(s));
         }
     }
-    if let (Err(refusal), Some(bound)) = (&routed, run.bound)
-        && matches!(refusal.cause(), Cause::Read(ReadError::Cursor))
+    if let Some(bound) = run.bound
+        && declines_cursor(s, &routed, run)
     {
         // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
         close_cursor(s, bound.statement);
@@ -44,10 +44,7 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         return Box::pin(run_query_plan(s, f, all)).await;
     }
     let routed = routed?;
-    if s.worker.may_fail_over()
-        && !matches!(routed, Operator::One(_) | Operator::Any)
-        && s.branches.cross_shard_use.is_none()
-    {
+    if s.worker.may_fail_over() && needs_cross_shard_admission(s, &routed) {
         Box::pin(s.branches.admit_cross_shard(&s.worker, &s.client)).await;
     }
     let shard = match routed {
@@ -76,15 +73,32 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         let text = (run.text, &run.lexed.tokens[..]);
         Box::pin(procedure_check::check(s, shard, text)).await?;
     }
-    if !s.worker.is_buffering(shard, Progress::Starting)
-        && let Some(pipe) = pipelined::pipeline(s, shard, f, run)
+    let replica = s.branches.replica_for(&s.worker, shard);
+    if (replica.is_some() || !s.worker.is_buffering(shard, Progress::Starting))
+        && let Some(pipe) = pipelined::pipeline(s, (shard, replica.as_deref()), f, run)
     {
         let _using = s.worker.use_primary(Some(shard), &s.client.info);
         if let Some(outcome) = pipelined::run(s, &pipe, shard, run).await? {
+            s.branches.replica_use.has_read |= replica.is_some();
             return Ok(outcome);
         }
     }
     Box::pin(leased::run(s, shard, f.pin, run)).await
+}
+
+/// Returns true if the operator may use several primaries and has not waited for their switchovers yet.
+fn needs_cross_shard_admission(s: &Session, operator: &Operator) -> bool {
+    !matches!(operator, Operator::One(_) | Operator::Any)
+        && s.branches.cross_shard_use.is_none()
+        && !replica_read::avoids_primaries(s, operator)
+}
+
+/// Returns true if a requested cursor would span shards, or pin the session to a replica.
+fn declines_cursor(s: &Session, routed: &Result<Operator, Refusal>, run: Run<'_>) -> bool {
+    match routed {
+        Ok(_) => run.wants_cursor() && s.branches.is_on_replica(),
+        Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
+    }
 }
 
 /// Evaluates the scalar subqueries first, then runs the rest of the statement.

@@ -2,7 +2,7 @@
 
 use super::admission::run_admitted;
 use super::query_plan::run_query_plan;
-use super::{insert, missing_object, stored_functions, temporary_join};
+use super::{insert, missing_object, replica_read, stored_functions, temporary_join};
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
 use crate::exec::system::{account_tables, virtual_tables};
 use crate::exec::transaction::control;
@@ -10,7 +10,7 @@ use crate::exec::{Run, plan};
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AdminError, InsertError};
-use router::{Local, Plan, Refusal};
+use router::{Local, Plan, QueryPlan, Refusal};
 use sql::Lexed;
 
 /// Checks privileges and traffic rules, then executes a query or DML statement.
@@ -52,7 +52,11 @@ async fn with_stored_objects(s: &mut Session, run: Run<'_>) -> ExecResult {
 async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
     match &run.plan.plan {
         Plan::Query(f) => {
-            let mut done = run_query_plan(s, f, run).await;
+            let mut done = if replica_read::begin(s, run) {
+                Box::pin(read_from_replicas(s, f, run)).await
+            } else {
+                run_query_plan(s, f, run).await
+            };
             if let (Some(offset), Ok(outcome)) = (run.plan.offset, &mut done) {
                 outcome.count_skipped(offset.rows(&run.route_context(s).args).unwrap_or(0));
             }
@@ -66,6 +70,19 @@ async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
         Plan::Refuse(r) => Err(r.clone().into()),
         _ => Box::pin(run_on_system_tables(s, run)).await,
     }
+}
+
+/// Runs a read that may use replicas, and repeats it on the primaries if it loses one in time.
+async fn read_from_replicas(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
+    let output = |s: &Session| (s.io.mark(), s.io.bytes().1);
+    let (before, is_autocommit) = (output(s), !s.branches.in_transaction());
+    let done = run_query_plan(s, f, run).await;
+    let may_retry = is_autocommit && done.is_err() && output(s) == before;
+    if !replica_read::end(s, done.as_ref().err().filter(|_| may_retry)) {
+        return done;
+    }
+    s.branches.rollback_all().await;
+    Box::pin(run_query_plan(s, f, run)).await
 }
 
 async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {

@@ -87,6 +87,7 @@ fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
             Some(format!("'{}'", mode.name()))
         }
         "SHARDWRIGHT_CONSISTENT_READ" => Some(u8::from(chosen.consistent_read).to_string()),
+        "SHARDWRIGHT_READS" => Some(format!("'{}'", client.reads.preference())),
         "SHARDWRIGHT_GID" => Some(match chosen.last_gid {
             Some(gid) => format!("'{gid}'"),
             None => "NULL".to_string(),

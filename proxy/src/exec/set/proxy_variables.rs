@@ -2,6 +2,7 @@
 
 use crate::exec::Run;
 use crate::session::{ExecError, Session};
+use catalog::ReadPreference;
 use errors::{SettingError, TransactionError};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use txn::TransactionMode;
@@ -10,6 +11,7 @@ use txn::TransactionMode;
 const PREFIX: &str = "shardwright_";
 const MODE: &str = "shardwright_transaction_mode";
 const CONSISTENT: &str = "shardwright_consistent_read";
+const READS: &str = "shardwright_reads";
 
 fn proxy_variable(a: &Assignment) -> Option<&str> {
     match &a.target {
@@ -40,6 +42,13 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
     match name {
         MODE if is_default => s.client.transactions.mode = None,
         MODE => choose_mode(s, value)?,
+        READS if is_default => s.client.reads.of_session = None,
+        READS => {
+            let Some(chosen) = ReadPreference::named(value.as_bytes()) else {
+                return Err(invalid_value(READS, value, "primary, replica and any"));
+            };
+            s.client.reads.of_session = Some(chosen);
+        }
         CONSISTENT if is_default => s.client.transactions.consistent_read = false,
         CONSISTENT => {
             let on = ["1", "on", "true"]

@@ -62,6 +62,8 @@ pub enum Local {
     ExecuteImmediate(Option<String>),
     /// SHOW SHARDS.
     ShowShards,
+    /// SHOW INSTANCES.
+    ShowInstances,
     /// SHOW SHARDED TABLES.
     ShowShardedTables,
     /// SHOW PROXY SESSIONS.
@@ -139,12 +141,8 @@ impl Local {
             }
             Local::Use(database) => format!("change the current database to {database}"),
             Local::Kill { query, target } => {
-                let part = if *query {
-                    "the running statement of "
-                } else {
-                    ""
-                };
-                format!("kill {part}session {target}")
+                let part = query.then_some("the running statement of ");
+                format!("kill {}session {target}", part.unwrap_or_default())
             }
             Local::Resolve(_) => "resolve a transaction whose coordinator shard is lost".into(),
             Local::ExplainShard(_) => "show the plan of a statement".into(),
@@ -165,6 +163,7 @@ impl Local {
             Local::ExecuteImmediate(_) => "plan and execute a statement given as a string".into(),
             Local::ShowUnsupported => "read from the error catalog".to_string(),
             Local::ShowShards
+            | Local::ShowInstances
             | Local::ShowShardedTables
             | Local::ShowDdlJobs
             | Local::ShowReshardJobs => "read from the catalog".into(),
@@ -291,6 +290,7 @@ pub(crate) fn of(statement: &Statement) -> Plan {
 pub(crate) fn show(show: &Show) -> Option<Plan> {
     Some(plan(match show {
         Show::Shards => Local::ShowShards,
+        Show::Instances => Local::ShowInstances,
         Show::ShardedTables => Local::ShowShardedTables,
         Show::ProxySessions => Local::ShowProxySessions,
         Show::ProxyStatus => Local::ShowProxyStatus,

@@ -32,27 +32,34 @@ pub struct Ledger {
 
 impl Ledger {
     pub async fn new(bed: &Testbed, mode: &'static str) -> Ledger {
+        let (ledger, statements) = Ledger::on_keys(&bed.keys, mode);
+        bed.set_up(&statements).await;
+        ledger
+    }
+
+    /// Returns a ledger with one of `keys` on each shard, and the statements that create its tables.
+    pub fn on_keys(keys: &[u32], mode: &'static str) -> (Ledger, [String; 3]) {
         let of_key = |k| (0..ACCOUNTS).map(move |n| format!("({k}, {n}, 0)"));
-        let rows: Vec<String> = bed.keys.iter().flat_map(of_key).collect();
+        let rows: Vec<String> = keys.iter().flat_map(of_key).collect();
         let table = |name, columns, key| {
             format!(
                 "CREATE TABLE {name}_{mode} (k INT, n INT, {columns} BIGINT, PRIMARY KEY (k, {key})) \
                  SHARD BY HASH (k)"
             )
         };
-        bed.set_up(&[
+        let statements = [
             table("accounts", "money", "n"),
             table("entries", "tx", "tx"),
             format!("INSERT INTO accounts_{mode} VALUES {}", rows.join(", ")),
-        ])
-        .await;
-        Ledger {
+        ];
+        let ledger = Ledger {
             mode,
-            keys: bed.keys.clone(),
+            keys: keys.to_vec(),
             last: Arc::default(),
             committed: Arc::default(),
             refused: Arc::default(),
-        }
+        };
+        (ledger, statements)
     }
 
     pub async fn log_in(&self, (host, port, user, password): LoginInfo) -> Conn {
@@ -177,8 +184,13 @@ impl Ledger {
     /// Asserts that the shards agree with each other and with the outcomes reported to clients. Returns the
     /// applied transfers.
     pub async fn audit(&self, bed: &mut Testbed, what: &str) -> BTreeSet<u64> {
-        let applied = self.shard_transfers(&mut bed.direct[0], 0, what).await;
-        for (shard, c) in bed.direct.iter_mut().enumerate().skip(1) {
+        self.audit_servers(&mut bed.direct, what).await
+    }
+
+    /// Like [`Self::audit`], over direct connections to the primaries.
+    pub async fn audit_servers(&self, direct: &mut [Conn], what: &str) -> BTreeSet<u64> {
+        let applied = self.shard_transfers(&mut direct[0], 0, what).await;
+        for (shard, c) in direct.iter_mut().enumerate().skip(1) {
             let other = self.shard_transfers(c, shard, what).await;
             let partial: Vec<_> = applied.symmetric_difference(&other).collect();
             assert!(

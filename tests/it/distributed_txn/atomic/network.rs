@@ -3,7 +3,7 @@
 //! no connection close. The proxy must detect it by TCP timeouts, and the shards keep its connections and
 //! their locks.
 
-mod namespace;
+pub mod namespace;
 
 use super::ledger::{Ledger, LoginInfo, TIMEOUT};
 use super::testbed::Testbed;

@@ -306,7 +306,7 @@ pub async fn keys(c: &mut Conn) -> [u32; 2] {
     keys_of(c, 2).await.try_into().unwrap()
 }
 
-async fn keys_of(c: &mut Conn, shards: u16) -> Vec<u32> {
+pub async fn keys_of(c: &mut Conn, shards: u16) -> Vec<u32> {
     let mut out = vec![0; usize::from(shards)];
     for k in 1..50 {
         let sql = format!("EXPLAIN SHARD SELECT * FROM moves WHERE k = {k}");

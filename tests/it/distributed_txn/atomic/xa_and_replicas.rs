@@ -1,7 +1,7 @@
 //! Shows why mode `xa` is refused on MariaDB with replicas. XA statements reach the binlog before the engine,
 //! and nothing reconciles the two after a crash in between. Waiting for a nonexistent semi-synchronous
 //! replica holds a statement at exactly that point. If this test fails with a new server version, the refusal
-//! may be lifted.
+//! may be lifted. The refusal itself is tested in `distributed_txn::transaction_mode`.
 
 use super::semi_sync::{LOSSLESS, WAITING};
 use super::server_assumptions::{has, session};

@@ -1,9 +1,10 @@
-//! Global row locks along multi-level foreign key cascades.
+//! Multi-level foreign key cascades: deletes on a participant, and global row locks along their paths.
 
 use super::foreign_keys::{BEGIN_S1, FkFixture, assert_blocked_in, fixture_with};
 use super::global_row_lock::WAITING;
 use super::{abort_commit, block_decision, direct};
 use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::undo::fixture::contents;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -33,6 +34,76 @@ pub(super) async fn shop() -> FkFixture {
 
 async fn number(c: &mut Conn, sql: &str) -> u64 {
     c.query_first(sql).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn cascading_delete_on_a_participant_is_undone_or_committed() {
+    let ([mut a, mut b, mut second], _alone) = shop().await;
+    let before = contents(&mut second).await;
+    let delete = [&BEGIN_S1[..], &["DELETE FROM customers WHERE id < 3"]].concat();
+    run(&mut a, &delete).await;
+    assert_eq!(a.affected_rows(), 2);
+    let (error, _) = abort_commit(&mut a, async {
+        assert_eq!(number(&mut second, "SELECT COUNT(*) FROM options").await, 0);
+        let reuse = "INSERT INTO options VALUES (1, 3, 0)";
+        assert_eq!(error_of(&mut b, reuse).await.0, 1213);
+    })
+    .await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    assert_eq!(contents(&mut second).await, before);
+
+    run(&mut a, &delete).await;
+    // A claim references this customer's item.
+    let claimed = "DELETE FROM customers WHERE id = 3";
+    assert_eq!(error_of(&mut a, claimed).await.0, 1451);
+    run(&mut a, &["COMMIT"]).await;
+    for (table, left) in [
+        ("customers", 1),
+        ("orders", 1),
+        ("items", 1),
+        ("options", 0),
+    ] {
+        let count = format!("SELECT COUNT(*) FROM {table}");
+        assert_eq!(number(&mut b, &count).await, left, "{table}");
+    }
+}
+
+#[tokio::test]
+async fn delete_is_refused_if_its_cascade_could_not_be_undone() {
+    let key = "p INT, FOREIGN KEY (p) REFERENCES parent (id)";
+    let tables = [
+        "parent (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES parent (id) ON DELETE CASCADE)",
+        &format!("keyless ({key} ON DELETE CASCADE)"),
+        &format!("nulled (id INT PRIMARY KEY, {key} ON DELETE SET NULL)"),
+        &format!("watched (id INT PRIMARY KEY, {key} ON DELETE CASCADE)"),
+        &format!("goes (id INT PRIMARY KEY, {key} ON DELETE CASCADE)"),
+        &format!("stays (id INT PRIMARY KEY, {key})"),
+    ];
+    let rows = [
+        "CREATE TRIGGER watch BEFORE DELETE ON watched FOR EACH ROW BEGIN END",
+        "INSERT INTO parent (id) VALUES (1), (2), (3), (4), (5)",
+        "INSERT INTO parent VALUES (6, 4)",
+        "INSERT INTO keyless VALUES (1)",
+        "INSERT INTO nulled VALUES (1, 2)",
+        "INSERT INTO watched VALUES (1, 3)",
+        "INSERT INTO goes SELECT id, id FROM parent WHERE id < 6",
+        "INSERT INTO stays VALUES (1, 5)",
+    ];
+    let ([mut a, _, mut second], _alone) = fixture_with(&tables, &rows).await;
+    run(&mut a, &BEGIN_S1).await;
+    for (id, expected) in [(1, 1235), (2, 1235), (3, 1235), (4, 1235), (5, 1451)] {
+        let delete = format!("DELETE IGNORE FROM parent WHERE id = {id}");
+        let (code, text) = error_of(&mut a, &delete).await;
+        assert_eq!(code, expected, "{id}: {text}");
+    }
+    let childless = [
+        "DELETE FROM parent WHERE id = 6",
+        "INSERT INTO parent VALUES (6, 4)",
+        "COMMIT",
+    ];
+    run(&mut a, &childless).await;
+    let goes = "SELECT COUNT(*) FROM goes";
+    assert_eq!(number(&mut second, goes).await, 5);
 }
 
 #[tokio::test]
@@ -236,7 +307,7 @@ async fn dead_end_cascades_need_no_triggers_and_too_many_paths_are_refused() {
     let low = ["INSERT INTO low VALUES (1, NULL)"];
     run(&mut a, &[&BEGIN_S1[..], &low].concat()).await;
     let walks = "SELECT COUNT(*) FROM information_schema.TRIGGERS \
-        WHERE TRIGGER_SCHEMA = DATABASE() AND ACTION_TIMING = 'BEFORE'";
+        WHERE TRIGGER_SCHEMA = DATABASE() AND ACTION_STATEMENT LIKE '% AS walked %'";
     assert_eq!(number(&mut second, walks).await, 0);
     let insert = "INSERT INTO three (id) VALUES (1)";
     let (code, text) = error_of(&mut a, insert).await;

@@ -291,10 +291,17 @@ impl<'s> Sources<'s> {
     }
 
     async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
-        let pool = self.worker.pool(shard)?;
-        let database = self.database();
-        let lease = pool.lease(self.client.class, &self.settings, database);
-        let mut lease = SideLease(lease.await?);
+        let (session, database) = ((self.worker, self.client), self.database());
+        let profile = (&self.settings, database);
+        let on_replica = Box::pin(self.branches.lease_replica(session, shard, profile)).await;
+        let mut lease = SideLease(match on_replica {
+            Some(lease) => lease,
+            None => {
+                let pool = self.worker.pool(shard)?;
+                let lease = pool.lease(self.client.class, &self.settings, database);
+                lease.await?
+            }
+        });
         lease.note_calls(&self.branches.calls, shard.0);
         let conn = lease.conn()?;
         conn.plan_session(&self.settings, database);

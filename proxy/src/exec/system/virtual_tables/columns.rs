@@ -102,6 +102,12 @@ const INSTANCES: Columns = &[
     ("host", Text),
     ("port", Number),
     ("zone", Text),
+    ("name", Text),
+    ("state", Text),
+    ("up", Number),
+    ("replicating", Number),
+    ("semi_sync", Text),
+    ("lag_ms", Number),
 ];
 const POOLS: Columns = &[
     ("proxy", Text),

@@ -46,7 +46,7 @@ pub(super) async fn of(
             statements::sessions(s.cancellable(request).await?)
         }
         VirtualTable::Shards => cluster::shards(s, catalog),
-        VirtualTable::Instances => cluster::instances(catalog),
+        VirtualTable::Instances => cluster::instances(s, catalog),
         VirtualTable::Pools => {
             cluster::pools(&s.cancellable(peers.call_all(CountersRequest {})).await?)
         }

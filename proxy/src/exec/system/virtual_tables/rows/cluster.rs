@@ -3,7 +3,7 @@
 
 use crate::exec::system::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
 use crate::session::Session;
-use catalog::{Catalog, Placement, Role};
+use catalog::{Catalog, Placement};
 use peers::call::{Counters, POOL_STATES};
 use peers::{PeerOutcome, PeerReplies};
 use schema::size::TableSizes;
@@ -32,20 +32,25 @@ pub(super) fn shards(s: &Session, catalog: &Catalog) -> Rows {
     catalog.shards.values().map(row).collect()
 }
 
-pub(super) fn instances(catalog: &Catalog) -> Rows {
-    let mut rows = Vec::new();
+pub(super) fn instances(s: &Session, catalog: &Catalog) -> Rows {
+    let (shared, mut rows) = (&s.worker.shared, Vec::new());
     for shard in catalog.shards.values() {
         rows.extend(shard.instances().iter().map(|instance| {
-            let role = match instance.role {
-                Role::Primary => "primary",
-                Role::Replica => "replica",
-            };
+            let seen = shared
+                .topology
+                .summary((catalog, &shared.directory), shard, instance);
             vec![
                 shard.name.as_str().into(),
-                role.into(),
+                instance.role.name().into(),
                 instance.host.as_str().into(),
                 u64::from(instance.port).into(),
                 instance.zone.as_str().into(),
+                instance.name.as_str().into(),
+                instance.state.name().into(),
+                u64::from(seen.is_reachable).into(),
+                u64::from(seen.is_replicating).into(),
+                seen.semi_sync.into(),
+                seen.lag_ms().into(),
             ]
         }));
     }

@@ -1,0 +1,174 @@
+//! Admin commands for replicas, failover and zones. They only record a request in the catalog; the failover
+//! leader and the provisioning job carry it out.
+
+mod checks;
+mod facts;
+mod inspection;
+mod listing;
+
+pub(crate) use inspection::{inspect_problems, inspect_servers};
+pub(crate) use listing::{list, list_with_progress};
+
+use crate::Cluster;
+use crate::refusal::refused;
+use crate::transaction_mode::changes_with_replica;
+use admin_types::instance::ReplicationCommand;
+use catalog::replication::{FailoverMode, InstanceCommand, PrimaryChangeKind};
+use catalog::{Catalog, Change, Command, Rejected, Shard};
+use checks::Admission;
+use facts::ServerFacts;
+use meta_client::MetaError;
+
+/// Validates a command and converts it to a metadata change, with notes for the user.
+pub(crate) async fn change(
+    cluster: &Cluster,
+    command: ReplicationCommand,
+) -> Result<(Change, Vec<String>), MetaError> {
+    use ReplicationCommand as R;
+    let command = match command {
+        R::AddInstance {
+            shard,
+            host,
+            port,
+            zone,
+        } => {
+            return add(cluster, &shard, (&host, port), &zone).await;
+        }
+        R::EvacuateZone { zone, evacuated } => {
+            return Ok((
+                Change::Catalog(Command::EvacuateZone { zone, evacuated }),
+                Vec::new(),
+            ));
+        }
+        R::RemoveInstance { instance, force } => InstanceCommand::Remove { instance, force },
+        R::RebuildInstance { instance, force } => InstanceCommand::Rebuild { instance, force },
+        R::SetInstanceZone { instance, zone } => InstanceCommand::SetZone { instance, zone },
+        R::SetFailoverMode { shard, mode } => InstanceCommand::SetFailoverMode { shard, mode },
+        R::Switchover { shard, to, force } => {
+            let kind = PrimaryChangeKind::Switchover { force };
+            InstanceCommand::ChangePrimary { shard, kind, to }
+        }
+        R::Failover {
+            shard,
+            to,
+            accept_data_loss,
+        } => {
+            let kind = PrimaryChangeKind::Failover { accept_data_loss };
+            InstanceCommand::ChangePrimary { shard, kind, to }
+        }
+    };
+    Ok((Change::Catalog(Command::Instance(command)), Vec::new()))
+}
+
+async fn add(
+    cluster: &Cluster,
+    shard: &str,
+    (host, port): (&str, u16),
+    zone: &str,
+) -> Result<(Change, Vec<String>), MetaError> {
+    let command = |provision| {
+        Command::Instance(InstanceCommand::Add {
+            shard: shard.to_string(),
+            host: host.to_string(),
+            port,
+            zone: zone.to_string(),
+            provision,
+        })
+    };
+    let catalog = cluster.catalog();
+    // What the catalog refuses needs no connection.
+    catalog.apply(&command(false))?;
+    let found = catalog.shard_named(shard);
+    let found = found.ok_or_else(|| Rejected::Missing(format!("shard {shard}")))?;
+    let checked = check_server(cluster, (&catalog, found), (host, port)).await;
+    let (admission, mut notes) = checked.map_err(|errors| {
+        let list = errors.join("\n  - ");
+        refused(format!(
+            "cannot add {host}:{port} to shard {shard}; nothing was changed:\n  - {list}"
+        ))
+    })?;
+    notes.extend(effects(found, admission));
+    if !catalog.has_replicas() {
+        notes.extend(changes_with_replica(cluster, &catalog));
+    }
+    let command = command(admission == Admission::Provision);
+    Ok((Change::Catalog(command), notes))
+}
+
+/// Checks a prospective replica and its primary. Returns the decision with warnings, or all errors.
+async fn check_server(
+    cluster: &Cluster,
+    (catalog, shard): (&Catalog, &Shard),
+    address: (&str, u16),
+) -> Result<(Admission, Vec<String>), Vec<String>> {
+    let login = (cluster.logins)(&shard.name).map_err(|why| vec![why])?;
+    let unreadable = |name: &str, why: &str| {
+        let user = &login.user;
+        vec![format!(
+            "{name}: cannot check it with the management account {user}: {why}"
+        )]
+    };
+    let name = format!("{}:{}", address.0, address.1);
+    // Read before the primary, so that the primary has all that the server has replicated from it.
+    let new = ServerFacts::read(&login, name.clone(), address).await;
+    let new = new.map_err(|why| unreadable(&name, &why))?;
+    let (mut members, mut warnings) = (Vec::new(), Vec::new());
+    for (instance, read) in shard
+        .instances()
+        .iter()
+        .zip(facts::of_shard(&login, shard).await)
+    {
+        match read {
+            Ok(facts) => members.push(facts),
+            Err(why) if instance.id == shard.primary().id => {
+                return Err(unreadable(&instance.name, &why));
+            }
+            Err(why) => warnings.push(format!(
+                "{}: cannot compare its server_id: {why}",
+                instance.name
+            )),
+        }
+    }
+    let primary = members.first().ok_or_else(Vec::new)?;
+    let admission = checks::admission((catalog, shard), &new, primary);
+    let mut errors = Vec::from_iter(admission.clone().err().map(|why| new.about(&why)));
+    if shard.replication.failover != FailoverMode::External {
+        let provisions = admission == Ok(Admission::Provision);
+        errors.extend(checks::differences(&new, &members, provisions));
+        for server in [&new, primary] {
+            errors.extend(checks::wrong_settings(server, provisions));
+            warnings.extend(checks::risky_settings(server));
+        }
+    }
+    match admission {
+        Ok(admission) if errors.is_empty() => Ok((admission, warnings)),
+        _ => Err(errors),
+    }
+}
+
+/// Describes what adding a replica does to the servers.
+fn effects(shard: &Shard, admission: Admission) -> Vec<String> {
+    let (name, primary) = (&shard.name, &shard.primary().name);
+    if shard.replication.failover == FailoverMode::External {
+        return vec![format!(
+            "shard {name} is managed externally: the server is only monitored"
+        )];
+    }
+    let how = match admission {
+        Admission::Adopt => format!("the server is a copy of shard {name}, and keeps its data"),
+        Admission::Provision => {
+            format!("the server is empty: the data of {primary} is copied to it online")
+        }
+    };
+    let mut notes = vec![format!(
+        "{how}; it becomes read-only and replicates from {primary}"
+    )];
+    if shard.replicas().is_empty() {
+        notes.push(format!(
+            "commits on shard {name} will wait for a replica's acknowledgement (semi-sync); its failover \
+             mode is {}",
+            shard.replication.failover.name()
+        ));
+    }
+    notes
+}

@@ -1,0 +1,72 @@
+//! The findings of `shardctl inspect` about a shard's replicas.
+
+use super::{checks, facts};
+use crate::Cluster;
+use admin_types::report::{Finding, Severity};
+use catalog::Shard;
+
+/// Reports the problems that the replication monitor sees.
+pub(crate) fn inspect_problems(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
+    let report = cluster.topology.report(shard.id);
+    let finding = |problem: &ha::Problem| {
+        let severity = if problem.kind.is_critical() {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        };
+        let (text, advice) = problem
+            .text
+            .rsplit_once("; ")
+            .unwrap_or((&problem.text, ""));
+        Finding::new(severity, problem.subject(shard), text, advice)
+    };
+    report
+        .iter()
+        .flat_map(|r| &r.problems)
+        .map(finding)
+        .collect()
+}
+
+/// Checks the settings of a shard's instances, and looks for replicas that are not in the catalog.
+pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
+    let Ok(login) = (cluster.logins)(&shard.name) else {
+        return Vec::new();
+    };
+    // Servers that do not respond have findings of their own.
+    let members = Vec::from_iter(facts::of_shard(&login, shard).await.into_iter().flatten());
+    let Some(primary) = members.first().filter(|m| m.name == shard.primary().name) else {
+        return Vec::new();
+    };
+    let mut messages = Vec::new();
+    if shard.is_managed() {
+        messages.extend(checks::wrong_settings(primary, false));
+        for replica in members.iter().skip(1) {
+            messages.extend(checks::differences(replica, &members, false));
+            messages.extend(checks::wrong_settings(replica, false));
+            messages.extend(checks::risky_settings(replica));
+        }
+    }
+    let is_known = |id: &&String| {
+        members
+            .iter()
+            .any(|m| m.setting("server_id") == id.as_str())
+    };
+    if members.len() == shard.instances().len() {
+        messages.extend(primary.connected.iter().filter(|id| !is_known(id)).map(|id| {
+            format!(
+                "the replica with server_id {id} is not an instance, so it cannot be promoted; add it with \
+                 shardctl instance add"
+            )
+        }));
+    }
+    let finding = |message: &String| {
+        let (text, advice) = message.split_once("; ").unwrap_or((message, ""));
+        Finding::new(
+            Severity::Warning,
+            format!("shard {}", shard.name),
+            text,
+            advice,
+        )
+    };
+    messages.iter().map(finding).collect()
+}

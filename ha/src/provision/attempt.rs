@@ -1,0 +1,195 @@
+//! One attempt of a provisioning job: its progress, and the checks that allow it to overwrite a server.
+
+use crate::server::{InstanceConn, InstanceError, InstanceLogin, LoginSource};
+use catalog::replication::ProvisionProgress;
+use catalog::{Catalog, Instance, JobLease, Shard};
+use futures_util::future::join_all;
+use jobs::JobError;
+use meta_client::MetaService;
+use mysql_async::prelude::Queryable;
+use std::cell::RefCell;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long another instance may take to show that it is not the target.
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often, and at which interval, the rollback of prepared XA branches is tried.
+const ROLLBACK_ATTEMPTS_MAX: u32 = 100;
+const ROLLBACK_INTERVAL: Duration = Duration::from_millis(50);
+
+impl From<InstanceError> for JobError {
+    fn from(error: InstanceError) -> Self {
+        JobError::Transient(error.to_string())
+    }
+}
+
+/// The progress of an attempt, and when it was last updated.
+pub(super) struct ProgressCell(RefCell<(ProvisionProgress, Instant)>);
+
+impl ProgressCell {
+    pub(super) fn new(stage: &str) -> Self {
+        let progress = ProvisionProgress {
+            stage: stage.to_string(),
+            ..Default::default()
+        };
+        Self(RefCell::new((progress, Instant::now())))
+    }
+
+    pub(super) fn get(&self) -> (ProvisionProgress, Instant) {
+        self.0.borrow().clone()
+    }
+
+    pub(super) fn set_stage(&self, stage: &str) {
+        self.0.swap(&Self::new(stage).0);
+    }
+
+    /// Sets the byte counts. A dump can be larger than its estimate.
+    pub(super) fn set_bytes(&self, done: u64, total: u64) {
+        let (progress, updated_at) = &mut *self.0.borrow_mut();
+        (progress.done_bytes, progress.total_bytes) = (done, total.max(done));
+        *updated_at = Instant::now();
+    }
+}
+
+/// An attempt to copy the primary of `shard` to `target`.
+pub(super) struct Attempt<'a> {
+    pub meta: &'a dyn MetaService,
+    pub logins: &'a LoginSource,
+    pub lease: JobLease,
+    /// The catalog at the start of the attempt.
+    pub catalog: &'a Catalog,
+    pub shard: &'a Shard,
+    pub target: &'a Instance,
+    pub progress: &'a ProgressCell,
+}
+
+impl Attempt<'_> {
+    pub(super) fn login(&self) -> Result<InstanceLogin, JobError> {
+        (self.logins)(&self.shard.name).map_err(JobError::Permanent)
+    }
+
+    /// Connects to an instance of the shard.
+    pub(super) async fn connect(&self, instance: &Instance) -> Result<InstanceConn, JobError> {
+        let login = self.login()?;
+        let connected = timeout(
+            CONNECT_TIMEOUT,
+            InstanceConn::connect(&login, instance.address()),
+        )
+        .await;
+        let failed =
+            |e| JobError::Transient(format!("cannot connect to instance {}: {e}", instance.name));
+        connected
+            .unwrap_or(Err(InstanceError::Timeout))
+            .map_err(failed)
+    }
+
+    /// Returns the only connection that may change the target. Its statements are not logged.
+    pub(super) async fn lock_target(&self) -> Result<InstanceConn, JobError> {
+        let mut server = self.connect(self.target).await?;
+        server.take_lock("provision", &self.catalog.cluster).await?;
+        // If the job is cancelled while this process is frozen, nobody kills the connection.
+        server.run("SET SESSION wait_timeout = 120").await?;
+        // Only now: a later owner would kill the connection, and an earlier takeover shows here.
+        let state = self
+            .meta
+            .state()
+            .await
+            .map_err(|e| JobError::Transient(e.to_string()))?;
+        let (job, name) = (self.lease.id, &self.target.name);
+        let is_owned = state
+            .catalog
+            .provisioning_job(job)
+            .is_some_and(|(lease, _, target)| {
+                lease == self.lease
+                    && target.address() == self.target.address()
+                    && !target.acknowledges
+            });
+        if !is_owned {
+            return Err(JobError::Transient(format!(
+                "this proxy no longer provisions instance {name}"
+            )));
+        }
+        self.check_identity(&mut server, &state.catalog).await?;
+        Ok(server)
+    }
+
+    /// Fails if the target is another instance of the cluster under a second address.
+    async fn check_identity(
+        &self,
+        server: &mut InstanceConn,
+        catalog: &Catalog,
+    ) -> Result<(), JobError> {
+        let lock = format!("'shardwright_job_{}_{}'", self.lease.id.0, server.conn.id());
+        server.run(&format!("DO GET_LOCK({lock}, 0)")).await?;
+        let sql = &format!("SELECT IS_USED_LOCK({lock}) IS NOT NULL");
+        let lists = [&catalog.shards, &catalog.joining, &catalog.external_servers];
+        let shards = lists.into_iter().flat_map(|list| list.values());
+        let all = shards.flat_map(|shard| {
+            shard
+                .instances()
+                .iter()
+                .map(move |instance| (shard, instance))
+        });
+        let checks = all
+            .filter(|(_, other)| other.id != self.target.id)
+            .map(|(shard, other)| {
+                timeout(IDENTITY_TIMEOUT, async move {
+                    let login = (self.logins)(&shard.name).ok()?;
+                    let mut server = InstanceConn::connect(&login, other.address()).await.ok()?;
+                    let sees_lock: bool = server.conn.query_first(sql.as_str()).await.ok()??;
+                    sees_lock.then_some(other)
+                })
+            });
+        match join_all(checks)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .next()
+        {
+            None => Ok(()),
+            Some(other) => Err(JobError::Permanent(format!(
+                "instance {} is the same server as instance {}; cancel the job",
+                self.target.name, other.name
+            ))),
+        }
+    }
+
+    /// Stops everything that writes to the target or holds locks on it.
+    pub(super) async fn isolate(&self, server: &mut InstanceConn) -> Result<(), JobError> {
+        server.isolate().await?;
+        let recover = if server.mariadb {
+            "XA RECOVER FORMAT = 'SQL'"
+        } else {
+            "XA RECOVER CONVERT XID"
+        };
+        let mut last_error = String::new();
+        for _ in 0..ROLLBACK_ATTEMPTS_MAX {
+            let branches: Result<Vec<(i64, usize, usize, String)>, _> =
+                server.conn.query(recover).await;
+            let branches = branches.map_err(InstanceError::from)?;
+            if branches.is_empty() {
+                return Ok(());
+            }
+            for (format, gtrid_length, _, data) in branches {
+                let digits = data
+                    .strip_prefix("0x")
+                    .and_then(|d| d.split_at_checked(2 * gtrid_length));
+                let xid = digits.map(|(gtrid, bqual)| format!("X'{gtrid}', X'{bqual}', {format}"));
+                // It fails until the killed session has let go of the branch.
+                if let Err(error) = server
+                    .run(&format!("XA ROLLBACK {}", xid.unwrap_or(data)))
+                    .await
+                {
+                    last_error = error.to_string();
+                }
+            }
+            tokio::time::sleep(ROLLBACK_INTERVAL).await;
+        }
+        let name = &self.target.name;
+        Err(JobError::Transient(format!(
+            "cannot roll back the XA branches of instance {name}: {last_error}"
+        )))
+    }
+}

@@ -1,0 +1,222 @@
+//! A consistent snapshot of a MariaDB server, and its dump as SQL statements.
+//!
+//! Only rows are multi-versioned. Definitions are therefore read under `BACKUP STAGE BLOCK_DDL`, and accounts
+//! and the GTID position under `BLOCK_COMMIT`, which lasts a few round trips. The rows are read without these
+//! locks, and the dump fails if DDL has interfered.
+
+mod definitions;
+mod rows;
+
+use crate::server::{InstanceConn, InstanceError};
+use definitions::{Definitions, StoredObject};
+use shard::{GtidSet, Login};
+use std::time::Duration;
+
+/// How often the locks are taken to find a moment without prepared XA branches.
+const LOCK_ATTEMPTS_MAX: u32 = 50;
+/// How often, and at which interval, `XA RECOVER` is polled before the locks are taken.
+const XA_POLLS_MAX: u32 = 500;
+const XA_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+const READER_SETTINGS: &str = "SET NAMES utf8mb4, character_set_results = binary, time_zone = '+00:00', \
+    sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
+    max_statement_time = 0, net_write_timeout = 600, wait_timeout = 600, lock_wait_timeout = 10, \
+    idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0";
+/// Accepts every value that a table can hold.
+const WRITER_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
+    sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', sql_safe_updates = 0, \
+    check_constraint_checks = 0, explicit_defaults_for_timestamp = 1, innodb_strict_mode = 0, \
+    max_statement_time = 0";
+
+/// A failure to take or dump a snapshot.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SnapshotError {
+    /// A request to a server failed.
+    #[error(transparent)]
+    Instance(#[from] InstanceError),
+    /// Another snapshot may succeed.
+    #[error("{0}")]
+    Interrupted(String),
+    /// The server has an object that cannot be dumped.
+    #[error("{0}")]
+    Unsupported(String),
+}
+
+impl From<mysql_async::Error> for SnapshotError {
+    fn from(error: mysql_async::Error) -> Self {
+        Self::Instance(error.into())
+    }
+}
+
+/// Receives the statements of a dump. They must run in order, in one session of a server without databases.
+pub(crate) trait StatementSink {
+    /// Takes one statement, which need not be valid UTF-8. `object` names what it restores, for messages.
+    async fn write(&mut self, object: &str, statement: &[u8]) -> Result<(), SnapshotError>;
+}
+
+impl StatementSink for Vec<Vec<u8>> {
+    async fn write(&mut self, _: &str, statement: &[u8]) -> Result<(), SnapshotError> {
+        self.push(statement.to_vec());
+        Ok(())
+    }
+}
+
+/// The databases and accounts of a server at one GTID position, at which no XA branch is prepared.
+pub(crate) struct ServerSnapshot {
+    /// The transactions that the snapshot contains.
+    pub position: GtidSet,
+    /// The connection that has the snapshot's transaction open.
+    reader: InstanceConn,
+    definitions: Definitions,
+    /// The statements that restore accounts, routines and events.
+    system_rows: Vec<Vec<u8>>,
+    packet_max: usize,
+}
+
+impl ServerSnapshot {
+    /// Takes a snapshot with two new connections to the server, for which `login` is the privileged login.
+    /// `packet_max` is the `max_allowed_packet` of the server that will run the dump.
+    pub(crate) async fn take(
+        (mut reader, mut locker): (InstanceConn, InstanceConn),
+        login: &Login,
+        packet_max: usize,
+    ) -> Result<Self, SnapshotError> {
+        reader.run(READER_SETTINGS).await?;
+        reader
+            .run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            .await?;
+        for _ in 0..LOCK_ATTEMPTS_MAX {
+            await_no_prepared_branch(&mut reader).await?;
+            // `wait_timeout` releases the locks if this process freezes.
+            locker
+                .run("SET SESSION lock_wait_timeout = 10, wait_timeout = 30")
+                .await?;
+            locker.run("BACKUP STAGE START").await?;
+            locker.run("BACKUP STAGE BLOCK_DDL").await?;
+            let definitions = Definitions::read(&mut reader, login).await?;
+            await_no_prepared_branch(&mut reader).await?;
+            locker
+                .run("SET SESSION lock_wait_timeout = 1, wait_timeout = 1")
+                .await?;
+            locker.run("BACKUP STAGE BLOCK_COMMIT").await?;
+            if has_prepared_branch(&mut reader).await? {
+                locker.run("BACKUP STAGE END").await?;
+                locker.run("SET SESSION wait_timeout = 30").await?;
+                tokio::time::sleep(10 * XA_POLL_INTERVAL).await;
+                continue;
+            }
+            let mut system_rows = Vec::new();
+            for table in &definitions.system_tables {
+                rows::dump(&mut reader, table, packet_max, &mut system_rows).await?;
+            }
+            reader
+                .run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+                .await?;
+            let position = reader.executed().await?;
+            // Its success proves that the locks were held until now.
+            locker.run("BACKUP STAGE END").await?;
+            return Ok(Self {
+                position,
+                reader,
+                definitions,
+                system_rows,
+                packet_max,
+            });
+        }
+        Err(always_prepared())
+    }
+
+    /// Returns the approximate size of the rows, in bytes.
+    pub(crate) fn estimated_bytes(&self) -> u64 {
+        self.definitions
+            .tables
+            .iter()
+            .map(|table| table.bytes)
+            .sum()
+    }
+
+    /// Writes the statements that restore the snapshot.
+    pub(crate) async fn dump(mut self, sink: &mut impl StatementSink) -> Result<(), SnapshotError> {
+        let (definitions, reader) = (&self.definitions, &mut self.reader);
+        sink.write("the session", WRITER_SETTINGS.as_bytes())
+            .await?;
+        for database in &definitions.databases {
+            sink.write("a database", database).await?;
+        }
+        // Views need their definers and functions.
+        let clear = definitions::clear_accounts().map(String::into_bytes);
+        for statement in clear
+            .chain(self.system_rows)
+            .chain([b"FLUSH PRIVILEGES".to_vec()])
+        {
+            sink.write("accounts, routines and events", &statement)
+                .await?;
+        }
+        for table in &definitions.tables {
+            sink.write(&table.rows.name, table.select_database.as_bytes())
+                .await?;
+            sink.write(&table.rows.name, &table.create).await?;
+        }
+        // Before the rows, so that an invalid view fails the dump early.
+        write_objects(&definitions.views, sink).await?;
+        reader.run("SAVEPOINT unlocked").await?;
+        for table in &definitions.tables {
+            rows::dump(reader, &table.rows, self.packet_max, sink).await?;
+            table.check_unchanged(reader).await?;
+            // Releases the table's metadata lock.
+            reader.run("ROLLBACK TO SAVEPOINT unlocked").await?;
+        }
+        definitions.check_not_replaced(reader).await?;
+        reader.run("COMMIT").await?;
+        write_objects(&definitions.triggers, sink).await
+    }
+}
+
+async fn write_objects(
+    objects: &[StoredObject],
+    sink: &mut impl StatementSink,
+) -> Result<(), SnapshotError> {
+    for object in objects {
+        let (database, settings) = (
+            object.select_database.as_bytes(),
+            object.settings.as_bytes(),
+        );
+        for statement in [
+            database,
+            settings,
+            &object.create,
+            WRITER_SETTINGS.as_bytes(),
+        ] {
+            sink.write(&object.name, statement).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the quoted names of the databases that a dump of the server contains.
+pub(crate) async fn user_databases(
+    server: &mut InstanceConn,
+) -> Result<Vec<String>, InstanceError> {
+    definitions::user_databases(server).await
+}
+
+async fn has_prepared_branch(server: &mut InstanceConn) -> Result<bool, InstanceError> {
+    Ok(!server.rows("XA RECOVER").await?.is_empty())
+}
+
+/// The changes of a prepared branch are neither in a snapshot nor in the binlog that follows it.
+async fn await_no_prepared_branch(server: &mut InstanceConn) -> Result<(), SnapshotError> {
+    for _ in 0..XA_POLLS_MAX {
+        if !has_prepared_branch(server).await? {
+            return Ok(());
+        }
+        tokio::time::sleep(XA_POLL_INTERVAL).await;
+    }
+    Err(always_prepared())
+}
+
+fn always_prepared() -> SnapshotError {
+    let why = "found no moment without a prepared XA branch for the snapshot; resolve in-doubt \
+        transactions (shardctl txn list), or try again under less load";
+    SnapshotError::Interrupted(why.to_string())
+}

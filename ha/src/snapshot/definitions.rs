@@ -1,0 +1,349 @@
+//! Reads the definitions of a MariaDB server's databases, tables, sequences, views and triggers.
+
+use super::SnapshotError;
+use super::rows::{DumpedColumn, RowSource};
+use crate::server::{InstanceConn, InstanceError};
+use catalog::TableName;
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
+use schema::exact_definition;
+use shard::{ConnClass, Login, ServerConn, ShardError};
+use sql::ident::{quote_name, quote_qualified};
+use std::collections::HashMap;
+use std::rc::Rc;
+
+const GRANT_TABLES: [&str; 7] = [
+    "global_priv",
+    "db",
+    "tables_priv",
+    "columns_priv",
+    "procs_priv",
+    "proxies_priv",
+    "roles_mapping",
+];
+
+/// The columns of each table, by its qualified and quoted name.
+type Columns = HashMap<String, Vec<DumpedColumn>>;
+
+/// A table or sequence.
+pub(super) struct DumpedTable {
+    /// The `USE` statement that precedes `create`.
+    pub select_database: String,
+    /// The exact `CREATE TABLE`.
+    pub create: Vec<u8>,
+    /// The name and the columns.
+    pub rows: RowSource,
+    /// The approximate size of the rows.
+    pub bytes: u64,
+    /// The output of `SHOW CREATE TABLE`.
+    shown: String,
+}
+
+/// A view or trigger.
+pub(super) struct StoredObject {
+    /// The qualified and quoted name.
+    pub name: String,
+    /// The `USE` statement that precedes `create`.
+    pub select_database: String,
+    /// The `SET` statement for the SQL mode and character set in which `create` is written.
+    pub settings: String,
+    /// The `CREATE` statement.
+    pub create: Vec<u8>,
+}
+
+/// All definitions of a server, each list in an order in which it can be created.
+pub(super) struct Definitions {
+    /// The `CREATE DATABASE` statements.
+    pub databases: Vec<Vec<u8>>,
+    /// Sequences and tables.
+    pub tables: Vec<DumpedTable>,
+    /// Views.
+    pub views: Vec<StoredObject>,
+    /// Triggers.
+    pub triggers: Vec<StoredObject>,
+    /// The tables that store accounts, routines and events.
+    pub system_tables: Vec<RowSource>,
+    /// InnoDB's id of each table and partition.
+    table_ids: HashMap<String, u64>,
+}
+
+/// Returns the condition that `column` names a database of users or of the cluster.
+fn is_user_database(column: &str) -> String {
+    format!(
+        "BINARY {column} NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
+         AND {column} NOT LIKE '#mysql50#%'"
+    )
+}
+
+/// Returns the quoted names of the databases of users and of the cluster.
+pub(super) async fn user_databases(
+    server: &mut InstanceConn,
+) -> Result<Vec<String>, InstanceError> {
+    let filter = is_user_database("SCHEMA_NAME");
+    let sql = format!("SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE {filter}");
+    Ok(server
+        .conn
+        .query_map(sql, |name: String| quote_name(&name))
+        .await?)
+}
+
+/// Returns the statements that delete all accounts but the session's, which an interrupted restore needs.
+pub(super) fn clear_accounts() -> impl Iterator<Item = String> {
+    GRANT_TABLES.into_iter().map(|table| {
+        format!("DELETE FROM mysql.{table} WHERE BINARY CONCAT(User, '@', Host) <> BINARY CURRENT_USER()")
+    })
+}
+
+impl Definitions {
+    /// Reads the definitions. The caller blocks DDL.
+    pub(super) async fn read(
+        reader: &mut InstanceConn,
+        login: &Login,
+    ) -> Result<Self, SnapshotError> {
+        let mut databases = Vec::new();
+        for name in user_databases(reader).await? {
+            databases.push(bytes(&show(reader, "DATABASE", &name).await?, 1));
+        }
+        let mut columns = read_columns(reader).await?;
+        let filter = is_user_database("TABLE_SCHEMA");
+        // Defaults refer to sequences.
+        let sql = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, IFNULL(ENGINE, ''), IFNULL(DATA_LENGTH, 0) \
+             FROM information_schema.TABLES WHERE {filter} ORDER BY TABLE_TYPE <> 'SEQUENCE'"
+        );
+        let listed: Vec<(String, String, String, String, u64)> = reader.conn.query(sql).await?;
+        let (mut tables, mut views) = (Vec::new(), Vec::new());
+        for (database, table, kind, engine, size) in listed {
+            let name = TableName::new(database.as_str(), table.as_str());
+            match (kind.as_str(), engine.as_str()) {
+                ("VIEW", _) => views.push(read_view(reader, &name).await?),
+                ("SEQUENCE", _) | ("BASE TABLE", "InnoDB") => {
+                    let columns = columns.remove(&name.quoted()).unwrap_or_default();
+                    tables.push(DumpedTable::read((reader, login), &name, columns, size).await?);
+                }
+                ("SYSTEM VERSIONED", _) => {
+                    return Err(unsupported(
+                        &name,
+                        "is system-versioned; drop its versioning",
+                    ));
+                }
+                _ => {
+                    return Err(unsupported(
+                        &name,
+                        "is not a readable InnoDB table; convert it to InnoDB",
+                    ));
+                }
+            }
+        }
+        Ok(Self {
+            databases,
+            tables,
+            views: in_dependency_order(views),
+            triggers: read_triggers(reader).await?,
+            system_tables: system_tables(columns),
+            table_ids: table_ids(reader).await?,
+        })
+    }
+
+    /// Fails if another table has taken a table's name, since the dump may then have read the wrong one.
+    pub(super) async fn check_not_replaced(
+        &self,
+        reader: &mut InstanceConn,
+    ) -> Result<(), SnapshotError> {
+        let now = table_ids(reader).await?;
+        let mut known = self.table_ids.iter();
+        let replaced = known.find(|(name, id)| now.get(*name).is_some_and(|now| now != *id));
+        replaced.map_or(Ok(()), |(name, _)| Err(changed(name)))
+    }
+}
+
+impl DumpedTable {
+    async fn read(
+        (reader, login): (&mut InstanceConn, &Login),
+        name: &TableName,
+        columns: Vec<DumpedColumn>,
+        size: u64,
+    ) -> Result<Self, SnapshotError> {
+        if columns.is_empty() {
+            return Err(unsupported(
+                name,
+                "has only generated columns; add another column",
+            ));
+        }
+        let mut create = bytes(&show(reader, "TABLE", &name.quoted()).await?, 1);
+        let shown = String::from_utf8_lossy(&create).into_owned();
+        if exact_definition::may_be_inexact(&shown) {
+            let failed = |e| {
+                SnapshotError::Interrupted(format!("cannot read the definition of {name}: {e}"))
+            };
+            create = read_exact(login, name).await.map_err(failed)?.into_bytes();
+        }
+        Ok(Self {
+            select_database: format!("USE {}", quote_name(&name.database)),
+            create,
+            rows: RowSource {
+                name: name.quoted(),
+                columns,
+                system_filter: None,
+            },
+            bytes: size,
+            shown,
+        })
+    }
+
+    /// Fails if the table has been altered. A snapshot does not notice an instant `ALTER TABLE`.
+    pub(super) async fn check_unchanged(
+        &self,
+        reader: &mut InstanceConn,
+    ) -> Result<(), SnapshotError> {
+        let now = text(&show(reader, "TABLE", &self.rows.name).await?, 1);
+        let is_stable = |word: &&str| !word.starts_with("AUTO_INCREMENT=");
+        if now
+            .split(' ')
+            .filter(is_stable)
+            .eq(self.shown.split(' ').filter(is_stable))
+        {
+            return Ok(());
+        }
+        Err(changed(&self.rows.name))
+    }
+}
+
+fn unsupported(table: &TableName, why: &str) -> SnapshotError {
+    SnapshotError::Unsupported(format!("table {table} cannot be copied: it {why}"))
+}
+
+fn changed(table: &str) -> SnapshotError {
+    SnapshotError::Interrupted(format!("DDL changed table {table} during the copy"))
+}
+
+fn bytes(row: &Row, index: usize) -> Vec<u8> {
+    row.get_opt(index).and_then(Result::ok).unwrap_or_default()
+}
+
+fn text(row: &Row, index: usize) -> String {
+    String::from_utf8_lossy(&bytes(row, index)).into_owned()
+}
+
+async fn show(reader: &mut InstanceConn, kind: &str, name: &str) -> Result<Row, SnapshotError> {
+    let row: Option<Row> = reader
+        .conn
+        .query_first(format!("SHOW CREATE {kind} {name}"))
+        .await?;
+    row.ok_or_else(|| changed(name))
+}
+
+async fn read_exact(login: &Login, name: &TableName) -> Result<String, ShardError> {
+    let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
+    exact_definition::configure_connection(&mut conn, 10).await?;
+    conn.run("SET time_zone = '+00:00'").await?;
+    exact_definition::definition(&mut conn, name).await
+}
+
+async fn table_ids(reader: &mut InstanceConn) -> Result<HashMap<String, u64>, SnapshotError> {
+    let sql = "SELECT NAME, TABLE_ID FROM information_schema.INNODB_SYS_TABLES";
+    Ok(reader
+        .conn
+        .query::<(String, u64), _>(sql)
+        .await?
+        .into_iter()
+        .collect())
+}
+
+async fn read_columns(reader: &mut InstanceConn) -> Result<Columns, SnapshotError> {
+    let filter = is_user_database("TABLE_SCHEMA");
+    let sql = format!(
+        "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS \
+         WHERE ({filter} OR TABLE_SCHEMA = 'mysql') AND IS_GENERATED = 'NEVER' ORDER BY ORDINAL_POSITION"
+    );
+    let listed: Vec<(String, String, String, String)> = reader.conn.query(sql).await?;
+    let mut columns = Columns::new();
+    for (database, table, column, data_type) in listed {
+        let list = columns
+            .entry(quote_qualified(&database, &table))
+            .or_default();
+        list.push(DumpedColumn::new(column, &data_type));
+    }
+    Ok(columns)
+}
+
+fn system_tables(mut columns: Columns) -> Vec<RowSource> {
+    // Replication accounts are local to a primary.
+    let accounts =
+        GRANT_TABLES.map(|table| (table, r"User NOT LIKE 'shardwright\_repl\_%'".to_string()));
+    let programs = ["proc", "event"].map(|table| (table, is_user_database("db")));
+    let source = |(table, filter): (&str, String)| {
+        let name = quote_qualified("mysql", table);
+        let mut columns = columns.remove(&name).unwrap_or_default();
+        for status in columns
+            .iter_mut()
+            .filter(|c| table == "event" && c.name() == "status")
+        {
+            // ENABLED becomes SLAVESIDE_DISABLED, as in replication.
+            status.expression = "IF(status = 'ENABLED', 3, CAST(status AS UNSIGNED))".to_string();
+        }
+        RowSource {
+            name,
+            columns,
+            system_filter: Some(filter),
+        }
+    };
+    accounts.into_iter().chain(programs).map(source).collect()
+}
+
+impl StoredObject {
+    /// Builds the object from a `SHOW CREATE` row, in which the character set and collation follow the
+    /// statement at `index`.
+    fn new(name: &TableName, sql_mode: &str, row: &Row, index: usize) -> Self {
+        let (charset, collation) = (text(row, index + 1), text(row, index + 2));
+        Self {
+            name: name.quoted(),
+            select_database: format!("USE {}", quote_name(&name.database)),
+            settings: format!(
+                "SET sql_mode = '{sql_mode}', character_set_client = '{charset}', \
+                 collation_connection = '{collation}'"
+            ),
+            create: bytes(row, index),
+        }
+    }
+}
+
+async fn read_view(
+    reader: &mut InstanceConn,
+    name: &TableName,
+) -> Result<StoredObject, SnapshotError> {
+    let row = show(reader, "VIEW", &name.quoted()).await?;
+    Ok(StoredObject::new(name, "", &row, 1))
+}
+
+async fn read_triggers(reader: &mut InstanceConn) -> Result<Vec<StoredObject>, SnapshotError> {
+    let filter = is_user_database("EVENT_OBJECT_SCHEMA");
+    let sql = format!(
+        "SELECT TRIGGER_SCHEMA, TRIGGER_NAME FROM information_schema.TRIGGERS WHERE {filter} \
+         ORDER BY ACTION_ORDER"
+    );
+    let listed: Vec<(String, String)> = reader.conn.query(sql).await?;
+    let mut triggers = Vec::new();
+    for (database, trigger) in listed {
+        let name = TableName::new(database.as_str(), trigger.as_str());
+        let row = show(reader, "TRIGGER", &name.quoted()).await?;
+        triggers.push(StoredObject::new(&name, &text(&row, 1), &row, 2));
+    }
+    Ok(triggers)
+}
+
+/// Puts each view after the views that its definition names.
+fn in_dependency_order(views: Vec<StoredObject>) -> Vec<StoredObject> {
+    let with_text = |view: StoredObject| (String::from_utf8_lossy(&view.create).into_owned(), view);
+    let mut left: Vec<_> = views.into_iter().map(with_text).collect();
+    let mut ordered = Vec::new();
+    while !left.is_empty() {
+        let is_ready = |(text, view): &(String, StoredObject)| {
+            left.iter()
+                .all(|(_, other)| other.name == view.name || !text.contains(&other.name))
+        };
+        let next = left.iter().position(is_ready).unwrap_or(0);
+        ordered.push(left.swap_remove(next).1);
+    }
+    ordered
+}

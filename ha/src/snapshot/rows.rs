@@ -1,0 +1,173 @@
+//! Dumps the rows of a table as statements that restore every value exactly.
+
+use super::{SnapshotError, StatementSink};
+use crate::server::InstanceConn;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Row, Value};
+use sql::ident::{quote_name, quote_names};
+
+/// The size at which a statement is complete, unless `max_allowed_packet` demands less.
+const STATEMENT_BYTES: usize = 1 << 20;
+
+/// How a value is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LiteralKind {
+    Integer,
+    /// ASCII text that the column parses: numbers, dates, UUID, INET6.
+    Text,
+    /// The stored bytes, without a conversion.
+    Binary,
+}
+
+/// A column that is not generated.
+pub(super) struct DumpedColumn {
+    name: String,
+    /// The expression that reads the column.
+    pub expression: String,
+    kind: LiteralKind,
+}
+
+impl DumpedColumn {
+    /// Describes a column by its `DATA_TYPE` in `information_schema`.
+    pub(super) fn new(name: String, data_type: &str) -> Self {
+        let quoted = quote_name(&name);
+        let (expression, kind) = match data_type {
+            // The text of a FLOAT has only six digits.
+            "float" | "double" => (format!("CAST({quoted} AS DOUBLE)"), LiteralKind::Text),
+            "bit" | "enum" | "set" => (format!("CAST({quoted} AS UNSIGNED)"), LiteralKind::Integer),
+            "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => {
+                (quoted, LiteralKind::Integer)
+            }
+            "decimal" | "date" | "time" | "datetime" | "timestamp" | "year" | "uuid" | "inet4"
+            | "inet6" => (quoted, LiteralKind::Text),
+            _ => (quoted, LiteralKind::Binary),
+        };
+        Self {
+            name,
+            expression,
+            kind,
+        }
+    }
+
+    /// Returns the column's name.
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+/// The rows to dump from one table.
+pub(super) struct RowSource {
+    /// The table's qualified and quoted name.
+    pub name: String,
+    /// The columns.
+    pub columns: Vec<DumpedColumn>,
+    /// For a table of the `mysql` database, the condition that selects the rows. They replace existing ones.
+    pub system_filter: Option<String>,
+}
+
+fn push_literal(out: &mut Vec<u8>, kind: LiteralKind, value: &[u8]) {
+    match kind {
+        LiteralKind::Integer => return out.extend_from_slice(value),
+        LiteralKind::Text => out.push(b'\''),
+        LiteralKind::Binary => out.extend_from_slice(b"_binary'"),
+    }
+    for &byte in value {
+        match byte {
+            0 => out.extend_from_slice(b"\\0"),
+            b'\'' | b'\\' => out.extend_from_slice(&[b'\\', byte]),
+            _ => out.push(byte),
+        }
+    }
+    out.push(b'\'');
+}
+
+fn cell(row: &Row, index: usize) -> Option<&[u8]> {
+    match row.as_ref(index) {
+        Some(Value::Bytes(bytes)) => Some(bytes),
+        _ => None,
+    }
+}
+
+/// Streams the rows to `sink`, in statements that are shorter than `packet_max`.
+pub(super) async fn dump(
+    reader: &mut InstanceConn,
+    table: &RowSource,
+    packet_max: usize,
+    sink: &mut impl StatementSink,
+) -> Result<(), SnapshotError> {
+    let (name, columns) = (&table.name, &table.columns);
+    let (verb, filter) = table
+        .system_filter
+        .as_deref()
+        .map_or(("INSERT", "TRUE"), |f| ("REPLACE", f));
+    let head = format!(
+        "{verb} INTO {name} ({}) VALUES ",
+        quote_names(columns.iter().map(|c| &c.name))
+    );
+    let list = Vec::from_iter(columns.iter().map(|c| c.expression.as_str())).join(", ");
+    let mut rows = reader
+        .conn
+        .query_iter(format!("SELECT {list} FROM {name} WHERE {filter}"))
+        .await?;
+    let mut statement = Vec::new();
+    while let Some(row) = rows.next().await? {
+        let bytes: usize = (0..columns.len())
+            .filter_map(|n| cell(&row, n))
+            .map(<[u8]>::len)
+            .sum();
+        // Escaping may double the size.
+        let is_large = bytes > packet_max / 8;
+        statement.extend_from_slice(if statement.is_empty() {
+            head.as_bytes()
+        } else {
+            b","
+        });
+        for (n, column) in columns.iter().enumerate() {
+            statement.push(if n == 0 { b'(' } else { b',' });
+            match cell(&row, n) {
+                None => statement.extend_from_slice(b"NULL"),
+                Some(value)
+                    if is_large && column.kind == LiteralKind::Binary && !value.is_empty() =>
+                {
+                    let variable = format!("@v{n}");
+                    assign((name, &variable), value, packet_max, sink).await?;
+                    statement.extend_from_slice(variable.as_bytes());
+                }
+                Some(value) => push_literal(&mut statement, column.kind, value),
+            }
+        }
+        statement.push(b')');
+        if is_large || statement.len() >= STATEMENT_BYTES.min(packet_max / 4) {
+            sink.write(name, &statement).await?;
+            statement.clear();
+        }
+    }
+    if !statement.is_empty() {
+        sink.write(name, &statement).await?;
+    }
+    Ok(())
+}
+
+/// Assigns a value to a user variable, in pieces that fit into a packet.
+async fn assign(
+    (table, variable): (&str, &str),
+    value: &[u8],
+    packet_max: usize,
+    sink: &mut impl StatementSink,
+) -> Result<(), SnapshotError> {
+    // CONCAT would return NULL.
+    if value.len() > packet_max {
+        return Err(SnapshotError::Unsupported(format!(
+            "{table} has a value of {} bytes; raise max_allowed_packet on the receiving server",
+            value.len()
+        )));
+    }
+    for (n, piece) in value.chunks((packet_max / 4).max(1)).enumerate() {
+        let start = if n == 0 { "_binary''" } else { variable };
+        let mut statement = format!("SET {variable} = CONCAT({start}, ").into_bytes();
+        push_literal(&mut statement, LiteralKind::Binary, piece);
+        statement.push(b')');
+        sink.write(table, &statement).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,82 @@
+//! The driver of the state machine. Time passes and faults happen between all of its requests.
+
+use crate::World;
+use catalog::Command;
+use catalog::replication::LeaderCommand;
+use ha::machine::{FailoverMachine, NextStep, ServerAction, Task};
+use ha::observation::{FailoverPolicy, Observations, ReplicaSet};
+use std::collections::BTreeMap;
+
+/// What is lost with the failover leader.
+#[derive(Default)]
+pub(crate) struct Leader {
+    machine: FailoverMachine,
+    seen: Observations,
+    /// The shard's term and version in the last round; `None` before the first.
+    last_round: Option<(u16, u64)>,
+}
+
+impl World {
+    /// Probes all servers and takes the next step.
+    pub(crate) fn leader_round(&mut self, has_faults: bool) {
+        let (shard, policy) = (self.shard().clone(), FailoverPolicy::of(&self.catalog));
+        let now = Some((shard.term, shard.replication.version));
+        if std::mem::replace(&mut self.leader.last_round, now) != now {
+            self.leader.seen.invalidate();
+        }
+        let (began, mut probes) = (self.servers.now, BTreeMap::new());
+        let mut instances = shard.instances().to_vec();
+        self.rng.shuffle(&mut instances);
+        for instance in instances {
+            probes.insert(instance.id, self.servers.probe(instance.port.into()));
+            self.tick(has_faults);
+        }
+        if self.leader.last_round.is_none() {
+            return;
+        }
+        self.leader.seen.record(&shard, probes, began);
+        let step = self.leader.machine.next(&ReplicaSet {
+            shard: &shard,
+            policy: &policy,
+            seen: &self.leader.seen,
+            now_ms: began.as_millis() as u64,
+        });
+        match step {
+            NextStep::Idle | NextStep::Wait => {}
+            NextStep::Run(tasks) => self.run_tasks(&tasks, has_faults),
+            NextStep::Record(step, _) | NextStep::Drain { then: step, .. } => {
+                self.apply(Command::Leader(LeaderCommand::Step {
+                    leader: 1,
+                    shard: shard.id,
+                    version: shard.replication.version,
+                    step,
+                    why: String::new(),
+                }));
+            }
+        }
+    }
+
+    fn run_tasks(&mut self, tasks: &[Task], has_faults: bool) {
+        self.leader.seen.invalidate();
+        let (primary, mut failed) = (self.primary(), Vec::new());
+        for &(instance, action) in tasks {
+            if self.leader.last_round.is_none() {
+                return;
+            }
+            if failed.contains(&instance) {
+                continue;
+            }
+            // Instance ids count from 1.
+            let server = instance.0 as usize - 1;
+            let is_attach = matches!(action, ServerAction::Attach { .. });
+            let is_admitted = !is_attach || self.servers.admit(primary, server);
+            let succeeded = is_admitted && self.servers.act(server, action, primary);
+            self.log(format_args!("{action:?} on {server}: {succeeded}"));
+            failed.extend((!succeeded).then_some(instance));
+            self.leader
+                .machine
+                .record((instance, action), succeeded, self.servers.now);
+            self.tick(has_faults);
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Simulates one shard on model servers with the real catalog and the real [`ha::machine`], while clients
+//! write, servers crash and freeze, links are cut, operators switch over, and the leader is replaced.
+//! `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it
+//! alone.
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+mod leader;
+mod servers;
+
+use catalog::replication::{InstanceCommand, LeaderCommand, PrimaryChangeKind};
+use catalog::{Catalog, Command, InstanceState, Shard};
+use fastrand::Rng;
+use leader::Leader;
+use servers::{Bug, Life, PROXY, Servers};
+
+/// Rounds with faults, and fault-free rounds within which the shard must be protected again.
+const FAULT_ROUNDS: u32 = 600;
+const RECOVERY_ROUNDS: u32 = 1_500;
+
+struct World {
+    rng: Rng,
+    catalog: Catalog,
+    servers: Servers,
+    leader: Leader,
+    is_verbose: bool,
+}
+
+impl World {
+    /// A primary with two replicas or, for every other seed, two zones of two instances.
+    fn new(seed: u64, bug: Option<Bug>) -> Self {
+        let zones: &[&str] = if seed % 2 == 0 {
+            &["", "", ""]
+        } else {
+            &["a", "a", "b", "b"]
+        };
+        let mut world = World {
+            rng: Rng::with_seed(seed),
+            catalog: Catalog::default(),
+            servers: Servers::new(zones.len(), bug),
+            leader: Leader::default(),
+            is_verbose: std::env::var_os("SHARDWRIGHT_SEED").is_some(),
+        };
+        let (name, host) = ("s1".to_string(), String::new());
+        world.apply(Command::PutShard {
+            name,
+            host,
+            port: 0,
+        });
+        world.apply(Command::Leader(LeaderCommand::Replace {
+            to: 1,
+            instead_of: 0,
+        }));
+        for (port, zone) in (0..).zip(zones.iter().map(|zone| zone.to_string())) {
+            let (shard, host, instance) = ("s1".to_string(), String::new(), "s1-1".to_string());
+            world.apply(Command::Instance(match port {
+                0 => InstanceCommand::SetZone { instance, zone },
+                _ => InstanceCommand::Add {
+                    shard,
+                    host,
+                    port,
+                    zone,
+                    provision: false,
+                },
+            }));
+        }
+        let settings = &mut world.catalog.settings;
+        settings.insert("failover_interval_s".into(), "0".into());
+        if seed % 5 == 0 {
+            settings.insert("without_replica".into(), "wait".into());
+        }
+        world
+    }
+
+    fn apply(&mut self, command: Command) {
+        let applied = self.catalog.apply(&command);
+        self.log(format_args!("{command:?}: {:?}", applied.as_ref().err()));
+        self.catalog = applied.unwrap_or_else(|_| self.catalog.clone());
+    }
+
+    fn log(&self, what: std::fmt::Arguments<'_>) {
+        if self.is_verbose {
+            println!("{:?} {what}", self.servers.now);
+        }
+    }
+
+    fn shard(&self) -> &Shard {
+        self.catalog.shard_named("s1").unwrap()
+    }
+
+    fn primary(&self) -> usize {
+        self.shard().primary().port.into()
+    }
+
+    /// Lets time pass, with a fault now and then if `has_faults`.
+    fn tick(&mut self, has_faults: bool) {
+        if has_faults && self.rng.u32(..60) == 0 {
+            self.inject_fault();
+        }
+        let (primary, term) = (self.primary(), self.shard().term);
+        if self.shard().replication.is_marked {
+            self.servers.connect_proxy(primary, term);
+        }
+        self.servers.tick(&mut self.rng);
+    }
+
+    fn inject_fault(&mut self) {
+        let count = self.servers.all.len();
+        let any = self.rng.usize(..count);
+        let victim = if self.rng.bool() { self.primary() } else { any };
+        let fault = self.rng.u32(..12);
+        self.log(format_args!("fault {fault} on {victim} and {any}"));
+        match fault {
+            0 => self.servers.crash(victim),
+            1 => self.servers.freeze(victim),
+            2 => self.servers.cut(victim, any),
+            3 => self.servers.cut(victim, PROXY),
+            4 => (0..count)
+                .chain([PROXY])
+                .for_each(|other| self.servers.cut(victim, other)),
+            5 => self.leader = Leader::default(),
+            6 => self.apply(Command::Instance(InstanceCommand::ChangePrimary {
+                shard: "s1".to_string(),
+                kind: if any % 2 == 0 {
+                    PrimaryChangeKind::Switchover { force: true }
+                } else {
+                    PrimaryChangeKind::Failover {
+                        accept_data_loss: false,
+                    }
+                },
+                to: None,
+            })),
+            7 => self.servers.revive(victim),
+            _ => self.repair(),
+        }
+    }
+
+    /// Ends all faults, and rebuilds quarantined instances as an operator would.
+    fn repair(&mut self) {
+        self.servers.heal();
+        let (primary, replicas) = (self.primary(), self.shard().replicas().to_vec());
+        for replica in replicas.iter().filter(|r| !r.acknowledges) {
+            if matches!(replica.state, InstanceState::Quarantined { .. }) {
+                self.servers.rebuild(replica.port.into(), primary);
+            }
+        }
+    }
+
+    /// The first promise: whichever server accepts writes in the current term has every acknowledged commit.
+    fn check(&self) -> Result<(), String> {
+        let primary = &self.servers.all[self.primary()];
+        let is_serving = primary.life == Life::Up && primary.is_primary_of(self.shard().term);
+        let lost = self.servers.acknowledged.iter().find(|t| !primary.has(**t));
+        match lost.filter(|_| is_serving) {
+            Some(lost) => Err(format!("the acknowledged commit {lost:?} is lost")),
+            None => Ok(()),
+        }
+    }
+
+    fn is_protected(&self) -> bool {
+        let (shard, all) = (self.shard(), &self.servers.all);
+        let is_confirmed =
+            |port: u16| all[usize::from(port)].marker == shard::TermMarker::Replica(shard.term);
+        shard.replication.change.is_none()
+            && shard.replicas().iter().all(|r| r.is_active())
+            && shard.acknowledgers().count() == 2
+            && shard.acknowledgers().all(|r| is_confirmed(r.port))
+    }
+}
+
+/// Returns the number of terms.
+fn run(seed: u64, bug: Option<Bug>) -> Result<u16, String> {
+    let mut world = World::new(seed, bug);
+    for _ in 0..FAULT_ROUNDS {
+        world.leader_round(true);
+        world.check()?;
+    }
+    let commits = world.servers.acknowledged.len();
+    for _ in 0..RECOVERY_ROUNDS {
+        world.repair();
+        world.leader_round(false);
+        world.check()?;
+        if world.is_protected() && world.servers.acknowledged.len() > commits + 20 {
+            return Ok(world.shard().term);
+        }
+    }
+    Err(format!("the shard did not recover: {:?}", world.shard()))
+}
+
+fn number(variable: &str) -> Option<u64> {
+    std::env::var(variable).ok().map(|n| n.parse().unwrap())
+}
+
+#[test]
+fn no_acknowledged_commit_is_lost_and_the_shard_recovers() {
+    let seeds = number("SHARDWRIGHT_SEED").map(|seed| seed..seed + 1);
+    let seeds = seeds.unwrap_or(0..number("SHARDWRIGHT_SEEDS").unwrap_or(30));
+    let terms =
+        seeds.map(|seed| run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}")));
+    assert!(
+        terms.map(u64::from).sum::<u64>() > 0,
+        "no failover happened"
+    );
+}
+
+#[test]
+fn planted_bugs_are_found() {
+    for bug in Bug::ALL {
+        let loses = |seed| run(seed, Some(bug)).is_err_and(|why| why.contains("is lost"));
+        let seed = (0..2_000).find(|seed| loses(*seed));
+        println!(
+            "{bug:?}: seed {}",
+            seed.unwrap_or_else(|| panic!("{bug:?} was not found"))
+        );
+    }
+}

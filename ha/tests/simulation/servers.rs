@@ -1,0 +1,355 @@
+//! Model servers with GTIDs, relay logs and lossless semi-sync, as MariaDB has them.
+
+use catalog::InstanceId;
+use fastrand::Rng;
+use ha::machine::ServerAction;
+use ha::observation::{
+    Probe, ProbeFailure, ReceiverState, ServerStatus, SourceStatus, replication_user,
+};
+use shard::{GtidSet, TermMarker};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The failover leader's place in the network. Other proxies reach every server.
+pub(crate) const PROXY: usize = usize::MAX;
+const TICK: Duration = Duration::from_millis(50);
+const NET_TIMEOUT_S: u64 = 3;
+
+/// A rule that the servers or their driver deliberately violate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bug {
+    /// A probe ignores the relay log.
+    IgnoresRelayLog,
+    /// A demotion releases waiting commits without killing their sessions.
+    DemotesWithoutKill,
+    /// A replica that was disconnected can connect again.
+    KeepsAccount,
+    /// The term marker survives a restart.
+    MarkerSurvivesRestart,
+    /// A receiver that is reported as stopped goes on acknowledging.
+    ReceiverKeepsRunning,
+}
+
+impl Bug {
+    pub(crate) const ALL: [Bug; 5] = [
+        Bug::IgnoresRelayLog,
+        Bug::DemotesWithoutKill,
+        Bug::KeepsAccount,
+        Bug::MarkerSurvivesRestart,
+        Bug::ReceiverKeepsRunning,
+    ];
+}
+
+/// The server that committed a transaction first, and its sequence number from 1.
+pub(crate) type Gtid = (usize, usize);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Life {
+    #[default]
+    Up,
+    Frozen,
+    Dead,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Server {
+    pub life: Life,
+    pub marker: TermMarker,
+    /// The binlog, then the relay log.
+    log: Vec<Gtid>,
+    applied: usize,
+    is_read_only: bool,
+    requires_ack: bool,
+    acknowledges: bool,
+    source: Option<usize>,
+    is_receiving: bool,
+    is_reported_stopped: bool,
+    is_applying: bool,
+    last_heard: Duration,
+    /// The replicas that have an account here.
+    accounts: BTreeSet<usize>,
+    /// True if a proxy has a verified connection, whatever the catalog says by now.
+    has_session: bool,
+    /// Commits that wait for an acknowledgement, and whether their client is still there.
+    waiting: Vec<(Gtid, bool)>,
+    acknowledged_commits: u64,
+}
+
+impl Server {
+    pub(crate) fn has(&self, gtid: Gtid) -> bool {
+        self.log[..self.applied].get(gtid.1 - 1) == Some(&gtid)
+    }
+
+    pub(crate) fn is_primary_of(&self, term: u16) -> bool {
+        self.marker == TermMarker::Primary(term)
+    }
+
+    fn discard_relay_log(&mut self) {
+        self.log.truncate(self.applied);
+    }
+
+    fn start_replication(&mut self, acknowledge: bool) {
+        if !self.is_applying {
+            self.discard_relay_log();
+        }
+        (self.acknowledges, self.is_reported_stopped) = (acknowledge, false);
+        (self.is_receiving, self.is_applying) = (true, true);
+    }
+
+    fn detach(&mut self) {
+        self.discard_relay_log();
+        (self.source, self.acknowledges) = (None, false);
+        (self.is_receiving, self.is_applying) = (false, false);
+    }
+}
+
+fn gtids(log: &[Gtid]) -> GtidSet {
+    let mut last = [0; 4];
+    for &(server, n) in log {
+        last[server] = n;
+    }
+    let list = (0..4)
+        .filter(|s| last[*s] > 0)
+        .map(|s| format!("0-{s}-{}", last[s]));
+    Vec::from_iter(list).join(",").parse().unwrap()
+}
+
+pub(crate) struct Servers {
+    pub all: Vec<Server>,
+    pub now: Duration,
+    /// The commits that clients were told about.
+    pub acknowledged: Vec<Gtid>,
+    cuts: BTreeSet<(usize, usize)>,
+    bug: Option<Bug>,
+}
+
+impl Servers {
+    pub(crate) fn new(count: usize, bug: Option<Bug>) -> Self {
+        Self {
+            all: vec![Server::default(); count],
+            now: Duration::from_secs(100),
+            acknowledged: Vec::new(),
+            cuts: BTreeSet::new(),
+            bug,
+        }
+    }
+
+    pub(crate) fn cut(&mut self, a: usize, b: usize) {
+        self.cuts.extend([(a, b), (b, a)]);
+    }
+
+    pub(crate) fn freeze(&mut self, n: usize) {
+        if self.all[n].life == Life::Up {
+            self.all[n].life = Life::Frozen;
+        }
+    }
+
+    /// The worst configuration file: the server comes back writable, and replicates and acknowledges as it
+    /// did before.
+    pub(crate) fn crash(&mut self, n: usize) {
+        let server = &mut self.all[n];
+        server.discard_relay_log();
+        server.waiting.clear();
+        (server.life, server.has_session) = (Life::Dead, false);
+        (server.is_read_only, server.requires_ack) = (false, false);
+        if self.bug != Some(Bug::MarkerSurvivesRestart) {
+            server.marker = TermMarker::None;
+        }
+    }
+
+    pub(crate) fn revive(&mut self, n: usize) {
+        self.all[n].life = Life::Up;
+    }
+
+    pub(crate) fn heal(&mut self) {
+        self.cuts.clear();
+        (0..self.all.len()).for_each(|n| self.revive(n));
+    }
+
+    pub(crate) fn rebuild(&mut self, n: usize, primary: usize) {
+        let log = self.all[primary].log[..self.all[primary].applied].to_vec();
+        self.all[n] = Server {
+            applied: log.len(),
+            log,
+            is_read_only: true,
+            ..Server::default()
+        };
+    }
+
+    pub(crate) fn connect_proxy(&mut self, n: usize, term: u16) {
+        let server = &mut self.all[n];
+        server.has_session |= server.life == Life::Up && server.is_primary_of(term);
+    }
+
+    fn reaches(&self, from: usize, to: usize) -> bool {
+        self.all[to].life == Life::Up && !self.cuts.contains(&(from, to))
+    }
+
+    /// Returns the source that a replica is connected to.
+    fn connection(&self, n: usize) -> Option<usize> {
+        let replica = &self.all[n];
+        let source = replica.source.filter(|s| self.reaches(n, *s))?;
+        let is_prefix = replica
+            .log
+            .last()
+            .is_none_or(|last| self.all[source].has(*last));
+        let is_running = replica.life == Life::Up && replica.is_receiving;
+        (is_running && is_prefix && self.all[source].accounts.contains(&n)).then_some(source)
+    }
+
+    fn release(&mut self, n: usize, up_to: usize) {
+        let server = &mut self.all[n];
+        for (gtid, has_client) in server.waiting.extract_if(.., |(gtid, _)| gtid.1 <= up_to) {
+            server.acknowledged_commits += 1;
+            self.acknowledged.extend(has_client.then_some(gtid));
+        }
+    }
+
+    pub(crate) fn tick(&mut self, rng: &mut Rng) {
+        self.now += TICK;
+        for n in 0..self.all.len() {
+            if let Some(source) = self.connection(n) {
+                self.all[n].last_heard = self.now;
+                if rng.bool() {
+                    let (known, logged) = (self.all[n].log.len(), self.all[source].applied);
+                    let new = self.all[source].log[known..logged].to_vec();
+                    self.all[n].log.extend(new);
+                    self.release(source, if self.all[n].acknowledges { logged } else { 0 });
+                }
+            }
+            let server = &mut self.all[n];
+            if server.life != Life::Up {
+                continue;
+            }
+            if server.is_applying && rng.u32(..4) == 0 {
+                server.applied = server.log.len();
+            }
+            if server.has_session
+                && !server.is_read_only
+                && server.waiting.len() < 3
+                && rng.u32(..4) == 0
+            {
+                let gtid = (n, server.applied + 1);
+                server.log.insert(server.applied, gtid);
+                server.applied += 1;
+                server.waiting.push((gtid, true));
+            }
+            if !server.requires_ack {
+                self.release(n, usize::MAX);
+            }
+        }
+    }
+
+    pub(crate) fn probe(&self, n: usize) -> Probe {
+        let server = &self.all[n];
+        if server.life == Life::Dead && !self.cuts.contains(&(PROXY, n)) {
+            return Err((ProbeFailure::Refused, String::new()));
+        } else if !self.reaches(PROXY, n) {
+            return Err((ProbeFailure::Silent, String::new()));
+        }
+        let source = server.source.map(|source| self.source_status(n, source));
+        let is_running = source
+            .as_ref()
+            .is_some_and(|s| s.receiver == ReceiverState::Running);
+        let is_client = |r: &usize| self.all[*r].acknowledges && self.connection(*r) == Some(n);
+        let sees_relay_log = self.bug != Some(Bug::IgnoresRelayLog);
+        Ok(ServerStatus {
+            marker: server.marker,
+            is_writable: !server.is_read_only,
+            is_protected: server.is_read_only,
+            requires_ack: server.requires_ack,
+            ack_clients: (0..self.all.len()).filter(is_client).count() as u64,
+            waiting_commits: server.waiting.len() as u64,
+            acknowledged_commits: server.acknowledged_commits,
+            may_acknowledge: server.acknowledges,
+            is_acknowledging: server.acknowledges && is_running,
+            net_timeout_s: NET_TIMEOUT_S,
+            executed: gtids(&server.log[..server.applied]),
+            received: gtids(
+                &server.log[..if sees_relay_log {
+                    server.log.len()
+                } else {
+                    server.applied
+                }],
+            ),
+            source,
+            ..ServerStatus::default()
+        })
+    }
+
+    fn source_status(&self, n: usize, source: usize) -> SourceStatus {
+        let replica = &self.all[n];
+        let is_denied = self.reaches(n, source) && !self.all[source].accounts.contains(&n);
+        let is_silent = self.now - replica.last_heard >= Duration::from_secs(NET_TIMEOUT_S);
+        SourceStatus {
+            port: source as u16,
+            user: replication_user(InstanceId(n as u32 + 1)),
+            receiver: if !replica.is_receiving || replica.is_reported_stopped {
+                ReceiverState::Stopped
+            } else if is_denied || is_silent || self.all[source].life == Life::Dead {
+                ReceiverState::Connecting
+            } else {
+                ReceiverState::Running
+            },
+            receiver_errno: if is_denied { 1045 } else { 0 },
+            is_applying: replica.is_applying,
+            ..SourceStatus::default()
+        }
+    }
+
+    pub(crate) fn admit(&mut self, primary: usize, replica: usize) -> bool {
+        let is_reached = self.reaches(PROXY, primary);
+        self.all[primary]
+            .accounts
+            .extend(is_reached.then_some(replica));
+        is_reached
+    }
+
+    /// Returns false if the leader cannot reach the server.
+    pub(crate) fn act(&mut self, n: usize, action: ServerAction, primary: usize) -> bool {
+        if !self.reaches(PROXY, n) {
+            return false;
+        }
+        let (server, bug) = (&mut self.all[n], self.bug);
+        match action {
+            ServerAction::PrepareForPromotion => {
+                server.detach();
+                server.accounts.clear();
+            }
+            ServerAction::Activate { term, requires_ack } => {
+                (server.requires_ack, server.is_read_only) = (requires_ack, false);
+                server.marker = TermMarker::Primary(term);
+            }
+            ServerAction::Demote(marker) => {
+                let survives = bug == Some(Bug::DemotesWithoutKill);
+                server
+                    .waiting
+                    .iter_mut()
+                    .for_each(|commit| commit.1 &= survives);
+                (server.marker, server.has_session) = (marker, false);
+                (server.requires_ack, server.is_read_only) = (false, true);
+            }
+            ServerAction::Protect => (server.requires_ack, server.is_read_only) = (false, true),
+            ServerAction::RequireAck(on) => server.requires_ack = on,
+            ServerAction::Disconnect(_) if bug == Some(Bug::KeepsAccount) => {}
+            ServerAction::Disconnect(replica) => {
+                server.accounts.retain(|r| *r + 1 != replica.0 as usize)
+            }
+            ServerAction::Attach { acknowledge } => {
+                server.detach();
+                (server.marker, server.source) = (TermMarker::None, Some(primary));
+                (server.requires_ack, server.is_read_only) = (false, true);
+                server.start_replication(acknowledge);
+            }
+            ServerAction::Detach => server.detach(),
+            ServerAction::StartReplication { acknowledge } => server.start_replication(acknowledge),
+            ServerAction::StopReceiver if bug == Some(Bug::ReceiverKeepsRunning) => {
+                server.is_reported_stopped = true;
+            }
+            ServerAction::StopReceiver => server.is_receiving = false,
+            ServerAction::Mute => (server.is_receiving, server.acknowledges) = (false, false),
+            ServerAction::Mark(marker) => server.marker = marker,
+        }
+        true
+    }
+}

@@ -1,0 +1,95 @@
+//! The job that copies a primary's data to an instance. Its record is [`InstanceState::Provisioning`].
+
+use super::invalid;
+use crate::shard::{Instance, InstanceState, Shard};
+use crate::{Catalog, JobId, JobLease, JobState, JobTransition, JobType, Rejected};
+use serde::{Deserialize, Serialize};
+
+/// The progress of a provisioning job, for display.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProvisionProgress {
+    /// What the job is doing.
+    pub stage: String,
+    /// Bytes copied in the current attempt.
+    pub done_bytes: u64,
+    /// Estimated bytes to copy; 0 if unknown.
+    pub total_bytes: u64,
+}
+
+impl Instance {
+    /// Returns the lease of the job that provisions the instance, if there is one.
+    pub fn provisioning_lease(&self) -> Option<JobLease> {
+        let InstanceState::Provisioning { job, owner, paused } = self.state else {
+            return None;
+        };
+        Some(JobLease {
+            id: job,
+            job_type: JobType::Provision,
+            owner,
+            state: if paused {
+                JobState::Paused
+            } else {
+                JobState::Background
+            },
+        })
+    }
+}
+
+impl Catalog {
+    /// Returns the unfinished provisioning jobs, each with its shard and instance.
+    pub fn provisioning_jobs(&self) -> impl Iterator<Item = (JobLease, &Shard, &Instance)> {
+        self.shards.values().flat_map(|shard| {
+            let replicas = shard.replicas().iter();
+            replicas
+                .filter_map(move |replica| Some((replica.provisioning_lease()?, shard, replica)))
+        })
+    }
+
+    /// Looks up an unfinished provisioning job.
+    pub fn provisioning_job(&self, id: JobId) -> Option<(JobLease, &Shard, &Instance)> {
+        self.provisioning_jobs().find(|(lease, ..)| lease.id == id)
+    }
+
+    pub(crate) fn transition_provisioning(
+        &mut self,
+        lease: JobLease,
+        transition: JobTransition,
+    ) -> Result<(), Rejected> {
+        let (job, was_paused) = (lease.id, lease.state == JobState::Paused);
+        let (owner, paused) = match transition {
+            JobTransition::TakeOver { by, .. } => (by, was_paused),
+            JobTransition::GiveUp { .. } | JobTransition::Pause => (lease.owner, true),
+            JobTransition::Resume => (lease.owner, false),
+            // A partial copy has no errant transactions, so a quarantine would be lifted.
+            JobTransition::Cancel { .. } => {
+                return self.set_provisioning_state(job, InstanceState::Leaving);
+            }
+            JobTransition::Attach { .. } => {
+                return invalid(format!("job {} has no statement", job.0));
+            }
+        };
+        self.set_provisioning_state(job, InstanceState::Provisioning { job, owner, paused })
+    }
+
+    /// Changes the state of the instance that `job` provisions.
+    pub(crate) fn set_provisioning_state(
+        &mut self,
+        job: JobId,
+        state: InstanceState,
+    ) -> Result<(), Rejected> {
+        let found = self
+            .provisioning_job(job)
+            .map(|(_, shard, instance)| (shard.id, instance.id));
+        let (shard, id) = found.ok_or_else(|| Rejected::Missing(format!("job {}", job.0)))?;
+        let shard = self.shard_mut(shard)?;
+        if !matches!(state, InstanceState::Provisioning { .. }) {
+            shard.replication.version += 1;
+        }
+        if state == InstanceState::Leaving && !shard.is_managed() {
+            shard.remove_instance(id);
+        } else {
+            shard.instance_mut(id)?.state = state;
+        }
+        Ok(())
+    }
+}

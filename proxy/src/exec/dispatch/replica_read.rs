@@ -1,0 +1,194 @@
+//! Read/write splitting: decides which statements may read from replicas (docs/guides/replica-reads.md).
+
+use crate::exec::Run;
+use crate::exec::session_state::isolation::isolation_level;
+use crate::metrics::count;
+use crate::registry::Kill;
+use crate::session::{ExecError, Session};
+use catalog::{ReadPreference, ShardId};
+use errors::{AvailabilityError, Cause, TransactionError};
+use router::{Access, Operator, Plan, PlannedStatement, StatementFlags};
+use shard::{Isolation, ShardError};
+use sql::{Statement, Token};
+use std::time::{Duration, Instant};
+
+/// Interval at which a transaction polls whether its replica has caught up with the catalog.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Time for that beyond `replica_lag_max_ms`, since progress shows only after a round of probes.
+const CATCH_UP_MARGIN: Duration = Duration::from_secs(2);
+
+fn hint(text: &[u8], tokens: &[Token]) -> Option<ReadPreference> {
+    ReadPreference::named(sql::hint::reads_hint(text, tokens)?)
+}
+
+/// Returns true if the statement takes locks, or may leave state on its connection or server.
+fn has_side_effects(flags: StatementFlags) -> bool {
+    flags.locking
+        || flags.named_locks
+        || flags.sequences
+        || flags.last_value
+        || flags.stored_code
+        || flags.into_file
+        || flags.writes_user_variables
+}
+
+/// Returns true for a query that only reads tables. Views are excluded, because their effects are unknown.
+fn is_plain_read(plan: &PlannedStatement) -> bool {
+    let flags = plan.flags;
+    matches!(&plan.plan, Plan::Query(f) if f.access == Access::Read && f.pin.is_none())
+        && plan.statement == Statement::Query
+        && !plan.tables.is_empty()
+        && flags.changes_nothing
+        && !(has_side_effects(flags) || flags.may_show_sizes || flags.reads_file)
+}
+
+/// Returns true in autocommit mode or a READ ONLY transaction, if nothing ties the session to primaries.
+fn session_allows(s: &Session) -> bool {
+    let (branches, client) = (&s.branches, &s.client);
+    let is_read_only = match branches.transaction.open() {
+        None => client.settings.autocommit && branches.are_unused(),
+        Some(open) => {
+            let next = branches.next.as_ref().and_then(|n| n.read_only);
+            open.begin.read_only.or(next) == Some(true)
+                && !open.begin.snapshot
+                && isolation_level(s) != Isolation::Serializable
+                && branches.iter().all(|b| b.pins.is_empty())
+        }
+    };
+    is_read_only
+        && !(branches.replica_use.has_written || branches.replica_use.needs_primary)
+        && !(client.transactions.consistent_read || client.counters.tracks_connections)
+}
+
+/// Returns the instances that may serve a statement, whatever the state of the replicas.
+pub(crate) fn preference(
+    s: &Session,
+    plan: &PlannedStatement,
+    (text, tokens): (&[u8], &[Token]),
+) -> ReadPreference {
+    let chosen = hint(text, tokens).unwrap_or(s.client.reads.preference());
+    if !chosen.is_primary() && is_plain_read(plan) && session_allows(s) {
+        chosen
+    } else {
+        ReadPreference::Primary
+    }
+}
+
+/// Records whether an admitted statement may write, for read-your-writes.
+pub(super) fn note_statement(s: &mut Session, run: Run<'_>) {
+    let (flags, used) = (run.plan.flags, &mut s.branches.replica_use);
+    used.has_written |= flags.changes_rows
+        || flags.loads
+        || flags.stored_code
+        || flags.analyzes_dml
+        || matches!(run.plan.plan, Plan::Ddl(_));
+    used.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
+}
+
+/// Lets a query use replicas if it may. If this returns true, [`end`] must follow.
+pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
+    if !s.worker.has_replicas() || s.branches.replica_use.demand.is_some() {
+        return false;
+    }
+    let chosen = preference(s, run.plan, (run.text, &run.lexed.tokens));
+    if chosen.is_primary() || run.wants_cursor() {
+        return false;
+    }
+    // Such tables change on the shards without a new epoch.
+    let mut altered = run.catalog.jobs.values().flat_map(|job| &job.objects);
+    let moving = run.plan.resharding.as_ref();
+    if altered.any(|table| run.plan.mentions.may_reference(table))
+        || moving.is_some_and(|m| m.is_buffering())
+    {
+        count(&s.worker.shared.metrics.replica_fallbacks);
+        return false;
+    }
+    let (epoch, last_write) = (run.catalog.epoch, s.client.reads.last_write);
+    let is_any = chosen == ReadPreference::Any;
+    s.branches.replica_use.demand = s.worker.replica_demand(epoch, last_write, is_any);
+    true
+}
+
+/// Ends a query's use of replicas. `failure` is its error, if it may be retried. Returns true if it should
+/// be retried on the primaries.
+pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
+    let demand = s.branches.replica_use.demand.take();
+    let has_read = std::mem::take(&mut s.branches.replica_use.has_read);
+    // A query with subqueries runs in a hidden transaction, whose rollback hides the cause.
+    let is_outage = matches!(failure, Some(ExecError::Error(error)) if matches!(
+        error.cause(),
+        Cause::Availability(_)
+            | Cause::Transaction(TransactionError::RolledBack { .. } | TransactionError::LostBranch)
+    ));
+    let retries = has_read && is_outage && matches!(s.client.info.kill_state(), Kill::No);
+    let metrics = &s.worker.shared.metrics;
+    if has_read && !retries {
+        count(&metrics.replica_reads);
+    } else if retries || demand.is_some_and(|d| !d.includes_primary) {
+        count(&metrics.replica_fallbacks);
+    }
+    if has_read {
+        // Whatever the statement does next must not find these connections.
+        s.branches.release_idle();
+    }
+    retries
+}
+
+/// Returns true if a cross-shard operator needs no primary, and so need not wait for a switchover.
+pub(super) fn avoids_primaries(s: &Session, operator: &Operator) -> bool {
+    let has_replica = |shard: &ShardId| s.branches.replica_for(&s.worker, *shard).is_some();
+    !s.branches.in_transaction()
+        && match operator {
+            Operator::Scatter(shards) => shards.iter().all(has_replica),
+            Operator::Merge(route) => route.shards.iter().all(has_replica),
+            _ => false,
+        }
+}
+
+/// Admits a statement to a READ ONLY transaction that has a branch on a replica.
+pub(super) async fn check_transaction(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    use Statement::{Ddl, Handler, Other, ServerAdmin, SqlExecute, SqlPrepare};
+    // The server refuses DML itself. These statements would pin the connection, or commit and then write.
+    let leaves_transaction = matches!(
+        run.plan.statement,
+        Ddl(_) | Handler | Other | ServerAdmin(_) | SqlExecute | SqlPrepare(_)
+    );
+    let has_tables = !run.plan.tables.is_empty();
+    let is_hinted = has_tables && hint(run.text, &run.lexed.tokens).is_some_and(|h| h.is_primary());
+    if leaves_transaction || is_hinted || has_side_effects(run.plan.flags) {
+        return Err(TransactionError::NeedsPrimary.into());
+    }
+    if has_tables {
+        catch_up(s, run.catalog.epoch).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the transaction's replicas have the tables as of `epoch`. The transaction's own metadata locks
+/// may block them, so it is rolled back after a timeout.
+async fn catch_up(s: &mut Session, epoch: u64) -> Result<(), ExecError> {
+    let deadline = Instant::now() + s.worker.replica_lag_max() + CATCH_UP_MARGIN;
+    loop {
+        let mut behind = None;
+        for branch in s.branches.iter_mut() {
+            if branch.replica_epoch.is_none_or(|known| known >= epoch) {
+                continue;
+            }
+            let pool = branch.lease.pool();
+            if s.worker.has_applied(branch.shard, pool, epoch) {
+                branch.replica_epoch = Some(epoch);
+            } else {
+                behind = Some(pool.login.shard.to_string());
+            }
+        }
+        let Some(shard) = behind else {
+            return Ok(());
+        };
+        if Instant::now() >= deadline {
+            let why = "this replica is behind a change of the catalog".to_string();
+            let cause = ShardError::from(AvailabilityError::Unreachable { shard, why });
+            return Err(s.branches.abort(cause).await);
+        }
+        s.cancellable(tokio::time::sleep(POLL_INTERVAL)).await?;
+    }
+}

@@ -1,0 +1,103 @@
+//! Acquires a session's connections to replicas.
+
+use super::Branches;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
+use crate::worker::replica_selection::{ReadReplica, ReplicaDemand};
+use catalog::ShardId;
+use shard::{Lease, Settings, ShardError};
+use std::rc::Rc;
+use std::time::Instant;
+
+/// The use of replicas by the running statement.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaUse {
+    /// Set while the statement may open connections to replicas.
+    pub demand: Option<ReplicaDemand>,
+    /// The statement has used a replica.
+    pub has_read: bool,
+    /// The statement or its transaction may have changed data.
+    pub has_written: bool,
+    /// The statement keeps what it reads, so the queries that it runs internally need the primary.
+    pub needs_primary: bool,
+}
+
+impl Branches {
+    /// Returns true if a branch is on a replica.
+    pub(crate) fn is_on_replica(&self) -> bool {
+        self.iter().any(|b| b.replica_epoch.is_some())
+    }
+
+    /// Returns the replica on which the running statement should read a shard, or `None` for the primary.
+    pub(crate) fn replica_for(&self, worker: &Worker, shard: ShardId) -> Option<Rc<ReadReplica>> {
+        worker.replica(shard, self.replica_use.demand?)
+    }
+
+    /// Ends a statement. Returns true if it may have written or committed.
+    pub(crate) fn end_replica_use(&mut self) -> bool {
+        let has_written = std::mem::take(&mut self.replica_use).has_written;
+        self.replica_use.has_written = has_written && self.in_transaction();
+        has_written
+    }
+
+    /// Leases a connection to a replica, if the statement should use one and it accepts the login.
+    pub(crate) async fn lease_replica(
+        &mut self,
+        (worker, client): (&Worker, &ClientState),
+        shard: ShardId,
+        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
+    ) -> Option<Lease> {
+        let replica = self.replica_for(worker, shard)?;
+        let leased = replica.pool.lease(client.class, settings, database).await;
+        self.unless_failed(worker, &replica, leased)
+    }
+
+    /// Gives the session a branch on a replica if possible, unless it has one on the shard.
+    pub(super) async fn connect_to_replica(
+        &mut self,
+        worker: &Worker,
+        client: &ClientState,
+        shard: ShardId,
+        wanted: &Rc<Settings>,
+    ) {
+        if let Some(is_replica) = self.get(shard).map(|b| b.replica_epoch.is_some()) {
+            self.replica_use.has_read |= is_replica;
+            return;
+        }
+        // The end of the term would abort a transaction that begins during a switchover.
+        let is_changing = |s: &catalog::Shard| s.replication.change.is_some();
+        if self.in_transaction() && worker.catalog().shards.get(&shard).is_some_and(is_changing) {
+            return;
+        }
+        let Some(replica) = self.replica_for(worker, shard) else {
+            return;
+        };
+        let (started, using) = (
+            Instant::now(),
+            worker.use_primary(Some(shard), &client.info),
+        );
+        let leased = self.lease((worker, client), (shard, &replica.pool), wanted);
+        let leased = leased.await;
+        self.waited += started.elapsed();
+        if let Some(mut branch) = self.unless_failed(worker, &replica, leased) {
+            branch.replica_epoch = self.replica_use.demand.map(|demand| demand.epoch);
+            // A switchover lets the branch finish, like one on the primary.
+            branch.primary_use = using;
+            self.put(branch);
+        }
+    }
+
+    fn unless_failed<T>(
+        &mut self,
+        worker: &Worker,
+        replica: &ReadReplica,
+        leased: Result<T, ShardError>,
+    ) -> Option<T> {
+        if let Err(error) = &leased {
+            tracing::debug!(%error, "cannot connect to a replica; reading from the primary");
+            worker.avoid_replica(replica.id);
+        }
+        self.replica_use.has_read |= leased.is_ok();
+        leased.ok()
+    }
+}

@@ -1,0 +1,178 @@
+//! Selects the replica that serves a read. Each worker caches the topology, so a statement takes no lock.
+
+use super::Worker;
+use catalog::{Catalog, Instance, InstanceId, ShardId};
+use ha::topology::SyncPoint;
+use shard::ShardPool;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// How long a replica serves no reads after a connection to it has failed.
+const AVOID_FOR: Duration = Duration::from_secs(1);
+
+/// What a read requires of a replica.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReplicaDemand {
+    /// The replica must have every commit up to this time.
+    pub after: Instant,
+    /// The replica must have every change that preceded this catalog epoch.
+    pub epoch: u64,
+    /// The primary takes an equal share of the reads.
+    pub includes_primary: bool,
+    /// Selects one of the eligible instances.
+    turn: usize,
+}
+
+/// A replica that is reachable and replicates the current primary.
+pub(crate) struct ReadReplica {
+    pub id: InstanceId,
+    pub pool: Rc<ShardPool>,
+    applied: SyncPoint,
+    /// The replica is in the proxy's zone.
+    is_local: bool,
+}
+
+/// The instances of a shard that may serve reads.
+#[derive(Default)]
+struct Candidates {
+    replicas: Vec<Rc<ReadReplica>>,
+    /// Whether the primary is in the proxy's zone; `None` if it should not take a share of the reads.
+    is_primary_local: Option<bool>,
+}
+
+/// A worker's state for selecting replicas.
+#[derive(Default)]
+pub(super) struct ReplicaSelection {
+    /// Since when the cluster has had replicas. Sessions do not record the time of earlier writes.
+    since: Cell<Option<Instant>>,
+    lag_max: Cell<Duration>,
+    turn: Cell<usize>,
+    /// The versions of the topology and the shard directory from which `candidates` is derived.
+    versions: Cell<(u64, u64)>,
+    candidates: RefCell<HashMap<ShardId, Rc<Candidates>>>,
+    avoided_until: RefCell<HashMap<InstanceId, Instant>>,
+}
+
+impl ReplicaSelection {
+    pub(super) fn follow(&self, catalog: &Catalog) {
+        let has_replicas = catalog.shards.values().any(|s| !s.replicas().is_empty());
+        let since = self.since.get().unwrap_or_else(Instant::now);
+        self.since.set(has_replicas.then_some(since));
+        let lag_max_ms = catalog.integer_setting("replica_lag_max_ms");
+        self.lag_max.set(Duration::from_millis(lag_max_ms));
+        self.candidates.take();
+    }
+}
+
+impl Worker {
+    /// Returns true if any shard has a replica.
+    pub(crate) fn has_replicas(&self) -> bool {
+        self.replicas.since.get().is_some()
+    }
+
+    /// Returns `replica_lag_max_ms`.
+    pub(crate) fn replica_lag_max(&self) -> Duration {
+        self.replicas.lag_max.get()
+    }
+
+    /// Returns the demand of a read that starts now, in a session that last wrote at `last_write`.
+    pub(crate) fn replica_demand(
+        &self,
+        epoch: u64,
+        last_write: Option<Instant>,
+        includes_primary: bool,
+    ) -> Option<ReplicaDemand> {
+        let since = self.replicas.since.get()?;
+        let lag_bound = Instant::now().checked_sub(self.replica_lag_max());
+        let turn = self.replicas.turn.get();
+        self.replicas.turn.set(turn.wrapping_add(1));
+        Some(ReplicaDemand {
+            after: since.max(lag_bound.max(last_write).unwrap_or(since)),
+            epoch,
+            includes_primary,
+            turn,
+        })
+    }
+
+    /// Returns the replica for a read on a shard, or `None` for the primary.
+    pub(crate) fn replica(&self, shard: ShardId, demand: ReplicaDemand) -> Option<Rc<ReadReplica>> {
+        let candidates = self.candidates(shard);
+        let avoided = self.replicas.avoided_until.borrow();
+        let eligible = candidates.replicas.iter().filter(|r| {
+            let (login, SyncPoint { at, epoch }) = (&r.pool.login, r.applied);
+            at > demand.after
+                && epoch >= demand.epoch
+                && login.accounts.as_ref().is_none_or(|a| at > a.last_added())
+                && !(login.term.has_ended() || login.term.is_in_doubt() || r.pool.health.is_down())
+                && avoided.get(&r.id).is_none_or(|t| *t < Instant::now())
+        });
+        let primary = candidates.is_primary_local;
+        let primary = primary.filter(|_| demand.includes_primary);
+        let has_local = primary == Some(true) || eligible.clone().any(|r| r.is_local);
+        let mut nearest = eligible.filter(|r| r.is_local == has_local);
+        let count = nearest.clone().count() + usize::from(primary == Some(has_local));
+        // Scramble the turn, or a client that cycles over the shards would always get the same instances.
+        let turn = (demand.turn as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        nearest.nth((turn as usize).checked_rem(count)?).cloned()
+    }
+
+    /// Returns true if the replica of `pool` has applied every change that preceded catalog `epoch`.
+    pub(crate) fn has_applied(&self, shard: ShardId, pool: &ShardPool, epoch: u64) -> bool {
+        let (catalog, report) = (self.catalog(), self.shared.topology.report(shard));
+        let replicas = catalog.shards.get(&shard).map(|s| s.replicas());
+        let mut replicas = replicas.unwrap_or_default().iter();
+        let replica = replicas.find(|r| *r.name == *pool.login.shard);
+        let applied = || report.as_ref()?.instances.get(&replica?.id)?.applied;
+        applied().is_some_and(|point| point.epoch >= epoch)
+    }
+
+    /// Keeps reads away from a replica for a moment.
+    pub(crate) fn avoid_replica(&self, replica: InstanceId) {
+        let (mut avoided, now) = (self.replicas.avoided_until.borrow_mut(), Instant::now());
+        avoided.retain(|_, until| *until > now);
+        avoided.insert(replica, now + AVOID_FOR);
+    }
+
+    fn candidates(&self, shard: ShardId) -> Rc<Candidates> {
+        let (shared, cache) = (&self.shared, &self.replicas.candidates);
+        let versions = (shared.topology.version(), shared.directory.version());
+        if self.replicas.versions.replace(versions) != versions {
+            cache.take();
+        }
+        if let Some(known) = cache.borrow().get(&shard) {
+            return known.clone();
+        }
+        let found = Rc::new(self.find_candidates(shard).unwrap_or_default());
+        cache.borrow_mut().insert(shard, found.clone());
+        found
+    }
+
+    fn find_candidates(&self, id: ShardId) -> Option<Candidates> {
+        let (catalog, report) = (self.catalog(), self.shared.topology.report(id)?);
+        let shard = catalog.shards.get(&id).filter(|s| s.term == report.term)?;
+        let is_primary_up = self.pool(id).ok()?.is_up() && shard.replication.change.is_none();
+        let zone = &self.shared.config.zone;
+        let is_local = |i: &Instance| !zone.is_empty() && i.zone == *zone;
+        let may_serve = |i: &&Instance| i.is_active() && !catalog.evacuated_zones.contains(&i.zone);
+        let replicas = shard.replicas().iter().filter(may_serve).filter_map(|r| {
+            let applied = report.instances.get(&r.id)?.applied?;
+            let pool = self.replica_pool(shard, r)?;
+            // Only a health check shows that the replica's settings give the primary's results.
+            (pool.is_up() && pool.health.known().is_some()).then(|| {
+                Rc::new(ReadReplica {
+                    id: r.id,
+                    pool,
+                    applied,
+                    is_local: is_local(r),
+                })
+            })
+        });
+        let primary = Some(shard.primary()).filter(|p| is_primary_up && may_serve(p));
+        Some(Candidates {
+            replicas: replicas.collect(),
+            is_primary_local: primary.map(is_local),
+        })
+    }
+}

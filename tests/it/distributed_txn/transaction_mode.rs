@@ -1,0 +1,134 @@
+//! The cluster's transaction mode: what selects it, and how clients fare when it is `compensating`.
+
+use crate::client_protocol::malformed_packets::Raw;
+use crate::harness::cluster::{Cluster, connect, error_of, plain};
+use crate::harness::wait::eventually;
+use crate::operation::shardctl::json;
+use crate::query::compare::{Pair, WRITES};
+use crate::query::random;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+async fn effective_mode(c: &mut Conn) -> String {
+    let rows: Vec<(String, String, String)> = c.query("SHOW PROXY STATUS").await.unwrap();
+    let row = rows.into_iter().find(|row| row.0 == "transaction_mode");
+    row.unwrap().1
+}
+
+async fn select_mode(cluster: &Cluster, mode: &str) {
+    cluster.set("transaction_mode", mode);
+    let mut c = connect(cluster.port).await;
+    eventually("the mode is in effect", async || {
+        effective_mode(&mut c).await == mode
+    })
+    .await;
+}
+
+/// After COM_REGISTER_SLAVE the server counts the connection as a replica for as long as it stays open.
+fn register_as_replica(port: u16) -> Raw {
+    let mut replica = Raw::log_in_at(port);
+    let mut request = vec![0x15];
+    request.extend(u32::from(port).to_le_bytes());
+    // Empty host, user and password; then the port, the rank and the primary's server id.
+    request.extend([0; 3 + 2 + 4 + 4]);
+    replica.send(0, &request);
+    assert_eq!(replica.read().unwrap()[0], 0);
+    replica
+}
+
+async fn create_accounts(c: &mut Conn, name: &str) {
+    let create = format!(
+        "CREATE TABLE {name} (id INT PRIMARY KEY, v INT) SHARD BY RANGE (id) \
+         (PARTITION low VALUES LESS THAN (100) ON s1, PARTITION high VALUES LESS THAN (MAXVALUE) ON s2)"
+    );
+    run(c, &[&create]).await;
+}
+
+/// Runs concurrent transactions that read a table on both shards before any of them writes to it.
+async fn first_transactions(cluster: &Cluster, table: &str, first_id: u32) {
+    let mut sessions = Vec::new();
+    for _ in 0..6 {
+        let mut c = connect(cluster.port).await;
+        run(&mut c, &["BEGIN", &format!("SELECT * FROM {table}")]).await;
+        sessions.push(c);
+    }
+    let mut running = tokio::task::JoinSet::new();
+    for (id, mut c) in (first_id..).zip(sessions) {
+        let insert = format!("INSERT INTO {table} VALUES ({id}, 1), ({id} + 100, -1)");
+        running.spawn(async move { run(&mut c, &[&insert, "COMMIT"]).await });
+    }
+    running.join_all().await;
+}
+
+#[tokio::test]
+async fn replica_in_the_catalog_selects_compensation_and_refuses_xa() {
+    let cluster = Cluster::start("mode-replicas", 2, &["--replicas", "1"]);
+    let mut c = connect(cluster.port).await;
+    assert_eq!(effective_mode(&mut c).await, "compensating");
+    run(&mut c, &["CREATE DATABASE d"]).await;
+    create_accounts(&mut c, "d.t").await;
+    first_transactions(&cluster, "d.t", 1).await;
+
+    let (code, text) = error_of(&mut c, "SET shardwright_transaction_mode = xa").await;
+    assert!(code == 1235 && text.contains("xa_with_replicas"), "{text}");
+    select_mode(&cluster, "xa").await;
+    let (code, text) = error_of(&mut c, "UPDATE d.t SET v = 0 WHERE v <> 0").await;
+    assert!(code == 1235 && text.contains("xa_with_replicas"), "{text}");
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn only_the_setting_changes_the_mode_and_first_transactions_succeed() {
+    let cluster = Cluster::start("mode-setting", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE d"]).await;
+    create_accounts(&mut c, "d.old").await;
+    let replica = register_as_replica(cluster.shard_port);
+    let report = json(&cluster, &["inspect"]).to_string();
+    assert!(report.contains("XA can stop it"), "{report}");
+    assert_eq!(effective_mode(&mut c).await, "xa");
+    drop(replica);
+
+    select_mode(&cluster, "compensating").await;
+    let report = json(&cluster, &["inspect"]).to_string();
+    assert!(report.contains("mode is compensating"), "{report}");
+    for server in crate::harness::configured::servers_of(&cluster, 2) {
+        let mut shard = connect(server.port).await;
+        let logs = "SELECT COUNT(*) FROM shardwright_sys.imaged";
+        let is_set_up = async || shard.query_first(logs).await.unwrap() == Some(1);
+        eventually("the existing table has an undo log", is_set_up).await;
+    }
+    first_transactions(&cluster, "d.old", 1).await;
+    create_accounts(&mut c, "d.new").await;
+    first_transactions(&cluster, "d.new", 1).await;
+    run(&mut c, &["ALTER TABLE d.new MODIFY v BIGINT"]).await;
+    first_transactions(&cluster, "d.new", 11).await;
+    drop(c);
+    let cluster = cluster.restart(2, &[]);
+    first_transactions(&cluster, "d.new", 21).await;
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn statements_agree_with_a_single_server_in_mode_compensating() {
+    let cluster = Cluster::start("mode-compare", 2, &[]);
+    select_mode(&cluster, "compensating").await;
+    let both = async || {
+        (
+            connect(cluster.port).await,
+            connect(plain().shard_port).await,
+        )
+    };
+    let (ours, theirs) = both().await;
+    // Other tests create the databases of low seeds on the plain server.
+    let (compared, refused) = random::compare(900_000, ours, theirs).await;
+    assert!(compared > refused, "{compared} compared, {refused} refused");
+    let (ours, theirs) = both().await;
+    let mut pair = Pair::between(ours, theirs, "compensated")
+        .await
+        .compensating();
+    pair.corpus(WRITES).await;
+    pair.check(150);
+    cluster.stop();
+}

@@ -1,0 +1,13 @@
+//! High availability: replicas, failover, switchover and self-healing, on real servers.
+
+pub mod deployment;
+pub mod failover;
+mod healing;
+mod hosts;
+mod instances;
+mod provisioning;
+mod replica_reads;
+mod resharding;
+mod switchover;
+mod transfers;
+mod zones;

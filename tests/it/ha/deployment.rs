@@ -1,0 +1,278 @@
+//! A cluster in the shape of production: two shards with replicas, two proxies and three metadata nodes,
+//! each on a host of its own, set up with `shardctl` as the manual describes.
+
+use super::hosts::{Host, MANAGER, network};
+use crate::distributed_txn::atomic::ledger::Ledger;
+use crate::distributed_txn::atomic::testbed::keys_of;
+use crate::harness::binaries::{SHARDWRIGHT, shardctl};
+use crate::harness::configured::verifiers;
+use crate::harness::temp_dir::{TestDir, secret_file};
+use crate::harness::wait::{DEADLINE, eventually};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use serde_json::Value;
+use std::fmt::Write;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The shards' names.
+pub const SHARDS: [&str; 2] = ["s1", "s2"];
+
+/// A running cluster. Requires a network namespace of its own (`enter_namespace`).
+pub struct Deployment {
+    /// The proxies come first, so that they are killed first.
+    pub proxies: Vec<Host>,
+    pub servers: Vec<Host>,
+    pub meta: Vec<Host>,
+    /// The proxy that receives admin commands.
+    pub admin: usize,
+    pub ledger: Ledger,
+    token: String,
+    _dir: TestDir,
+}
+
+impl Deployment {
+    /// Starts a cluster whose shards have one instance for each of their `zones`, the primary's first.
+    pub async fn start(name: &str, zones: [&[&str]; 2], mysql: Option<&Path>) -> Deployment {
+        network(&["router"]);
+        let dir = TestDir::new(name);
+        let token = secret_file(&dir, "token", &"0123456789abcdef".repeat(4));
+        let count = zones.iter().map(|z| z.len()).sum();
+        let servers = Vec::from_iter((0..count).map(|n| Host::with_server(&dir, 10 + n, mysql)));
+        let mut meta = Vec::from_iter((1..=3).map(|n| Host::new(&dir, n)));
+        for (node, id) in meta.iter_mut().zip(1..) {
+            let role = if id == 1 {
+                "--init"
+            } else {
+                "--join 127.1.0.1:7000"
+            };
+            let (at, address) = (node.dir.display().to_string(), node.address.clone());
+            node.run(&format!(
+                "{SHARDWRIGHT} meta --id {id} --dir {at} --listen {address}:7000 --token-file {token} {role}"
+            ));
+        }
+        for server in &servers {
+            server.connect().await;
+        }
+        let mut proxies = Vec::new();
+        for n in [4, 5] {
+            let mut proxy = Host::new(&dir, n);
+            let file = proxy.dir.join("shardwright.toml");
+            let primaries = [&servers[0], &servers[zones[0].len()]];
+            std::fs::write(&file, proxy_config(&proxy, primaries, &token)).unwrap();
+            proxy.run(&format!("{SHARDWRIGHT} proxy --config {}", file.display()));
+            proxy.connect().await;
+            proxies.push(proxy);
+        }
+        let ledger = create_bank(&mut proxies[0].connect().await).await;
+        let mut cluster = Deployment {
+            proxies,
+            servers,
+            meta,
+            admin: 0,
+            ledger,
+            token,
+            _dir: dir,
+        };
+        cluster.add_replicas(zones).await;
+        cluster
+    }
+
+    async fn add_replicas(&mut self, zones: [&[&str]; 2]) {
+        let has_voters = async || {
+            let status = self
+                .try_json(&["cluster", "status"])
+                .await
+                .unwrap_or_default();
+            let members = status["members"].as_array().into_iter().flatten();
+            members.filter(|m| m["role"] != "learner").count() == 3
+        };
+        eventually("three metadata nodes vote", has_voters).await;
+        self.ctl(&["settings", "set", "failover_interval_s", "0"])
+            .await;
+        let mut servers = self.servers.iter();
+        for (shard, zones) in SHARDS.into_iter().zip(zones) {
+            for (n, (zone, server)) in zones.iter().zip(&mut servers).enumerate() {
+                let first = format!("{shard}-1");
+                let command = match n {
+                    0 => vec!["instance", "set", &first],
+                    _ => vec!["instance", "add", shard, &server.address, "--no-wait"],
+                };
+                self.ctl(&[&command[..], &["--zone", zone]].concat()).await;
+            }
+        }
+        self.repair().await;
+    }
+
+    /// Runs shardctl, confirming any change. Returns its output, as an error if it fails.
+    pub async fn try_ctl(&self, args: &[&str]) -> Result<String, String> {
+        let endpoint = format!("{}:8080", self.proxies[self.admin].address);
+        let mut command = tokio::process::Command::new(shardctl());
+        command.args(["--endpoint", &endpoint, "--token-file", &self.token]);
+        let is_change = args
+            .get(1)
+            .is_some_and(|verb| !["list", "status", "--limit"].contains(verb));
+        let out = command
+            .args(args)
+            .args(is_change.then_some("--yes"))
+            .output()
+            .await
+            .unwrap();
+        let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+        if out.status.success() {
+            Ok(text(out.stdout))
+        } else {
+            Err(text([out.stdout, out.stderr].concat()))
+        }
+    }
+
+    /// Runs shardctl, which must succeed.
+    pub async fn ctl(&self, args: &[&str]) -> String {
+        self.try_ctl(args)
+            .await
+            .unwrap_or_else(|why| panic!("{args:?}: {why}"))
+    }
+
+    async fn try_json(&self, args: &[&str]) -> Option<Value> {
+        let text = self.try_ctl(&[args, &["--output", "json"]].concat()).await;
+        serde_json::from_str(&text.ok()?).ok()
+    }
+
+    /// Returns `shardctl instance list`; empty while the proxy is starting.
+    pub async fn instances(&self) -> Vec<Value> {
+        let list = self
+            .try_json(&["instance", "list"])
+            .await
+            .unwrap_or_default();
+        list.as_array().cloned().unwrap_or_default()
+    }
+
+    /// Waits until a shard's instances, the primary first, meet a condition.
+    pub async fn until(
+        &self,
+        shard: &str,
+        what: &str,
+        holds: impl Fn(&[Value]) -> bool,
+    ) -> Vec<Value> {
+        let mut instances = Vec::new();
+        let check = async || {
+            instances = self.instances().await;
+            instances.retain(|i| i["shard"] == shard);
+            instances.sort_by_key(|i| i["role"] != "primary");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            !instances.is_empty() && holds(&instances)
+        };
+        eventually(what, check).await;
+        instances
+    }
+
+    /// Returns the indexes in `servers` of a shard's instances, the primary first.
+    pub async fn members(&self, shard: &str) -> Vec<usize> {
+        let index = |i: &Value| {
+            self.servers
+                .iter()
+                .position(|s| i["address"] == format!("{}:3306", s.address))
+        };
+        let instances = self.until(shard, "the proxy responds", |_| true).await;
+        instances.iter().map(|i| index(i).unwrap()).collect()
+    }
+
+    /// Ends all faults, rebuilds quarantined instances, and waits until every shard is fully protected.
+    /// Returns the number of rebuilds.
+    pub async fn repair(&mut self) -> usize {
+        network(&["heal"]);
+        self.servers
+            .iter()
+            .for_each(|server| server.signal("-CONT"));
+        let (until, mut rebuilt, mut healthy_polls) = (Instant::now() + DEADLINE * 2, 0, 0);
+        // The first reports may be from before the repair.
+        while healthy_polls < 3 {
+            let hosts = [&mut self.meta, &mut self.servers, &mut self.proxies];
+            hosts.into_iter().flatten().for_each(Host::revive);
+            let instances = self.instances().await;
+            for quarantined in instances.iter().filter(|i| i["state"] == "quarantined") {
+                let rebuild = [
+                    "instance",
+                    "rebuild",
+                    quarantined["name"].as_str().unwrap(),
+                    "--no-wait",
+                ];
+                rebuilt += usize::from(self.try_ctl(&rebuild).await.is_ok());
+            }
+            let is_healthy =
+                !instances.is_empty() && instances.iter().all(|i| is_healthy(i, &instances));
+            healthy_polls = if is_healthy { healthy_polls + 1 } else { 0 };
+            assert!(
+                Instant::now() < until,
+                "the cluster does not recover: {instances:#?}"
+            );
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        rebuilt
+    }
+
+    /// Asserts that the primaries have every acknowledged transfer, and none in part.
+    pub async fn audit(&self, what: &str) -> usize {
+        let mut primaries = Vec::new();
+        for shard in SHARDS {
+            primaries.push(self.servers[self.members(shard).await[0]].connect().await);
+        }
+        self.ledger.audit_servers(&mut primaries, what).await.len()
+    }
+
+    /// Returns the index of the proxy that became the failover leader last.
+    pub fn leader(&self) -> usize {
+        let took_over = |n: &usize| {
+            let log = self.proxies[*n].log();
+            log.lines()
+                .rfind(|line| line.contains("changed the failover leader"))
+                .map(String::from)
+        };
+        (0..self.proxies.len()).max_by_key(took_over).unwrap()
+    }
+}
+
+fn is_healthy(instance: &Value, all: &[Value]) -> bool {
+    if instance["role"] == "primary" {
+        return instance["reachable"] == true;
+    }
+    let is_primary = |i: &&Value| i["shard"] == instance["shard"] && i["role"] == "primary";
+    let zone = &all.iter().find(is_primary).unwrap()["zone"];
+    let has_zones = all.iter().any(|i| i["zone"] != *zone);
+    let acknowledges = !has_zones || instance["zone"] != *zone;
+    instance["state"] == "active"
+        && instance["replicating"] == true
+        && instance["acknowledges"] == acknowledges
+        && instance["confirmed"] == acknowledges
+}
+
+fn proxy_config(proxy: &Host, primaries: [&Host; 2], token: &str) -> String {
+    let ((user, password), at, address) = (MANAGER, proxy.dir.display(), &proxy.address);
+    let mut text = format!(
+        "[proxy]\nlisten = '{address}:3306'\n[admin]\nlisten = '{address}:8080'\ntoken_file = '{token}'\n\
+         [meta]\nendpoints = ['127.1.0.1:7000', '127.1.0.2:7000', '127.1.0.3:7000']\n\
+         token_file = '{token}'\ndir = '{at}'\n[[users]]\nname = '{user}'\npassword = {:?}\n",
+        verifiers(password)
+    );
+    for (name, Host { address, .. }) in SHARDS.into_iter().zip(primaries) {
+        let account = format!("manager_user = '{user}'\nmanager_password = '{password}'");
+        writeln!(
+            text,
+            "[[shards]]\nname = '{name}'\nhost = '{address}'\n{account}"
+        )
+        .unwrap();
+    }
+    text
+}
+
+async fn create_bank(c: &mut Conn) -> Ledger {
+    let moves = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
+    c.query_drop(format!("CREATE DATABASE bank; USE bank; {moves}"))
+        .await
+        .unwrap();
+    let (ledger, statements) = Ledger::on_keys(&keys_of(c, 2).await, "auto");
+    for sql in statements {
+        c.query_drop(sql).await.unwrap();
+    }
+    ledger
+}

@@ -1,0 +1,123 @@
+//! Adding, listing and removing replicas, and the quickstart with replicas.
+
+use crate::harness::bare_server::BareServer;
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::replica::Replica;
+use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
+
+/// Returns one field of each instance of s1.
+fn listed(cluster: &Cluster, field: &str) -> Vec<String> {
+    let list = json(cluster, &["instance", "list", "s1"]);
+    let text = |i: &serde_json::Value| i[field].to_string().replace('"', "");
+    list.as_array().unwrap().iter().map(text).collect()
+}
+
+#[tokio::test]
+async fn unsuitable_servers_are_refused_with_all_reasons() {
+    let cluster = Cluster::start("instance-checks", 2, &[]);
+    let server = BareServer::start("misconfigured");
+    let wrong = "SET GLOBAL server_id = 1, GLOBAL binlog_format = MIXED, GLOBAL replicate_do_db = 'a', \
+        GLOBAL div_precision_increment = 7";
+    connect(server.port).await.query_drop(wrong).await.unwrap();
+    let port = server.port.to_string();
+    let (code, text) = ctl_at(
+        cluster.admin,
+        &["instance", "add", "s1", "127.0.0.1", "--port", &port],
+    );
+    assert_eq!(code, 1, "{text}");
+    for reason in [
+        "server_id 1 is also that of s1-1",
+        "binlog_format is MIXED",
+        "log_slave_updates is OFF",
+        "replicate_do_db",
+        "div_precision_increment",
+    ] {
+        assert!(text.contains(reason), "{reason}: {text}");
+    }
+
+    let mut replica = Replica::of(cluster.shard_port).await;
+    replica
+        .catch_up(&mut connect(cluster.shard_port).await)
+        .await;
+    let port = replica.port.to_string();
+    let add = ["instance", "add", "s2", "127.0.0.1", "--port", &port];
+    refused(&cluster, &add, "holds the data of shard s1");
+    let (_, report) = ctl_at(cluster.admin, &["inspect"]);
+    assert!(report.contains("is not an instance"), "{report}");
+    assert_eq!(
+        json(&cluster, &["instance", "list"])
+            .as_array()
+            .unwrap()
+            .len(),
+        2
+    );
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn a_replica_is_listed_removed_and_adopted_again() {
+    let cluster = Cluster::start("instance-members", 1, &["--replicas", "1"]);
+    assert_eq!(listed(&cluster, "name"), ["s1-1", "s1-2"]);
+    assert_eq!(listed(&cluster, "confirmed"), ["false", "true"]);
+    let mut c = connect(cluster.port).await;
+    let rows: Vec<Row> = c.query("SHOW INSTANCES").await.unwrap();
+    let roles = Vec::from_iter(rows.iter().map(|r| r.get::<String, _>("Role").unwrap()));
+    assert_eq!(roles, ["primary", "replica"]);
+    assert_eq!(c.query::<Row, _>("SHOW SHARDS").await.unwrap().len(), 1);
+
+    refused(&cluster, &["instance", "remove", "s1-1"], "is the primary");
+    refused(&cluster, &["instance", "remove", "s1-2"], "last replica");
+    refused(
+        &cluster,
+        &["instance", "rebuild", "s1-2"],
+        "deletes all data",
+    );
+    ctl_ok(&cluster, &["instance", "remove", "s1-2", "--force"]);
+    assert_eq!(listed(&cluster, "name"), ["s1-1"]);
+    c.query_drop("CREATE DATABASE d").await.unwrap();
+
+    let port = std::fs::read_to_string(cluster.dir.join("replicas/s1-2/port")).unwrap();
+    let add = [
+        "instance",
+        "add",
+        "s1",
+        "127.0.0.1",
+        "--port",
+        &port,
+        "--zone",
+        "east",
+    ];
+    let planned = ctl_ok(&cluster, &[&add[..], &["--dry-run"]].concat());
+    assert!(planned.contains("keeps its data"), "{planned}");
+    assert_eq!(listed(&cluster, "name"), ["s1-1"]);
+    ctl_ok(&cluster, &add);
+    assert_eq!(listed(&cluster, "zone"), ["", "east"]);
+    assert_eq!(listed(&cluster, "confirmed"), ["false", "true"]);
+    refused(&cluster, &add, "is already instance s1-2");
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn the_quickstart_restarts_after_a_switchover() {
+    let cluster = Cluster::start("instance-restart", 1, &["--replicas", "1"]);
+    let text = ctl_ok(&cluster, &["shard", "switchover", "s1"]);
+    assert!(text.contains("The primary of shard s1 is s1-2"), "{text}");
+    let create =
+        "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1)";
+    connect(cluster.port)
+        .await
+        .query_drop(create)
+        .await
+        .unwrap();
+
+    let cluster = cluster.restart(1, &[]);
+    assert_eq!(listed(&cluster, "name"), ["s1-2", "s1-1"]);
+    assert_eq!(listed(&cluster, "confirmed"), ["false", "true"]);
+    let mut c = connect(cluster.port).await;
+    c.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
+    let ids: Vec<u32> = c.query("SELECT id FROM d.t ORDER BY id").await.unwrap();
+    assert_eq!(ids, [1, 2]);
+    cluster.stop();
+}

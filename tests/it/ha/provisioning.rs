@@ -1,0 +1,168 @@
+//! Provisioning: a rebuilt MariaDB replica is an exact copy of its primary, and replicates from it.
+
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_ok, json, refused};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row, Value};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Created directly on the primary, so that the test does not depend on what the proxy supports.
+const OBJECTS: &[&str] = &[
+    "SET NAMES utf8mb4, sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+05:00'",
+    "CREATE DATABASE p COLLATE utf8mb4_bin",
+    "USE p",
+    "CREATE SEQUENCE numbers",
+    "CREATE TABLE kinds (id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT, d DOUBLE, n DECIMAL(30, 9), b BIT(64), \
+     e ENUM('1', '0', '😀') DEFAULT '😀', s SET('a', 'b'), y YEAR, day DATE, at TIMESTAMP(6) NULL, u UUID, \
+     g POINT, l VARCHAR(9) CHARSET latin1, w VARCHAR(9) CHARSET utf16, raw BINARY(3) DEFAULT x'ff00fe', \
+     hidden INT INVISIBLE, twice INT AS (hidden * 2) STORED, q BIGINT DEFAULT NEXTVAL(numbers))",
+    "INSERT INTO kinds (id, f, d, n, b, e, s, y, day, at, u, g, l, w, raw, hidden) VALUES \
+     (0, 1.2345678, 0.1e0 + 0.2e0, -1.000000001, ~0, '0', 'a,b', 0, '0000-00-00', '2020-01-01 01:02:03.4', \
+     UUID(), POINT(1.5, 2), 'é''\\\\', '😀', x'00275c', 7)",
+    "INSERT INTO kinds (e, day) VALUES ('invalid', '2021-02-31'), (DEFAULT, NULL)",
+    "CREATE TABLE blobs (id INT PRIMARY KEY, b LONGBLOB)",
+    "INSERT INTO blobs VALUES (1, ''), (2, REPEAT(x'27ff00', 1500000)), (3, 'x')",
+    "CREATE FUNCTION one() RETURNS INT DETERMINISTIC RETURN 1",
+    "CREATE VIEW z AS SELECT id, one() AS n, '😀' AS face FROM kinds",
+    "CREATE VIEW a AS SELECT * FROM z",
+    "CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY DO SELECT 1",
+    "CREATE ROLE reader",
+    "GRANT SELECT (id) ON p.kinds TO reader",
+    "CREATE USER visitor IDENTIFIED BY 'secret'",
+    "GRANT reader TO visitor",
+    "SET sql_mode = 'ANSI_QUOTES'",
+    "CREATE TRIGGER t1 BEFORE INSERT ON \"kinds\" FOR EACH ROW SET NEW.hidden = 1",
+    "CREATE TRIGGER t2 BEFORE INSERT ON kinds FOR EACH ROW PRECEDES t1 SET NEW.w = '😁'",
+];
+
+const COMPARED: &[&str] = &[
+    "CHECKSUM TABLE bank.accounts, p.blobs, p.kinds, mysql.columns_priv, mysql.roles_mapping",
+    "SELECT *, CAST(f AS DOUBLE), hidden FROM p.kinds ORDER BY id",
+    "SELECT * FROM p.numbers",
+    "SELECT * FROM p.a ORDER BY id",
+    "SHOW CREATE TABLE p.kinds",
+    "SHOW CREATE FUNCTION p.one",
+    "SHOW GRANTS FOR visitor",
+    "SELECT TRIGGER_NAME, ACTION_ORDER, SQL_MODE, DEFINER, ACTION_STATEMENT \
+     FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'p' ORDER BY 1",
+    "SELECT name, body FROM mysql.event",
+    "SHOW DATABASES",
+];
+
+async fn run(c: &mut Conn, statements: &[&str]) {
+    for sql in statements {
+        c.query_drop(*sql)
+            .await
+            .unwrap_or_else(|e| panic!("{sql}: {e}"));
+    }
+}
+
+async fn rows(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
+    c.query_map(sql, |row: Row| row.unwrap())
+        .await
+        .unwrap_or_else(|e| panic!("{sql}: {e}"))
+}
+
+fn instance(cluster: &Cluster, name: &str) -> serde_json::Value {
+    let all = json(cluster, &["instance", "list"]);
+    all.as_array()
+        .unwrap()
+        .iter()
+        .find(|i| i["name"] == name)
+        .unwrap()
+        .clone()
+}
+
+async fn connect_to(cluster: &Cluster, name: &str) -> Conn {
+    let instance = instance(cluster, name);
+    let (_, port) = instance["address"]
+        .as_str()
+        .unwrap()
+        .rsplit_once(':')
+        .unwrap();
+    connect(port.parse().unwrap()).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
+    let cluster = Cluster::start("provisioning", 2, &["--replicas", "1"]);
+    let mut client = connect(cluster.port).await;
+    let bank = [
+        "CREATE DATABASE bank",
+        "CREATE TABLE bank.accounts (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)",
+        "INSERT INTO bank.accounts VALUES (1, 0), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0), (7, 0), (8, 0)",
+    ];
+    run(&mut client, &bank).await;
+    run(&mut connect_to(&cluster, "s1-1").await, OBJECTS).await;
+    let mut replica = connect_to(&cluster, "s1-2").await;
+    let leftovers = [
+        "SET sql_log_bin = 0",
+        "CREATE DATABASE stale",
+        "CREATE TABLE stale.t (id INT PRIMARY KEY)",
+        "XA START 'stale'",
+        "INSERT INTO stale.t VALUES (1)",
+        "XA END 'stale'",
+        "XA PREPARE 'stale'",
+    ];
+    run(&mut replica, &leftovers).await;
+
+    let is_done = Arc::new(AtomicBool::new(false));
+    let stop = is_done.clone();
+    let writer = tokio::spawn(async move {
+        while !stop.load(Ordering::Relaxed) {
+            run(&mut client, &["UPDATE bank.accounts SET n = n + 1"]).await;
+        }
+    });
+    ctl_ok(
+        &cluster,
+        &["instance", "rebuild", "s1-2", "--force", "--yes"],
+    );
+    is_done.store(true, Ordering::Relaxed);
+    writer.await.unwrap();
+
+    let mut primary = connect_to(&cluster, "s1-1").await;
+    let mut replica = connect_to(&cluster, "s1-2").await;
+    run(&mut primary, &["INSERT INTO p.kinds (f) VALUES (1)"]).await;
+    eventually("the replica has caught up", async || {
+        let sql = "SELECT @@gtid_binlog_pos";
+        rows(&mut primary, sql).await == rows(&mut replica, sql).await
+    })
+    .await;
+    for sql in COMPARED {
+        assert_eq!(
+            rows(&mut replica, sql).await,
+            rows(&mut primary, sql).await,
+            "{sql}"
+        );
+    }
+    eventually("the replica is in service", async || {
+        let replica = instance(&cluster, "s1-2");
+        replica["state"] == "active" && replica["replicating"] == true
+    })
+    .await;
+    let jobs = json(&cluster, &["job", "list"]);
+    assert!(
+        jobs[0]["job_type"] == "provision" && jobs[0]["state"] == "completed",
+        "{jobs}"
+    );
+
+    // A refused copy pauses its job, and a cancelled one never becomes a replica.
+    run(
+        &mut primary,
+        &["CREATE TABLE p.heap (id INT) ENGINE = MyISAM"],
+    )
+    .await;
+    let rebuild = ["instance", "rebuild", "s1-2", "--force", "--yes"];
+    refused(&cluster, &rebuild, "p.heap cannot be copied");
+    let job = json(&cluster, &["job", "list"])[0].clone();
+    assert_eq!(job["state"], "paused");
+    ctl_ok(&cluster, &["job", "cancel", &job["job"].to_string()]);
+    eventually("the instance is removed", async || {
+        let all = json(&cluster, &["instance", "list"]);
+        all.as_array().unwrap().iter().all(|i| i["name"] != "s1-2")
+    })
+    .await;
+    cluster.stop();
+}

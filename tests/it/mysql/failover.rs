@@ -1,0 +1,14 @@
+//! Automatic failover of MySQL shards, whose replicas are provisioned with CLONE.
+
+use crate::distributed_txn::atomic::network::namespace::enter_namespace;
+use crate::ha::failover::fail_over_repeatedly;
+use crate::harness::tier::count;
+use std::path::PathBuf;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_resume_after_each_fault() {
+    if enter_namespace(module_path!(), "writes_resume_after_each_fault") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        fail_over_repeatedly(count("SHARDWRIGHT_FAILOVERS", 1, 4), Some(&root)).await;
+    }
+}
