@@ -249,13 +249,21 @@ fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
     } else if shard.acknowledgers().next().is_none() {
         (
             ProblemKind::ShardUnprotected,
-            "no replica acknowledges commits, so there can be no automatic failover; restore or add a replica",
+            "no replica acknowledges commits, so there is no automatic failover; restore or add a replica",
+        )
+    } else if set
+        .reachable_replicas()
+        .any(|(r, _)| r.acknowledges && !set.is_confirmed(r))
+    {
+        (
+            ProblemKind::ShardUnprotected,
+            "semi-sync is not in effect yet, so there is no automatic failover; if this lasts, see the logs",
         )
     } else if shard.acknowledgers().all(is_local) && shard.replicas().iter().any(is_remote) {
         (
             ProblemKind::ZoneDegraded,
-            "only the primary's zone acknowledges commits, so losing it could lose them; restore the replicas \
-             in the other zone",
+            "only the primary's zone acknowledges commits, so losing it could lose them; restore the other \
+             zone's replicas",
         )
     } else {
         return None;

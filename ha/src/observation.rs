@@ -35,9 +35,10 @@ impl FailoverPolicy {
         }
     }
 
-    /// Seconds of silence after which a replica reports that it has lost its primary.
+    /// Seconds of silence after which a replica reports that it has lost its primary. It is below
+    /// `failed_after`, because a receiver that is reconnecting takes this long to stop.
     pub fn net_timeout_s(&self) -> u64 {
-        self.failed_after.as_secs().max(2)
+        (self.failed_after.as_secs() * 2 / 3).max(2)
     }
 }
 

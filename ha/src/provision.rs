@@ -10,7 +10,7 @@ mod logical_copy;
 
 use crate::server::LoginSource;
 use attempt::{Attempt, ProgressCell};
-use catalog::{Catalog, Change, Command, JobLease};
+use catalog::{Catalog, Change, Command, JobLease, JobState};
 use futures_util::future::LocalBoxFuture;
 use jobs::{JobError, JobHandler};
 use meta_client::MetaService;
@@ -41,7 +41,7 @@ impl JobHandler for ProvisionHandler {
         Box::pin(async move {
             let last_clone = clone::LastClone::default();
             let attempt = async || {
-                let progress = ProgressCell::new("waiting until no commit depends on the instance");
+                let progress = ProgressCell::new("waiting for failovers and earlier copies to end");
                 tokio::select! {
                     result = self.provision(lease, &progress, &last_clone) => result,
                     stalled = self.report(lease, &progress) => Err(stalled),
@@ -63,7 +63,13 @@ impl ProvisionHandler {
         let is_ready = |catalog: &Arc<Catalog>| {
             let job = catalog.provisioning_job(lease.id);
             job.is_none_or(|(_, shard, target)| {
-                !target.acknowledges && shard.replication.change.is_none()
+                // A MySQL server is the donor of one clone at a time.
+                let mut others = catalog
+                    .provisioning_jobs()
+                    .filter(|(_, s, _)| s.id == shard.id);
+                let is_next = others
+                    .all(|(other, ..)| other.id >= lease.id || other.state == JobState::Paused);
+                is_next && !target.acknowledges && shard.replication.change.is_none()
             })
         };
         let catalog = updates

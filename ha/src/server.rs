@@ -206,7 +206,7 @@ impl InstanceConn {
                 format!(
                     "GLOBAL {}",
                     text.replace("source_", "master_")
-                        .replace("replica_", "slave_")
+                        .replace("replica", "slave")
                 )
             } else {
                 format!("GLOBAL {text}")

@@ -11,9 +11,9 @@ pub(crate) const REPLACED: &str = "the shard has a new primary; retry";
 
 /// What a server was last configured to be, and in which term.
 ///
-/// The marker is stored in the low digits of the semi-sync timeout, which must be practically infinite anyway.
-/// A restart resets it, whatever the server's configuration file says, so a server that may have lost or
-/// gained transactions in a crash is never mistaken for a working primary or replica.
+/// The marker is stored in the low digits of the semi-sync timeout, which must be practically infinite
+/// anyway. A restart resets it, whatever the server's configuration file says, so a server that may have lost
+/// or gained transactions in a crash is never mistaken for a working primary or replica.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TermMarker {
     /// The server has restarted, or has no verified role.

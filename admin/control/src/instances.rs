@@ -116,7 +116,7 @@ async fn check_server(
     for (instance, read) in shard
         .instances()
         .iter()
-        .zip(facts::of_shard(&login, shard).await)
+        .zip(facts::of_instances(&login, shard.instances()).await)
     {
         match read {
             Ok(facts) => members.push(facts),

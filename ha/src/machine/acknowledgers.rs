@@ -20,19 +20,22 @@ fn current(set: &ReplicaSet<'_>) -> Members {
 /// Returns the replicas that should acknowledge commits.
 pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
     let (shard, primary) = (set.shard, set.shard.primary());
-    let is_usable = |r: &&Instance| {
+    let can_join = |r: &Instance| {
         let replicates = set.status(r).is_some_and(|s| s.replicates_from(primary));
-        let can_join = replicates && set.is_attached(r) && set.has_caught_up(r);
-        r.is_active()
-            && if r.acknowledges {
-                !set.has_failed(r)
-            } else {
-                can_join
-            }
+        r.is_active() && replicates && set.is_attached(r)
+    };
+    let is_usable = |r: &&Instance| {
+        if r.acknowledges {
+            r.is_active() && !set.has_failed(r)
+        } else {
+            can_join(r) && set.has_caught_up(r)
+        }
     };
     let usable: Vec<_> = shard.replicas().iter().filter(is_usable).collect();
-    // Protection is given up only when commits really stall: this proxy may be the one that is cut off.
-    if usable.is_empty() && (set.policy.waits_for_replica || !set.is_starved()) {
+    // Protection is given up only when commits really stall, since this proxy may be the one that is cut off,
+    // and when no replica is about to catch up.
+    let is_hopeless = set.is_starved() && !shard.replicas().iter().any(can_join);
+    if usable.is_empty() && (set.policy.waits_for_replica || !is_hopeless) {
         let remaining = shard.acknowledgers().filter(|r| r.is_active());
         return remaining.map(|r| r.id).collect();
     }

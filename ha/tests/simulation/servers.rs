@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The failover leader's place in the network. Other proxies reach every server.
 pub(crate) const PROXY: usize = usize::MAX;
 const TICK: Duration = Duration::from_millis(50);
-const NET_TIMEOUT_S: u64 = 3;
+const NET_TIMEOUT_S: u64 = 2;
 
 /// A rule that the servers or their driver deliberately violate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

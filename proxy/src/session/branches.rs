@@ -144,7 +144,8 @@ impl Branches {
         locked.map(|b| b.shard)
     }
 
-    /// Returns true if the session held named locks on a removed shard or a former primary. Others may hold them by now.
+    /// Returns true if the session held named locks on a removed shard or a former primary. Others may hold
+    /// them by now.
     pub(crate) fn has_lost_locks(&self, catalog: &Catalog) -> bool {
         let term = |b: &Branch| b.lease.pool().login.term.number();
         let is_gone = |b: &Branch| {

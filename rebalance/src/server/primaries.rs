@@ -43,7 +43,7 @@ impl Primaries {
         )))
     }
 
-    /// True if `stored`, the text of earlier primaries, is not empty and names no other primary for any shard.
+    /// True if `stored`, the text of earlier primaries, is not empty and agrees on every shard.
     pub(crate) fn agree_with(&self, stored: &str) -> bool {
         stored.split(',').all(|entry| {
             entry.split_once('=').is_some_and(|(shard, primary)| {

@@ -91,7 +91,8 @@ impl Host {
         assert!(install.stdout(Stdio::null()).status().unwrap().success());
         host.run(&format!(
             "{program} --user=root --server-id={n} --bind-address={} --socket=s --skip-name-resolve \
-             --log-bin=binlog --relay-log=relay --binlog-format=ROW --sync-binlog=1 --init-file={at}/init.sql",
+             --log-bin=binlog --relay-log=relay --binlog-format=ROW --sync-binlog=1 \
+             --init-file={at}/init.sql",
             host.address
         ));
         host

@@ -124,7 +124,7 @@ async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
 
     let mut primary = connect_to(&cluster, "s1-1").await;
     let mut replica = connect_to(&cluster, "s1-2").await;
-    run(&mut primary, &["INSERT INTO p.kinds (f) VALUES (1)"]).await;
+    run(&mut primary, &["INSERT INTO p.kinds (f, q) VALUES (1, 0)"]).await;
     eventually("the replica has caught up", async || {
         let sql = "SELECT @@gtid_binlog_pos";
         rows(&mut primary, sql).await == rows(&mut replica, sql).await

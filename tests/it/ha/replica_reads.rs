@@ -49,8 +49,14 @@ async fn mark_replica(cluster: &Cluster, replica: &str, id: u32) {
         count.is_ok_and(|n: Option<u64>| n > Some(0))
     };
     eventually("the replica has the rows", has_rows).await;
-    let insert = format!("SET sql_log_bin = 0; INSERT INTO d.t VALUES ({id}, 100)");
-    direct.query_drop(insert).await.unwrap();
+    // The table's triggers run with their definer's privileges, which `read_only` stops. The failover leader
+    // may restore that setting at any moment.
+    let insert =
+        format!("SET sql_log_bin = 0, GLOBAL read_only = 0; INSERT INTO d.t VALUES ({id}, 100)");
+    eventually("the row is added", async || {
+        direct.query_drop(&insert).await.is_ok()
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Resharding survives a change of primary: the backfill continues, and the rollback window stays open.
 
-use crate::harness::cluster::{Cluster, connect};
+use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::harness::configured::servers_of;
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::{ctl_ok, json};
@@ -37,7 +37,7 @@ async fn write(port: u16, writes: Arc<Writes>) -> Vec<usize> {
         let id = n * 37 % ROWS;
         let sql = format!("UPDATE shop.item SET v = {n} WHERE id = {id}");
         if c.query_drop(sql).await.is_err() {
-            c = connect(port).await;
+            c = try_connect(port, "root", "").await.unwrap_or(c);
             continue;
         }
         (values[id], n) = (n, n + 1);

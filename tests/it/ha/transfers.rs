@@ -61,12 +61,6 @@ impl Transfers {
         }
     }
 
-    /// Returns the duration of the slowest transfer that committed.
-    pub fn slowest(&self) -> Duration {
-        let commits = self.0.commits.lock().unwrap();
-        commits.iter().map(|c| c.2 - c.1).max().unwrap_or_default()
-    }
-
     /// Stops the clients, and returns the errors that they got.
     pub async fn stop(self) -> Vec<String> {
         self.0.is_stopping.store(true, Ordering::Relaxed);

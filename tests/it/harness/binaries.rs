@@ -42,6 +42,8 @@ fn is_fresh(binary: &Path) -> bool {
 fn build(dir: &Path) {
     let mut cargo = Command::new(env!("CARGO"));
     cargo
+        // `tests/run.sh` sets it for the harness; build scripts would see it and rebuild everything.
+        .env_remove("RUSTC_BOOTSTRAP")
         .args(["build", "--quiet", "-p", "shardwright-shardctl"])
         .arg("--target-dir")
         .arg(dir.parent().unwrap());

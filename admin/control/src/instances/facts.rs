@@ -1,7 +1,7 @@
 //! Reads what the checks need to know about a server. Changes nothing on it.
 
 use crate::connection::PROBE_TIMEOUT;
-use catalog::Shard;
+use catalog::Instance;
 use futures_util::future::join_all;
 use ha::InstanceLogin;
 use ha::server::{InstanceConn, InstanceError, NamedValues};
@@ -54,12 +54,12 @@ pub(super) fn value<'v>(values: &'v NamedValues, name: &str) -> &'v str {
 }
 
 /// Reads all instances of a shard in parallel, in the order of [`Shard::instances`].
-pub(super) async fn of_shard(
+pub(super) async fn of_instances(
     login: &InstanceLogin,
-    shard: &Shard,
+    instances: impl IntoIterator<Item = &Instance>,
 ) -> Vec<Result<ServerFacts, String>> {
     let mut reads = Vec::new();
-    for instance in shard.instances() {
+    for instance in instances {
         reads.push(ServerFacts::read(
             login,
             instance.name.clone(),

@@ -3,7 +3,7 @@
 use super::{checks, facts};
 use crate::Cluster;
 use admin_types::report::{Finding, Severity};
-use catalog::Shard;
+use catalog::{Instance, Shard};
 
 /// Reports the problems that the replication monitor sees.
 pub(crate) fn inspect_problems(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
@@ -33,7 +33,20 @@ pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Fin
         return Vec::new();
     };
     // Servers that do not respond have findings of their own.
-    let members = Vec::from_iter(facts::of_shard(&login, shard).await.into_iter().flatten());
+    let report = cluster.topology.report(shard.id).unwrap_or_default();
+    let responds = |i: &&Instance| {
+        report
+            .instances
+            .get(&i.id)
+            .is_none_or(|seen| seen.probe.is_ok())
+    };
+    let reachable = Vec::from_iter(shard.instances().iter().filter(responds));
+    let members = Vec::from_iter(
+        facts::of_instances(&login, reachable)
+            .await
+            .into_iter()
+            .flatten(),
+    );
     let Some(primary) = members.first().filter(|m| m.name == shard.primary().name) else {
         return Vec::new();
     };
