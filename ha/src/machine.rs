@@ -23,7 +23,7 @@ const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
 /// An action on an instance.
-pub type Task = (InstanceId, ServerAction);
+pub type InstanceTask = (InstanceId, ServerAction);
 
 /// What the failover leader remembers about one shard. A new leader starts with the default.
 #[derive(Debug, Default)]
@@ -34,9 +34,9 @@ pub struct FailoverMachine {
     /// The epoch and phase of the change in progress, and when this leader first saw that phase.
     phase: Option<((u64, PrimaryChangePhase), Duration)>,
     /// The actions that have succeeded or failed during that phase.
-    attempts: BTreeMap<Task, bool>,
+    attempts: BTreeMap<InstanceTask, bool>,
     /// For each recent action: when it was last run, and the pause before it runs again.
-    retries: BTreeMap<Task, (Duration, Duration)>,
+    retries: BTreeMap<InstanceTask, (Duration, Duration)>,
 }
 
 impl FailoverMachine {
@@ -67,7 +67,7 @@ impl FailoverMachine {
     }
 
     /// Records that an action was run at time `now`.
-    pub fn record(&mut self, task: Task, succeeded: bool, now: Duration) {
+    pub fn record(&mut self, task: InstanceTask, succeeded: bool, now: Duration) {
         let pause = self.retries.get(&task).map(|(_, pause)| *pause * 2);
         let pause = pause.unwrap_or(RETRY_MIN).min(RETRY_MAX);
         self.retries.insert(task, (now, pause));
@@ -82,12 +82,12 @@ impl FailoverMachine {
     }
 
     /// Returns true if the action has not been run recently, so that it deserves an audit record.
-    pub fn is_first_attempt(&self, task: Task) -> bool {
+    pub fn is_first_attempt(&self, task: InstanceTask) -> bool {
         !self.retries.contains_key(&task)
     }
 
-    fn without_paused(&self, mut tasks: Vec<Task>, now: Duration) -> NextStep {
-        let is_paused = |task: &Task| {
+    fn without_paused(&self, mut tasks: Vec<InstanceTask>, now: Duration) -> NextStep {
+        let is_paused = |task: &InstanceTask| {
             self.retries
                 .get(task)
                 .is_some_and(|(at, pause)| now < *at + *pause)

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The format version. Values with any other version are refused.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 const HEADER_LEN: usize = 12;
 
 /// An error decoding a stored value.

@@ -5,9 +5,11 @@ pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
 pub(crate) mod lock_waits;
+mod managed_shards;
 mod pipeline_selection;
 mod pipelines;
 mod pools;
+pub(crate) mod replica_cache;
 pub(crate) mod replica_selection;
 mod request_handler;
 mod scheduling;
@@ -62,8 +64,8 @@ pub(crate) struct Worker {
     /// The version of the shard directory (accounts and addresses) that the pools were created for.
     pools_version: Cell<u64>,
     pipelines: Pipelines,
-    failover: failover_buffer::FailoverBuffer,
-    replicas: replica_selection::ReplicaSelection,
+    failover: managed_shards::ManagedShards,
+    replicas: replica_cache::ReplicaCache,
     pub readers: ReadersByDatabase,
     pub user_shares: user_quotas::UserShares,
     /// Controls the thread's scheduling policy.

@@ -471,7 +471,7 @@ impl Controller {
                 table,
                 next,
             } => self.raise_sequence(&database, &table, next)?,
-            AdminCommand::Set { name, value } => Change::Set { name, value },
+            AdminCommand::Set { name, value } => Change::Catalog(Command::Set { name, value }),
             AdminCommand::Drain {
                 incarnation,
                 draining,

@@ -4,7 +4,7 @@
 //! one of them. So a replica joins the set before it acknowledges, is confirmed once it has caught up with no
 //! outsider acknowledging, and leaves after it was silenced and another member has caught up.
 
-use super::{FailoverMachine, ServerAction, Task};
+use super::{FailoverMachine, InstanceTask, ServerAction};
 use crate::observation::{ReplicaSet, ServerStatus};
 use catalog::replication::LeaderStep;
 use catalog::{Instance, InstanceId, InstanceState};
@@ -104,7 +104,7 @@ impl FailoverMachine {
         &self,
         set: &ReplicaSet<'_>,
         wanted: &Members,
-    ) -> Vec<Task> {
+    ) -> Vec<InstanceTask> {
         let (shard, primary_id) = (set.shard, set.shard.primary().id);
         let Some(primary) = set.primary() else {
             return Vec::new();

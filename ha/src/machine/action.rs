@@ -1,6 +1,6 @@
 //! The steps that the failover state machine asks its driver to take.
 
-use super::Task;
+use super::InstanceTask;
 use catalog::InstanceId;
 use catalog::replication::LeaderStep;
 use shard::TermMarker;
@@ -14,7 +14,7 @@ pub enum NextStep {
     /// Something is pending: probe again soon.
     Wait,
     /// Run these actions. Those on one instance run in order, until one fails.
-    Run(Vec<Task>),
+    Run(Vec<InstanceTask>),
     /// Commit a step to the catalog, with this audit record (none if empty).
     Record(LeaderStep, String),
     /// Wait until the sessions that were admitted to the primary before this phase have left it.

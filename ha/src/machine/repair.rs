@@ -1,6 +1,6 @@
 //! Self-healing under a working primary: rejoins, quarantines, restarts and removes replicas.
 
-use super::{FailoverMachine, ServerAction, Task};
+use super::{FailoverMachine, InstanceTask, ServerAction};
 use crate::observation::{ReceiverState, ReplicaSet, ServerStatus};
 use catalog::replication::LeaderStep;
 use catalog::{Instance, InstanceId, InstanceState};
@@ -62,7 +62,11 @@ impl FailoverMachine {
     }
 
     /// Returns the actions that bring each replica into the state that the catalog describes.
-    pub(super) fn repairs(&self, set: &ReplicaSet<'_>, wanted: &BTreeSet<InstanceId>) -> Vec<Task> {
+    pub(super) fn repairs(
+        &self,
+        set: &ReplicaSet<'_>,
+        wanted: &BTreeSet<InstanceId>,
+    ) -> Vec<InstanceTask> {
         let mut tasks = Vec::new();
         let mut replicas = set.reachable_replicas();
         let is_relieved =

@@ -3,7 +3,7 @@
 use super::leadership::META_TIMEOUT;
 use super::link::{Link, within};
 use super::{AUDIT_USER, Monitor};
-use crate::machine::{FailoverMachine, NextStep, ServerAction, Task};
+use crate::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
 use crate::observation::{FailoverPolicy, Observations, ProbeFailure, ReceiverState, ReplicaSet};
 use crate::server::{InstanceError, ReplicationLogin};
 use crate::topology::{PositionHistory, SyncPoint};
@@ -264,7 +264,7 @@ impl ShardMonitor {
     }
 
     /// Runs the actions of different instances in parallel.
-    async fn run_tasks(&mut self, shard: &Shard, policy: &FailoverPolicy, tasks: &[Task]) {
+    async fn run_tasks(&mut self, shard: &Shard, policy: &FailoverPolicy, tasks: &[InstanceTask]) {
         self.seen.invalidate();
         let mut logins = BTreeMap::new();
         for (replica, _) in tasks
@@ -318,7 +318,7 @@ impl ShardMonitor {
         admitted.inspect_err(failed).ok()
     }
 
-    fn report(&self, shard: &Shard, task: Task, result: &Result<(), InstanceError>) {
+    fn report(&self, shard: &Shard, task: InstanceTask, result: &Result<(), InstanceError>) {
         let instance = shard.instance(task.0).map_or("?", |i| &i.name);
         if let Err(error) = result {
             return tracing::warn!(instance, action = ?task.1, %error, "cannot change an instance");

@@ -3,7 +3,7 @@
 use crate::World;
 use catalog::Command;
 use catalog::replication::LeaderCommand;
-use ha::machine::{FailoverMachine, NextStep, ServerAction, Task};
+use ha::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
 use ha::observation::{FailoverPolicy, Observations, ReplicaSet};
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ impl World {
         }
     }
 
-    fn run_tasks(&mut self, tasks: &[Task], has_faults: bool) {
+    fn run_tasks(&mut self, tasks: &[InstanceTask], has_faults: bool) {
         self.leader.seen.invalidate();
         let (primary, mut failed) = (self.primary(), Vec::new());
         for &(instance, action) in tasks {

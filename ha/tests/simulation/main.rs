@@ -28,7 +28,7 @@ struct World {
 impl World {
     /// A primary with two replicas or, for every other seed, two zones of two instances.
     fn new(seed: u64, bug: Option<Bug>) -> Self {
-        let zones: &[&str] = if seed % 2 == 0 {
+        let zones: &[&str] = if seed.is_multiple_of(2) {
             &["", "", ""]
         } else {
             &["a", "a", "b", "b"]
@@ -65,7 +65,7 @@ impl World {
         }
         let settings = &mut world.catalog.settings;
         settings.insert("failover_interval_s".into(), "0".into());
-        if seed % 5 == 0 {
+        if seed.is_multiple_of(5) {
             settings.insert("without_replica".into(), "wait".into());
         }
         world
@@ -120,7 +120,7 @@ impl World {
             5 => self.leader = Leader::default(),
             6 => self.apply(Command::Instance(InstanceCommand::ChangePrimary {
                 shard: "s1".to_string(),
-                kind: if any % 2 == 0 {
+                kind: if any.is_multiple_of(2) {
                     PrimaryChangeKind::Switchover { force: true }
                 } else {
                     PrimaryChangeKind::Failover {

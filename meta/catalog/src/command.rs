@@ -197,6 +197,13 @@ pub enum Command {
         /// Values by variable name.
         values: BTreeMap<String, String>,
     },
+    /// Changes a cluster setting.
+    Set {
+        /// Setting name.
+        name: String,
+        /// The new value; `None` restores the default.
+        value: Option<String>,
+    },
     /// Adds an alert silence. Its id is the new catalog's `last_id`.
     PutSilence(Silence),
     /// Drops an alert silence.
@@ -326,6 +333,7 @@ impl Command {
             Command::SetNameCase { lower_case } => {
                 format!("set lower_case_table_names to {}", u8::from(*lower_case))
             }
+            Command::Set { name, value } => crate::settings::audit_text(name, value.as_deref()),
             Command::SetGlobals { values } => {
                 let names: Vec<_> = values.keys().map(String::as_str).collect();
                 format!("set {} on all shards", names.join(", "))

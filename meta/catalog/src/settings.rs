@@ -161,6 +161,14 @@ impl Setting {
     }
 }
 
+/// Describes a change of a setting for the audit log.
+pub(crate) fn audit_text(name: &str, value: Option<&str>) -> String {
+    match value {
+        Some(value) => format!("set {name} = {value}"),
+        None => format!("reset {name} to its default"),
+    }
+}
+
 impl Catalog {
     /// Returns the value of a setting or its default; `None` if there is no such setting.
     pub fn setting(&self, name: &str) -> Option<&str> {
@@ -174,7 +182,7 @@ impl Catalog {
         value.unwrap_or(0)
     }
 
-    /// Changes a setting, in a new epoch. `None` restores the default.
+    /// Changes a setting. `None` restores the default.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Rejected> {
         let setting = find(name).ok_or_else(|| Rejected::Missing(format!("the setting {name}")))?;
         match value {
@@ -184,7 +192,6 @@ impl Catalog {
                 self.settings.insert(name.to_string(), value.to_string());
             }
         }
-        self.epoch += 1;
         Ok(())
     }
 }

@@ -114,13 +114,6 @@ pub enum Change {
         /// The error message.
         error: String,
     },
-    /// Changes a cluster setting.
-    Set {
-        /// Setting name.
-        name: String,
-        /// The new value; `None` restores the default.
-        value: Option<String>,
-    },
 }
 
 /// An entry of the audit log.
@@ -302,7 +295,6 @@ impl State {
                     self.provisioning.insert(*job, progress.clone());
                 }
             }
-            Change::Set { name, value } => self.catalog.set(name, value.as_deref())?,
         }
         Ok(ChangeResult::Done {
             epoch: self.catalog.epoch,
@@ -388,10 +380,6 @@ impl Change {
             Change::ReportReshardProgress { .. }
             | Change::ReportProvisionProgress { .. }
             | Change::ReportJobError { .. } => return None,
-            Change::Set { name, value } => match value {
-                Some(v) => format!("set {name} = {v}"),
-                None => format!("reset {name} to its default"),
-            },
         };
         match text.char_indices().nth(AUDIT_CHARS_MAX) {
             Some((end, _)) => Some(format!("{}...", &text[..end])),
@@ -483,10 +471,10 @@ mod tests {
         let mut s = State::default();
         for n in 0..AUDIT_MAX + 10 {
             let value = Some((n % 1000 + 1000).to_string());
-            let set = Change::Set {
+            let set = Change::Catalog(Command::Set {
                 name: "lease_ms".into(),
                 value,
-            };
+            });
             s.apply(&proposal(&n.to_string(), set));
         }
         assert_eq!((s.audit.len(), s.requests.len()), (AUDIT_MAX, REQUESTS_MAX));

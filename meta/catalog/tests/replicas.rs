@@ -50,10 +50,10 @@ fn change(d: &mut SeededRng) -> Change {
             why: "late".into(),
             has_ended: d.below(2) == 0,
         }),
-        5 => Change::Set {
+        5 => Change::Catalog(Command::Set {
             name: ["lease_ms", "fence_after_ms", "nothing"][d.below(3) as usize].into(),
             value: Some(d.below(9_000).to_string()),
-        },
+        }),
         _ => Change::Catalog(Command::DisableShard {
             name: format!("s{}", d.below(6)),
             disabled: d.below(2) == 0,

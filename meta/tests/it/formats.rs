@@ -19,7 +19,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 /// The format version of the fixtures.
-const FIXTURE_FORMAT: u32 = 4;
+const FIXTURE_FORMAT: u32 = 5;
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -1,6 +1,7 @@
 //! A session's shard connections, at most one per shard, and the transaction that spans them.
 
 mod failover;
+mod replica_use;
 mod replicas;
 mod statement_failure;
 
@@ -63,7 +64,7 @@ pub(crate) struct Branches {
     /// Makes a switchover of any shard wait for the running cross-shard statement.
     pub cross_shard_use: Option<EpochGuard>,
     /// Whether the running statement reads from replicas.
-    pub replica_use: replicas::ReplicaUse,
+    pub replica_use: replica_use::ReplicaUse,
 }
 
 impl Branches {

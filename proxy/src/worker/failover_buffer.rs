@@ -5,12 +5,9 @@ use super::Worker;
 use super::epoch_tracker::EpochGuard;
 use crate::registry::{Kill, SessionInfo};
 use catalog::ShardId;
-use catalog::replication::{PrimaryChangePhase, primary_in_use};
+use catalog::replication::PrimaryChangePhase;
 use errors::AvailabilityError;
-use router::IdentifierSet;
 use shard::{ShardError, ShardPool};
-use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -28,33 +25,6 @@ pub(crate) enum Progress {
     OpenElsewhere,
     /// The switchover is waiting for it.
     Admitted,
-}
-
-/// A worker's state for buffering.
-#[derive(Debug, Default)]
-pub(super) struct FailoverBuffer {
-    /// For each shard whose replication the cluster manages, the name by which a switchover finds its users.
-    names: RefCell<HashMap<ShardId, Rc<IdentifierSet>>>,
-    /// All those names.
-    all_names: RefCell<Rc<IdentifierSet>>,
-    has_managed_shards: Cell<bool>,
-    /// When a statement first and last had to wait for each unavailable shard.
-    outages: RefCell<HashMap<ShardId, (Instant, Instant)>>,
-}
-
-impl FailoverBuffer {
-    pub(super) fn follow(&self, catalog: &catalog::Catalog) {
-        let managed = catalog.shards.values().filter(|s| s.is_managed());
-        let with = |set: IdentifierSet, shard: ShardId| set.with(Some(&primary_in_use(shard)));
-        let names = managed
-            .clone()
-            .map(|s| (s.id, Rc::new(with(IdentifierSet::default(), s.id))));
-        self.names.replace(names.collect());
-        self.all_names.replace(Rc::new(
-            managed.map(|s| s.id).fold(IdentifierSet::default(), with),
-        ));
-        self.has_managed_shards.set(!self.names.borrow().is_empty());
-    }
 }
 
 impl Worker {

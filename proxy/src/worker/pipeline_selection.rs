@@ -5,7 +5,7 @@
 
 use super::Worker;
 use super::pipelines::ProfilePipelines;
-use super::replica_selection::ReadReplica;
+use super::replica_cache::ReadReplica;
 use catalog::{InstanceId, ShardId};
 use router::ReadDependencies;
 use shard::{ConnClass, Pipeline, Profile, Settings, ShardPool};

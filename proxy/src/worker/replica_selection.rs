@@ -1,11 +1,10 @@
-//! Selects the replica that serves a read. Each worker caches the topology, so a statement takes no lock.
+//! Selects the replica that serves a read.
 
 use super::Worker;
-use catalog::{Catalog, Instance, InstanceId, ShardId};
+use super::replica_cache::{Candidates, ReadReplica};
+use catalog::{Instance, InstanceId, ShardId};
 use ha::topology::SyncPoint;
 use shard::ShardPool;
-use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -23,47 +22,6 @@ pub(crate) struct ReplicaDemand {
     pub includes_primary: bool,
     /// Selects one of the eligible instances.
     turn: usize,
-}
-
-/// A replica that is reachable and replicates the current primary.
-pub(crate) struct ReadReplica {
-    pub id: InstanceId,
-    pub pool: Rc<ShardPool>,
-    applied: SyncPoint,
-    /// The replica is in the proxy's zone.
-    is_local: bool,
-}
-
-/// The instances of a shard that may serve reads.
-#[derive(Default)]
-struct Candidates {
-    replicas: Vec<Rc<ReadReplica>>,
-    /// Whether the primary is in the proxy's zone; `None` if it should not take a share of the reads.
-    is_primary_local: Option<bool>,
-}
-
-/// A worker's state for selecting replicas.
-#[derive(Default)]
-pub(super) struct ReplicaSelection {
-    /// Since when the cluster has had replicas. Sessions do not record the time of earlier writes.
-    since: Cell<Option<Instant>>,
-    lag_max: Cell<Duration>,
-    turn: Cell<usize>,
-    /// The versions of the topology and the shard directory from which `candidates` is derived.
-    versions: Cell<(u64, u64)>,
-    candidates: RefCell<HashMap<ShardId, Rc<Candidates>>>,
-    avoided_until: RefCell<HashMap<InstanceId, Instant>>,
-}
-
-impl ReplicaSelection {
-    pub(super) fn follow(&self, catalog: &Catalog) {
-        let has_replicas = catalog.shards.values().any(|s| !s.replicas().is_empty());
-        let since = self.since.get().unwrap_or_else(Instant::now);
-        self.since.set(has_replicas.then_some(since));
-        let lag_max_ms = catalog.integer_setting("replica_lag_max_ms");
-        self.lag_max.set(Duration::from_millis(lag_max_ms));
-        self.candidates.take();
-    }
 }
 
 impl Worker {

@@ -160,6 +160,10 @@ pub async fn blocking_dependents(
             Some(String::from_utf8_lossy(bytes).into_owned())
         };
         let text = |n| field(n).unwrap_or_default();
+        // Undo triggers follow their table.
+        if text(0) == "trigger" && text(2).starts_with("shardwright_undo_") {
+            continue;
+        }
         if text(0) == "view"
             && distribution == TableDistribution::Replicated
             && !text(3).contains(" for update")

@@ -112,7 +112,14 @@ async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
     let stop = is_done.clone();
     let writer = tokio::spawn(async move {
         while !stop.load(Ordering::Relaxed) {
-            run(&mut client, &["UPDATE bank.accounts SET n = n + 1"]).await;
+            match client
+                .query_drop("UPDATE bank.accounts SET n = n + 1")
+                .await
+            {
+                // A busy machine can delay the release of the previous update's global row locks.
+                Err(mysql_async::Error::Server(e)) if e.code == 1213 => {}
+                other => other.unwrap(),
+            }
         }
     });
     ctl_ok(

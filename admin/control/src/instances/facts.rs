@@ -53,7 +53,7 @@ pub(super) fn value<'v>(values: &'v NamedValues, name: &str) -> &'v str {
     values.get(name).map_or("", String::as_str)
 }
 
-/// Reads all instances of a shard in parallel, in the order of [`Shard::instances`].
+/// Reads instances of one shard in parallel, and returns the results in the same order.
 pub(super) async fn of_instances(
     login: &InstanceLogin,
     instances: impl IntoIterator<Item = &Instance>,

@@ -81,6 +81,7 @@ impl Catalog {
             Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
             Command::NameCluster { name } => self.name_cluster(name)?,
             Command::SetNameCase { lower_case } => self.set_name_case(*lower_case)?,
+            Command::Set { name, value } => self.set(name, value.as_deref())?,
             Command::SetGlobals { values } => self.set_globals(values)?,
             Command::PutSilence(silence) => self.put_silence(silence)?,
             Command::DropSilence { number } => self.drop_silence(*number)?,

@@ -196,10 +196,10 @@ impl World {
                 at_least: self.rng.below(50),
                 count: 1 + self.rng.below(20),
             },
-            2 => Change::Set {
+            2 => Change::Catalog(Command::Set {
                 name: "fence_after_ms".to_string(),
                 value: Some((5_000 + self.rng.below(9_000)).to_string()),
-            },
+            }),
             _ => Change::Catalog(Command::PutShard {
                 name: format!("s{}", self.rng.below(9)),
                 host: "h".to_string(),

@@ -8,7 +8,7 @@ use crate::registry::Kill;
 use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
-use crate::worker::replica_selection::ReadReplica;
+use crate::worker::replica_cache::ReadReplica;
 use catalog::ShardId;
 use errors::SessionError;
 use router::{Access, QueryPlan};

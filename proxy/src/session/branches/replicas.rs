@@ -3,24 +3,11 @@
 use super::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use crate::worker::replica_selection::{ReadReplica, ReplicaDemand};
+use crate::worker::replica_cache::ReadReplica;
 use catalog::ShardId;
 use shard::{Lease, Settings, ShardError};
 use std::rc::Rc;
 use std::time::Instant;
-
-/// The use of replicas by the running statement.
-#[derive(Debug, Default)]
-pub(crate) struct ReplicaUse {
-    /// Set while the statement may open connections to replicas.
-    pub demand: Option<ReplicaDemand>,
-    /// The statement has used a replica.
-    pub has_read: bool,
-    /// The statement or its transaction may have changed data.
-    pub has_written: bool,
-    /// The statement keeps what it reads, so the queries that it runs internally need the primary.
-    pub needs_primary: bool,
-}
 
 impl Branches {
     /// Returns true if a branch is on a replica.

@@ -80,7 +80,6 @@ async fn delete_is_refused_if_its_cascade_could_not_be_undone() {
         &format!("stays (id INT PRIMARY KEY, {key})"),
     ];
     let rows = [
-        "CREATE TRIGGER watch BEFORE DELETE ON watched FOR EACH ROW BEGIN END",
         "INSERT INTO parent (id) VALUES (1), (2), (3), (4), (5)",
         "INSERT INTO parent VALUES (6, 4)",
         "INSERT INTO keyless VALUES (1)",
@@ -90,6 +89,8 @@ async fn delete_is_refused_if_its_cascade_could_not_be_undone() {
         "INSERT INTO stays VALUES (1, 5)",
     ];
     let ([mut a, _, mut second], _alone) = fixture_with(&tables, &rows).await;
+    let trigger = "CREATE TRIGGER watch BEFORE DELETE ON watched FOR EACH ROW SET @seen = 1";
+    run(&mut second, &[trigger]).await;
     run(&mut a, &BEGIN_S1).await;
     for (id, expected) in [(1, 1235), (2, 1235), (3, 1235), (4, 1235), (5, 1451)] {
         let delete = format!("DELETE IGNORE FROM parent WHERE id = {id}");
