@@ -283,6 +283,16 @@ impl<'a> ReplicaSet<'a> {
         now.ack_clients == 0 || self.earlier(self.shard.primary()).is_some_and(is_stuck)
     }
 
+    /// If commits stall although a confirmed replica is acknowledging, returns what it has received.
+    pub(crate) fn received_despite_stall(&self) -> Option<GtidSet> {
+        let is_stalled = self.shard.replication.change.is_none() && self.is_starved();
+        let (_, status) = self.reachable_replicas().find(|(r, status)| {
+            let replicates = self.is_attached(r) && status.replicates_from(self.shard.primary());
+            r.acknowledges && self.is_confirmed(r) && status.is_acknowledging && replicates
+        })?;
+        is_stalled.then(|| status.received.clone())
+    }
+
     /// Returns true if more replicas acknowledge commits than the instances account for.
     pub fn has_unknown_acknowledger(&self) -> bool {
         let may =

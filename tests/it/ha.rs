@@ -8,6 +8,7 @@ mod instances;
 mod provisioning;
 mod replica_reads;
 mod resharding;
+mod stalled_commits;
 mod switchover;
 mod transfers;
 mod zones;

@@ -94,6 +94,9 @@ impl ShardMonitor {
         let step = self.machine.next(&set);
         let has_contact = shard.instances().iter().any(|i| set.status(i).is_some());
         let is_term_witnessed = is_term_witnessed(&set);
+        if let Some(received) = set.received_despite_stall().filter(|_| leader.is_some()) {
+            self.release_commits(shard, &received).await;
+        }
         if has_contact || leader.is_none() {
             self.last_contact = point.at;
         }
@@ -301,6 +304,26 @@ impl ShardMonitor {
             self.report(shard, task, &result);
             self.machine
                 .record(task, result.is_ok(), self.started.elapsed());
+        }
+    }
+
+    async fn release_commits(&mut self, shard: &Shard, received: &shard::GtidSet) {
+        let Some(link) = self.links.get_mut(&shard.primary().id) else {
+            return;
+        };
+        let Some(primary) = &mut link.server else {
+            return;
+        };
+        match within(ACTION_TIMEOUT, primary.release_received_commits(received)).await {
+            Ok(false) => {}
+            Ok(true) => tracing::warn!(
+                shard = shard.name,
+                "killed a session whose commit a replica had received but not acknowledged"
+            ),
+            Err(error) => {
+                tracing::warn!(shard = shard.name, %error, "cannot release stalled commits");
+                link.close();
+            }
         }
     }
 

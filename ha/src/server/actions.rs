@@ -5,7 +5,7 @@ use crate::machine::ServerAction;
 use crate::observation::{FailoverPolicy, replication_user};
 use catalog::{Instance, InstanceId};
 use mysql_async::prelude::Queryable;
-use shard::TermMarker;
+use shard::{GtidSet, TermMarker};
 use sql::ident::quote_string;
 
 /// Selects the client sessions in the process list.
@@ -99,6 +99,32 @@ impl InstanceConn {
             user,
             password,
         })
+    }
+
+    /// On the primary: ends a long wait for an acknowledgement if a replica has `received` the whole binlog.
+    /// Returns true if there was one.
+    ///
+    /// A MariaDB replica that reconnects by GTID does not acknowledge what it already has, and the waiting
+    /// commits keep later ones out of the binlog. The connection is killed rather than the query, so that the
+    /// client sees an unknown outcome and not an error for a committed transaction.
+    pub(crate) async fn release_received_commits(
+        &mut self,
+        received: &GtidSet,
+    ) -> Result<bool, InstanceError> {
+        const WAITING: &str = "SELECT ID FROM information_schema.PROCESSLIST \
+            WHERE STATE LIKE 'Waiting for semi-sync ACK%' AND TIME >= 2";
+        if !self.mariadb {
+            return Ok(false);
+        }
+        let Some(thread) = self.conn.query_first::<u64, _>(WAITING).await? else {
+            return Ok(false);
+        };
+        // Read after the process list, so that it includes the waiting commits.
+        if !received.contains(&self.executed().await?) {
+            return Ok(false);
+        }
+        self.kill(thread).await?;
+        Ok(true)
     }
 
     /// Prepares a server for being overwritten: only the management account can write to it afterwards.
