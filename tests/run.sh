@@ -27,6 +27,8 @@ run() {
   echo "$name: $(wc -l <"$logs/$name.times") tests; times and logs are in $logs"
   grep -h '^NOT TESTED' "$logs/$name.log" || true
   if [ "$status" != 0 ]; then
+    # Repeated at the end, where a truncated CI log still shows them.
+    grep -A8 'panicked at' "$logs/$name.out" | cut -c1-600 | head -100 || true
     grep -hE '^test .* FAILED|^error' "$logs/$name.out" "$logs/$name.log"
   elif [ ! -s "$logs/$name.times" ]; then
     echo "$name: no test matches" >&2

@@ -181,8 +181,11 @@ impl InstanceConn {
     }
 
     async fn kill_matching(&mut self, condition: &str) -> Result<(), InstanceError> {
+        // On MariaDB, killing the thread that waits for an acknowledgement completes its whole commit group,
+        // so the others must have lost their clients by then.
         let sql = format!(
-            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {condition}"
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {condition} \
+             ORDER BY STATE LIKE 'Waiting for semi-sync%'"
         );
         for thread in self.conn.query::<u64, _>(sql).await? {
             self.kill(thread).await?;

@@ -208,7 +208,7 @@ impl Servers {
             self.check_driver().await?;
             for thread in threads {
                 // The connection may have ended already.
-                let _ = conn.run(&format!("KILL {thread}")).await;
+                let _ = conn.kill_connection(thread).await;
             }
             tokio::time::sleep(KILL_POLL).await;
         }

@@ -34,7 +34,7 @@ impl ManagementConn {
     pub async fn end(&mut self, incarnation: u64) -> Result<bool, ShardError> {
         let holder = format!("SELECT IS_USED_LOCK({})", lock_of(incarnation));
         for thread in self.numbers(&holder).await? {
-            self.kill(&thread).await?;
+            self.conn.kill_connection(thread).await?;
         }
         if !self.lock(incarnation).await? {
             return Ok(false);
@@ -83,7 +83,7 @@ impl ManagementConn {
                 return Ok(true);
             }
             for thread in threads {
-                self.kill(&thread).await?;
+                self.conn.kill_connection(thread).await?;
             }
             tokio::time::sleep(KILL_PAUSE).await;
         }
@@ -101,14 +101,9 @@ impl ManagementConn {
         kill_matching(&mut self.conn, &format!("USER IN ({})", list.join(", "))).await
     }
 
-    async fn numbers(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
-        let mut all = self.column(sql).await?;
-        all.retain(|n| n.parse::<u64>().is_ok());
-        Ok(all)
-    }
-
-    pub(super) async fn kill(&mut self, thread: &str) -> Result<(), ShardError> {
-        kill(&mut self.conn, thread).await
+    async fn numbers(&mut self, sql: &str) -> Result<Vec<u64>, ShardError> {
+        let all = self.column(sql).await?;
+        Ok(all.iter().filter_map(|n| n.parse().ok()).collect())
     }
 }
 
@@ -125,8 +120,8 @@ async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<bool, Shard
     let found = conn.run(&list).await?;
     let found = found.text_rows().map_err(|e| conn.broken(e))?;
     let threads: Vec<String> = found.into_iter().flatten().collect();
-    for thread in &threads {
-        kill(conn, thread).await?;
+    for thread in threads.iter().filter_map(|id| id.parse().ok()) {
+        conn.kill_connection(thread).await?;
     }
     if threads.is_empty() {
         return Ok(true);
@@ -142,12 +137,4 @@ async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<bool, Shard
         tokio::time::sleep(KILL_PAUSE).await;
     }
     Ok(false)
-}
-
-async fn kill(conn: &mut ServerConn, thread: &str) -> Result<(), ShardError> {
-    match conn.run(&format!("KILL {thread}")).await {
-        // The thread has already exited.
-        Err(ShardError::Server { err, .. }) if err.code == 1094 => Ok(()),
-        other => other.map(drop),
-    }
 }

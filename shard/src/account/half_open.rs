@@ -129,7 +129,7 @@ impl ManagementConn {
     pub async fn kill_threads(&mut self, threads: &[ServerThread]) -> Result<Vec<u64>, ShardError> {
         let ids = still_listed(threads, &list(&mut self.conn).await?);
         for id in &ids {
-            self.kill(&id.to_string()).await?;
+            self.conn.kill_connection(*id).await?;
         }
         Ok(ids)
     }

@@ -1,4 +1,4 @@
-//! KILL QUERY for statements running on other connections.
+//! KILL for statements running on other connections.
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
@@ -11,25 +11,23 @@ const NO_SUCH_THREAD: u16 = 1094;
 /// ER_KILL_DENIED_ERROR. While a trigger or routine runs as its definer, the thread's own account cannot kill
 /// it.
 const NOT_OWNER: u16 = 1095;
-/// How long, and at what interval, KILL is retried while the thread runs as a definer.
-const DEFINER_WAIT: Duration = Duration::from_millis(500);
-const DEFINER_AGAIN: Duration = Duration::from_millis(2);
+/// ER_SIGNAL_EXCEPTION, with which a conditional KILL reports that the thread is committing.
+const IS_COMMITTING: u16 = 1644;
+/// How long, and at what interval, KILL is retried while the thread commits or runs as a definer.
+const RETRY_FOR: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
 impl ServerConn {
     /// Kills the statement that a thread is running. A thread that has already exited is not an error.
+    /// With semi-sync, a commit in progress is left to finish.
     pub async fn kill_query(&mut self, thread_id: u32) -> Result<(), ShardError> {
-        let sql = format!("KILL QUERY {thread_id}");
-        let until = Instant::now() + DEFINER_WAIT;
-        loop {
-            match self.kill(&sql).await {
-                Err(ShardError::Server { err, .. })
-                    if err.code == NOT_OWNER && Instant::now() < until =>
-                {
-                    tokio::time::sleep(DEFINER_AGAIN).await;
-                }
-                other => return other,
-            }
-        }
+        self.kill("QUERY", thread_id.into()).await
+    }
+
+    /// Like [`Self::kill_query`], and also closes the thread's connection. The caller must check that the
+    /// thread has ended.
+    pub async fn kill_connection(&mut self, thread_id: u64) -> Result<(), ShardError> {
+        self.kill("CONNECTION", thread_id).await
     }
 
     /// Runs a no-op after a killed statement, so that a KILL that arrived late hits the no-op instead of the
@@ -41,11 +39,30 @@ impl ServerConn {
         }
     }
 
-    async fn kill(&mut self, sql: &str) -> Result<(), ShardError> {
-        let limit = self.timeouts().kill();
-        match self.run_within(sql, limit).await {
-            Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_THREAD => Ok(()),
-            other => other.map(drop),
+    async fn kill(&mut self, what: &str, thread_id: u64) -> Result<(), ShardError> {
+        let mut sql = format!("KILL {what} {thread_id}");
+        // MariaDB stops waiting for the semi-sync acknowledgement if the first thread of a commit group is
+        // killed, and reports success to the whole group. A failover would lose those commits.
+        if self.term.is_marked() && self.version.contains("MariaDB") {
+            sql = format!(
+                "BEGIN NOT ATOMIC IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST \
+                 WHERE ID = {thread_id} AND (STATE = 'Commit' OR STATE LIKE 'Waiting for semi-sync%')) \
+                 THEN SIGNAL SQLSTATE '45000'; END IF; {sql}; END"
+            );
+        }
+        let (limit, until) = (self.timeouts().kill(), Instant::now() + RETRY_FOR);
+        loop {
+            let result = self.run_within(&sql, limit).await;
+            let Err(ShardError::Server { err, .. }) = &result else {
+                return result.map(drop);
+            };
+            match err.code {
+                NOT_OWNER | IS_COMMITTING if Instant::now() < until => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                NO_SUCH_THREAD | IS_COMMITTING => return Ok(()),
+                _ => return result.map(drop),
+            }
         }
     }
 }

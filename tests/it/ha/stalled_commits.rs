@@ -1,14 +1,15 @@
-//! Commits that a replica has received without acknowledging them.
+//! Commits that wait for a replica's acknowledgement.
 
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::shardctl::json;
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
-#[tokio::test]
-async fn commits_resume_when_their_acknowledgement_is_lost() {
-    let cluster = Cluster::start("lost-acknowledgement", 1, &["--replicas", "1"]);
+/// Starts a shard with the table `d.t` and one acknowledging replica.
+async fn protected_shard(name: &str) -> (Cluster, Conn) {
+    let cluster = Cluster::start(name, 1, &["--replicas", "1"]);
     let mut client = connect(cluster.port).await;
     let create = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)";
     client.query_drop(create).await.unwrap();
@@ -17,6 +18,50 @@ async fn commits_resume_when_their_acknowledgement_is_lost() {
         instances[1]["confirmed"] == true
     })
     .await;
+    (cluster, client)
+}
+
+#[tokio::test]
+async fn kill_does_not_complete_a_commit_that_no_replica_has() {
+    let (cluster, mut client) = protected_shard("killed-commit").await;
+    cluster.set("without_replica", "wait");
+    // Proxy accounts are created on first use, which is a commit too.
+    let mut writer = connect(cluster.port).await;
+    writer
+        .query_drop("INSERT INTO d.t VALUES (0)")
+        .await
+        .unwrap();
+    let pid = std::fs::read_to_string(cluster.dir.join("replicas/s1-2/pid")).unwrap();
+    let signal = |name: &str| {
+        let sent = std::process::Command::new("kill")
+            .args([name, pid.trim()])
+            .status();
+        assert!(sent.unwrap().success());
+    };
+    let mut primary = connect(cluster.shard_port).await;
+    let mut number = async |sql: &str| primary.query_first::<u64, _>(sql).await.unwrap().unwrap();
+    let signals = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS \
+        WHERE VARIABLE_NAME = 'COM_SIGNAL'";
+    let waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%VALUES (1)' \
+        AND (STATE = 'Commit' OR STATE LIKE 'Waiting for semi-sync%')";
+
+    signal("-STOP");
+    let kill = format!("KILL QUERY {}", writer.id());
+    let write = tokio::spawn(async move { writer.query_drop("INSERT INTO d.t VALUES (1)").await });
+    eventually("the commit waits", async || number(waiting).await == 1).await;
+    let declined = number(signals).await;
+    client.query_drop(kill).await.unwrap();
+    let has_arrived = async || write.is_finished() || number(signals).await > declined;
+    eventually("the KILL reaches the primary", has_arrived).await;
+    let visible = number("SELECT COUNT(*) FROM d.t").await;
+    signal("-CONT");
+    assert_eq!(visible, 1);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn commits_resume_when_their_acknowledgement_is_lost() {
+    let (cluster, mut client) = protected_shard("lost-acknowledgement").await;
     let port = std::fs::read_to_string(cluster.dir.join("replicas/s1-2/port")).unwrap();
     let mut replica = connect(port.trim().parse().unwrap()).await;
     let writers = [
