@@ -92,6 +92,9 @@ pub(crate) struct QuickstartArgs {
     /// Stop a running quickstart.
     #[arg(long, conflicts_with_all = ["detach", "fresh"])]
     pub(crate) stop: bool,
+    /// Start the servers of a running quickstart that were stopped or killed.
+    #[arg(long, conflicts_with_all = ["detach", "fresh", "stop", "add_shards"])]
+    pub(crate) start_servers: bool,
     /// Start this many more shards and add them to a running quickstart.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["detach", "fresh", "stop"],
         value_parser = clap::value_parser!(u16).range(1..=16))]

@@ -43,11 +43,15 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
     if args.stop {
         return stop(&dir);
     }
+    if (args.add_shards.is_some() || args.start_servers) && running(&dir).is_none() {
+        bail!("no quickstart is running in {}", dir.display());
+    }
     if let Some(count) = args.add_shards {
-        return match running(&dir) {
-            Some(_) => scale_out::add_shards(args, &dir, count, print_line),
-            None => Err(anyhow!("no quickstart is running in {}", dir.display())),
-        };
+        return scale_out::add_shards(args, &dir, count, print_line);
+    }
+    if args.start_servers {
+        let shards = servers::start(&dir, 0, &args.shard_option, print_line)?;
+        return replicas::start(args, &dir, (&shards, 0), print_line).map(drop);
     }
     if let Some(pid) = still_running(&dir) {
         bail!(

@@ -7,8 +7,8 @@ mod link;
 mod shard_monitor;
 
 use crate::server::LoginSource;
-use crate::topology::Topology;
-use catalog::ShardId;
+use crate::topology::{ShardReport, Topology};
+use catalog::{Shard, ShardId};
 use meta_client::MetaService;
 use peers::Peers;
 use shard::ShardDirectory;
@@ -49,6 +49,16 @@ impl Monitor {
             }
         };
         thread.spawn(run).map(drop)
+    }
+
+    /// Publishes a shard's report, and logs at once that a failover is blocked; the alert takes longer.
+    fn publish(&self, shard: &Shard, report: ShardReport) {
+        let before = self.topology.report(shard.id);
+        let is_news = before.is_none_or(|r| r.blocked_failover().is_none());
+        if let Some(why) = report.blocked_failover().filter(|_| is_news) {
+            tracing::error!(shard = shard.name, "{why}");
+        }
+        self.topology.publish(shard.id, Some(report));
     }
 
     async fn follow_catalog(self: Arc<Self>) {

@@ -1,6 +1,6 @@
 //! The latest state of all replica sets, as this process has observed it. Readable from any thread.
 
-use crate::diagnosis::Problem;
+use crate::diagnosis::{Problem, ProblemKind};
 use crate::observation::{Probe, ReplicaSet};
 use catalog::{InstanceId, ShardId};
 use shard::GtidSet;
@@ -41,6 +41,17 @@ pub struct ShardReport {
     pub instances: BTreeMap<InstanceId, InstanceReport>,
     /// What an operator should know.
     pub problems: Vec<Problem>,
+}
+
+impl ShardReport {
+    /// Returns why the shard's failed primary is not replaced, and what to do.
+    pub fn blocked_failover(&self) -> Option<&String> {
+        let blocked = self
+            .problems
+            .iter()
+            .find(|p| p.kind == ProblemKind::FailoverBlocked);
+        blocked.map(|problem| &problem.text)
+    }
 }
 
 /// The reports of all shards that have replicas.

@@ -155,9 +155,12 @@ pub(super) fn commands(args: &QuickstartArgs, primary: &Server) -> String {
     let pid = primary.number.dir(&args.dir).join("pid");
     format!(
         "\n  Kill the primary of {shard}, and watch a replica take over:\n    kill -9 $(cat {})\n    \
-         {shardctl} instance list\n  Or replace it without an error for any client:\n    \
-         {shardctl} shard switchover {shard}\n",
+         {shardctl} instance list\n  Bring it back, as a replica:\n    \
+         {} quickstart --start-servers --dir {}\n  \
+         Replace a primary without an error for any client:\n    {shardctl} shard switchover {shard}\n",
         pid.display(),
+        exe.display(),
+        args.dir.display(),
         shard = primary.name
     )
 }

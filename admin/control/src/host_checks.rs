@@ -37,7 +37,7 @@ pub(crate) async fn inspect(
             subject,
             "listing replicas requires the REPLICATION SLAVE privilege",
         ),
-        Some(n) => Finding::ok(subject, format!("{n} replicas are connected")),
+        Some(n) => Finding::ok(subject, format!("connected replicas: {n}")),
     });
     Ok(out)
 }

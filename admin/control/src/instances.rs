@@ -19,12 +19,17 @@ use checks::Admission;
 use facts::ServerFacts;
 use meta_client::MetaError;
 
+const SEMI_SYNC_STAYS: &str = "the servers keep their settings, and nothing corrects them any more: with \
+    semi-sync on, commits wait indefinitely if the acknowledging replicas fail. Set the primary's semi-sync \
+    timeout, or turn semi-sync off, as your failover tool requires";
+
 /// Validates a command and converts it to a metadata change, with notes for the user.
 pub(crate) async fn change(
     cluster: &Cluster,
     command: ReplicationCommand,
 ) -> Result<(Change, Vec<String>), MetaError> {
     use ReplicationCommand as R;
+    let mut notes = Vec::new();
     let command = match command {
         R::AddInstance {
             shard,
@@ -43,7 +48,18 @@ pub(crate) async fn change(
         R::RemoveInstance { instance, force } => InstanceCommand::Remove { instance, force },
         R::RebuildInstance { instance, force } => InstanceCommand::Rebuild { instance, force },
         R::SetInstanceZone { instance, zone } => InstanceCommand::SetZone { instance, zone },
-        R::SetFailoverMode { shard, mode } => InstanceCommand::SetFailoverMode { shard, mode },
+        R::SetFailoverMode { shard, mode } => {
+            let was_managed = |s: &Shard| s.is_managed() && s.replication.is_marked;
+            if mode == FailoverMode::External
+                && cluster
+                    .catalog()
+                    .shard_named(&shard)
+                    .is_some_and(was_managed)
+            {
+                notes.push(SEMI_SYNC_STAYS.to_string());
+            }
+            InstanceCommand::SetFailoverMode { shard, mode }
+        }
         R::Switchover { shard, to, force } => {
             let kind = PrimaryChangeKind::Switchover { force };
             InstanceCommand::ChangePrimary { shard, kind, to }
@@ -57,7 +73,7 @@ pub(crate) async fn change(
             InstanceCommand::ChangePrimary { shard, kind, to }
         }
     };
-    Ok((Change::Catalog(Command::Instance(command)), Vec::new()))
+    Ok((Change::Catalog(Command::Instance(command)), notes))
 }
 
 async fn add(
@@ -139,6 +155,10 @@ async fn check_server(
             errors.extend(checks::wrong_settings(server, provisions));
             warnings.extend(checks::risky_settings(server));
         }
+    }
+    if admission == Ok(Admission::Provision) && !new.mariadb {
+        let restart = "MySQL shuts down after cloning; unless systemd or mysqld_safe restarts it, start it again";
+        warnings.push(new.about(restart));
     }
     match admission {
         Ok(admission) if errors.is_empty() => Ok((admission, warnings)),

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for a step that shows no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long to wait for a shard to be protected again, once it has a new primary.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Paces a polling loop, and ends it when nothing happens for too long.
 pub(crate) struct Poller {
@@ -119,6 +121,25 @@ impl Submitted {
             }
         }
     }
+}
+
+/// Waits briefly until a new primary serves and its acknowledging replicas are confirmed, so that the next
+/// maintenance step finds the shard protected.
+pub(crate) async fn wait_until_settled(client: &Client, shard: &str) -> Result<(), CliError> {
+    let until = Instant::now() + SETTLE_TIMEOUT;
+    let is_pending =
+        |i: &InstanceView| i.shard == shard && !i.ready && (i.is_primary() || i.acknowledges);
+    while let Some(pending) = instances(client).await?.into_iter().find(is_pending) {
+        if Instant::now() > until {
+            say(
+                client,
+                &format!("note: {} is still {}", pending.name, pending.status()),
+            );
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Prints a line, unless the output is JSON.

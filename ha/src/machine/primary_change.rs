@@ -261,9 +261,11 @@ fn new_term(set: &ReplicaSet<'_>, (to, status): (&Instance, &ServerStatus)) -> N
         acknowledgers: set.select_acknowledgers(to, &others),
     };
     let position = status.executed.position();
-    let why = format!(
-        "promoted {} to primary of shard {} at GTID {position}",
-        to.name, shard.name
-    );
+    let what = if to.id == old.id {
+        format!("kept the restarted {} as", to.name)
+    } else {
+        format!("promoted {} to", to.name)
+    };
+    let why = format!("{what} primary of shard {} at GTID {position}", shard.name);
     NextStep::Record(step, why)
 }

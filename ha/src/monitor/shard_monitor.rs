@@ -89,8 +89,7 @@ impl ShardMonitor {
             now_ms: now_ms(),
         };
         self.monitor
-            .topology
-            .publish(self.id, Some(self.positions.report(&set, point)));
+            .publish(shard, self.positions.report(&set, point));
         let step = self.machine.next(&set);
         let has_contact = shard.instances().iter().any(|i| set.status(i).is_some());
         let is_term_witnessed = is_term_witnessed(&set);
@@ -260,9 +259,12 @@ impl ShardMonitor {
             why,
         });
         let proposed = self.monitor.meta.propose_as(AUDIT_USER, command, None);
-        if let Ok(Err(error)) = timeout(ACTION_TIMEOUT, proposed).await {
-            tracing::warn!(shard = shard.name, %error, "cannot record a replication step");
-        }
+        let error = match timeout(ACTION_TIMEOUT, proposed).await {
+            Ok(Ok(_)) => return IDLE_PAUSE,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the metadata service does not respond".to_string(),
+        };
+        tracing::warn!(shard = shard.name, %error, "cannot record a replication step");
         IDLE_PAUSE
     }
 

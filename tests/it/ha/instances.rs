@@ -3,6 +3,7 @@
 use crate::harness::bare_server::BareServer;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::replica::Replica;
+use crate::harness::wait::eventually;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
@@ -104,6 +105,9 @@ async fn the_quickstart_restarts_after_a_switchover() {
     let cluster = Cluster::start("instance-restart", 1, &["--replicas", "1"]);
     let text = ctl_ok(&cluster, &["shard", "switchover", "s1"]);
     assert!(text.contains("The primary of shard s1 is s1-2"), "{text}");
+    assert_eq!(listed(&cluster, "ready"), ["true", "true"]);
+    let again = ["shard", "switchover", "s1", "--to", "s1-2"];
+    refused(&cluster, &again, "it is already the primary");
     let create =
         "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1)";
     connect(cluster.port)
@@ -119,5 +123,26 @@ async fn the_quickstart_restarts_after_a_switchover() {
     c.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
     let ids: Vec<u32> = c.query("SELECT id FROM d.t ORDER BY id").await.unwrap();
     assert_eq!(ids, [1, 2]);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn a_blocked_failover_is_explained_and_the_quickstart_starts_a_killed_server() {
+    let cluster = Cluster::start("instance-killed", 1, &["--replicas", "1"]);
+    ctl_ok(&cluster, &["shard", "set", "s1", "--failover", "manual"]);
+    cluster.kill_shard("s1");
+    let is_explained = async || listed(&cluster, "error")[0].contains("automatic failover is off");
+    eventually("the list says why nothing is promoted", is_explained).await;
+
+    let started = std::process::Command::new(crate::harness::binaries::SHARDWRIGHT)
+        .args(["quickstart", "--start-servers", "--dir"])
+        .arg(&*cluster.dir)
+        .args(["--shard-option", "innodb-log-file-size=16M"])
+        .status();
+    assert!(started.unwrap().success());
+    let is_ready = async || listed(&cluster, "ready") == ["true", "true"];
+    eventually("the shard is protected again", is_ready).await;
+    let text = ctl_ok(&cluster, &["shard", "set", "s1", "--failover", "external"]);
+    assert!(text.contains("commits wait indefinitely"), "{text}");
     cluster.stop();
 }

@@ -150,7 +150,7 @@ pub(super) fn differences(
         let mut others = members.iter().filter(|other| other.name != new.name);
         if let Some(other) = others.find(|other| !id.is_empty() && other.setting(name) == id) {
             out.push(format!(
-                "{name} {id} is also that of {}; make it unique",
+                "{name} {id} is also that of {}; make it unique, unless this is the same server",
                 other.name
             ));
         }
@@ -171,7 +171,7 @@ pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<Stri
         ("rpl_semi_sync_replica_enabled", "semisync_replica"),
     ];
     if !server.mariadb {
-        required.push(("gtid_mode", "ON"));
+        required.extend([("gtid_mode", "ON"), ("enforce_gtid_consistency", "ON")]);
         plugins.extend(provisions.then_some(("clone_buffer_size", "mysql_clone")));
     }
     for (name, good) in required {
@@ -186,7 +186,7 @@ pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<Stri
         .filter(|(name, _)| server.setting(name).is_empty())
     {
         out.push(format!(
-            "the plugin {plugin} is not loaded; start the server with plugin-load-add={plugin}"
+            "the plugin {plugin} is not loaded; start the server with plugin-load-add={plugin}.so"
         ));
     }
     if server.setting("server_id") == "0" {
@@ -334,10 +334,10 @@ mod tests {
 
     #[test]
     fn mysql_needs_the_clone_plugin_only_for_provisioning() {
-        let mut mysql = server("1", "gtid_mode=ON");
+        let mut mysql = server("1", "gtid_mode=ON enforce_gtid_consistency=ON");
         mysql.mariadb = false;
         assert_lists(&wrong_settings(&mysql, false), &[]);
-        assert_lists(&wrong_settings(&mysql, true), &["mysql_clone"]);
+        assert_lists(&wrong_settings(&mysql, true), &["=mysql_clone.so"]);
     }
 
     #[test]

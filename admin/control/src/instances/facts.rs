@@ -14,7 +14,8 @@ const ABSENT_OR_DENIED: [u16; 5] = [1049, 1146, 1044, 1142, 1227];
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%enabled' \
     OR Variable_name LIKE 'replicate\\_%' OR Variable_name IN ('version', 'server_id', 'server_uuid', \
     'log_bin', 'binlog_format', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'sync_binlog', \
-    'innodb_flush_log_at_trx_commit', 'binlog_expire_logs_seconds', 'clone_buffer_size')";
+    'innodb_flush_log_at_trx_commit', 'binlog_expire_logs_seconds', 'clone_buffer_size', \
+    'enforce_gtid_consistency')";
 /// An installation may come with an empty database `test`, and a file system with `lost+found`.
 const DATABASES: &str = "SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA \
     WHERE SCHEMA_NAME NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \

@@ -28,7 +28,8 @@ pub(crate) enum Verb {
     Add {
         /// Shard name.
         shard: String,
-        /// Host of the server.
+        /// Host of the server, without the port.
+        #[arg(value_parser = host_without_port)]
         host: String,
         /// Port of the server.
         #[arg(long, default_value_t = 3306)]
@@ -78,6 +79,14 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
+}
+
+fn host_without_port(text: &str) -> Result<String, String> {
+    match text.split_once(':') {
+        // An IPv6 address has several colons.
+        Some((host, port)) if !port.contains(':') => Err(format!("write: {host} --port {port}")),
+        _ => Ok(text.to_string()),
+    }
 }
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
@@ -203,11 +212,11 @@ async fn rebuild(
         view.address,
         errant.unwrap_or_default()
     );
-    if options.dry_run || options.yes {
-        say(client, &format!("note: rebuilding deletes {loss}"));
-    }
     // A primary is refused anyway.
     let question = (!view.is_primary()).then(|| format!("This deletes {loss}."));
+    if question.is_some() && (options.dry_run || options.yes) {
+        say(client, &format!("note: rebuilding deletes {loss}"));
+    }
     let instance = view.name;
     let command = ReplicationCommand::RebuildInstance { instance, force };
     let submitted = Submitted::new(client, command, options, question.as_deref()).await?;
@@ -257,7 +266,12 @@ async fn wait_until_ready(client: &Client, name: &str) -> Result<(), CliError> {
             }
             bar.set_length(progress.total_bytes.max(progress.done_bytes).max(1));
             bar.set_position(progress.done_bytes);
-            bar.set_message(format!("{} {}", progress.stage, view.error));
+            let message = format!("{} {}", progress.stage, view.error);
+            // A stage may ask the user to act, so it is also shown without a terminal.
+            if bar.is_hidden() && !progress.stage.is_empty() && bar.message() != message {
+                say(client, &format!("{}: {}", view.name, message.trim_end()));
+            }
+            bar.set_message(message);
         } else {
             bar.set_message(view.status());
         }

@@ -217,6 +217,33 @@ impl Catalog {
         })
     }
 
+    /// Looks up the replica that an operator wants to promote.
+    fn candidate(
+        &self,
+        shard: &Shard,
+        kind: PrimaryChangeKind,
+        name: &str,
+    ) -> Result<InstanceId, Rejected> {
+        let (_, id) = self.find_instance(name)?;
+        let is_planned = matches!(kind, PrimaryChangeKind::Switchover { .. });
+        let why = match shard.instance(id) {
+            None => "it belongs to another shard".to_string(),
+            Some(i) if i.role == Role::Primary => "it is already the primary".to_string(),
+            Some(i) if !i.is_active() => format!("it is {}", i.state.name()),
+            Some(i) if is_planned && self.evacuated_zones.contains(&i.zone) => {
+                format!(
+                    "its zone is evacuated; run shardctl zone restore {} first",
+                    i.zone
+                )
+            }
+            Some(_) => return Ok(id),
+        };
+        invalid(format!(
+            "cannot promote {name} in shard {}: {why}",
+            shard.name
+        ))
+    }
+
     fn primary_change(
         &self,
         shard: &Shard,
@@ -224,13 +251,12 @@ impl Catalog {
         to: Option<&str>,
     ) -> Result<PrimaryChange, Rejected> {
         shard.check_not_external()?;
-        let to = to.map(|name| self.find_instance(name)).transpose()?;
-        let to = to.map(|(_, instance)| instance);
-        let mut candidates = shard.replicas().iter().filter(|r| r.is_active());
-        if !candidates.any(|r| to.is_none_or(|id| id == r.id)) {
-            let which = if to.is_some() { "no such" } else { "no" };
+        let to = to
+            .map(|name| self.candidate(shard, kind, name))
+            .transpose()?;
+        if !shard.replicas().iter().any(Instance::is_active) {
             return invalid(format!(
-                "shard {} has {which} active replica to promote; see shardctl instance list",
+                "shard {} has no active replica to promote; see shardctl instance list",
                 shard.name
             ));
         }

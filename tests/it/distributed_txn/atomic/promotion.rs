@@ -121,7 +121,7 @@ async fn a_replica_that_lags_is_refused_unless_forced() {
     replica.catch_up(&mut bed.direct[0]).await;
     let (_, report) = ctl_at(bed.cluster.admin, &["inspect", "--output", "json"]);
     assert!(
-        report.contains("1 replicas are connected") && report.contains("semi-sync is off"),
+        report.contains("connected replicas: 1") && report.contains("semi-sync is off"),
         "{report}"
     );
     run(&mut replica.conn, &["STOP SLAVE", "RESET SLAVE ALL"]).await;
