@@ -62,6 +62,10 @@ pub fn risk_of_loss(set: &ReplicaSet<'_>) -> Option<String> {
     if acknowledgers.clone().next().is_none() {
         return Some("no replica was acknowledging its commits".to_string());
     }
+    if set.had_stranded_commits() {
+        let why = "commits were waiting while no replica was connected, and a shutdown reports those as done";
+        return Some(why.to_string());
+    }
     if let Some(unconfirmed) = acknowledgers.find(|r| !set.is_confirmed(r)) {
         let name = &unconfirmed.name;
         return Some(format!(

@@ -136,6 +136,8 @@ pub struct Observations {
     is_outdated: bool,
     /// Since when each instance has been unreachable or, for a replica, not replicating.
     unhealthy_since: BTreeMap<InstanceId, Duration>,
+    /// The term, if its primary was last seen with commits that waited while no replica was connected.
+    stranded_term: Option<u16>,
 }
 
 impl Observations {
@@ -146,6 +148,10 @@ impl Observations {
             self.previous.clear();
         }
         self.now = now;
+        if let Some(Ok(primary)) = self.latest.get(&shard.primary().id) {
+            let is_stranded = primary.waiting_commits > 0 && primary.ack_clients == 0;
+            self.stranded_term = is_stranded.then_some(shard.term);
+        }
         let is_unhealthy = |i: &&Instance| match self.latest.get(&i.id) {
             Some(Ok(status)) => {
                 i.id != shard.primary().id && !status.replicates_from(shard.primary())
@@ -162,9 +168,9 @@ impl Observations {
         self.is_outdated = true;
     }
 
-    /// Restarts the failure timers, when the instances get new roles.
-    pub fn restart_timers(&mut self) {
-        self.unhealthy_since.clear();
+    /// Restarts the failure timers of the instances that get new roles: all but `except`.
+    pub fn restart_timers(&mut self, except: Option<InstanceId>) {
+        self.unhealthy_since.retain(|id, _| Some(*id) == except);
     }
 }
 
@@ -281,6 +287,28 @@ impl<'a> ReplicaSet<'a> {
             before.waiting_commits > 0 && before.acknowledged_commits == now.acknowledged_commits
         };
         now.ack_clients == 0 || self.earlier(self.shard.primary()).is_some_and(is_stuck)
+    }
+
+    /// Returns true if the primary was last seen with commits that waited while no replica was connected.
+    pub fn had_stranded_commits(&self) -> bool {
+        self.seen.stranded_term == Some(self.shard.term)
+    }
+
+    /// Returns the replicas whose applier may be waiting for a lock.
+    pub(crate) fn stalled_appliers(&self) -> Vec<&'a Instance> {
+        let is_stalled = |(replica, status): &(&Instance, &ServerStatus)| {
+            let has_not_moved = self
+                .earlier(replica)
+                .is_some_and(|s| s.executed == status.executed);
+            let is_urgent = self.shard.replication.change.is_some();
+            replica.is_active()
+                && !status.executed.contains(&status.received)
+                && (has_not_moved || is_urgent)
+        };
+        self.reachable_replicas()
+            .filter(is_stalled)
+            .map(|(replica, _)| replica)
+            .collect()
     }
 
     /// If commits stall although a confirmed replica is acknowledging, returns what it has received.

@@ -16,6 +16,8 @@ use std::sync::Arc;
 const NO_SUCH_THREAD: u16 = 1094;
 /// ER_SERVER_SHUTDOWN.
 const SHUTTING_DOWN: u16 = 1053;
+/// How long a killed holder of a named lock usually gets to end, in seconds.
+pub(crate) const LOCK_WAIT_S: u32 = 2;
 
 /// The management account of a shard. All its instances have the same one.
 #[derive(Clone, Default)]
@@ -165,15 +167,21 @@ impl InstanceConn {
 
     /// Kills the connection of any earlier failover leader, and takes its place. A leader acts only through
     /// the connection that holds this lock, so a frozen one that resumes can change nothing.
-    pub(crate) async fn take_leader_lock(&mut self, cluster: &str) -> Result<(), InstanceError> {
-        self.take_lock("ha", cluster).await
+    pub(crate) async fn take_leader_lock(
+        &mut self,
+        cluster: &str,
+        wait_s: u32,
+    ) -> Result<(), InstanceError> {
+        self.take_lock("ha", cluster, wait_s).await
     }
 
     /// Takes a named lock from its holder, whose connection is killed, and turns off the session's binlog.
+    /// Fails with [`InstanceError::Unexpected`] if the holder has not ended after `wait_s` seconds.
     pub(crate) async fn take_lock(
         &mut self,
         purpose: &str,
         cluster: &str,
+        wait_s: u32,
     ) -> Result<(), InstanceError> {
         // Clients can take named locks too, but cannot read the cluster's random name.
         let name = sql::ident::quote_string(&format!("shardwright_{purpose}_{cluster}"), false);
@@ -187,11 +195,11 @@ impl InstanceConn {
         }
         let taken: Option<Option<u8>> = self
             .conn
-            .query_first(format!("SELECT GET_LOCK({name}, 2)"))
+            .query_first(format!("SELECT GET_LOCK({name}, {wait_s})"))
             .await?;
         if taken.flatten() != Some(1) {
             return Err(InstanceError::Unexpected(
-                "another proxy is still changing the server".into(),
+                "an earlier change of the server has not ended yet".into(),
             ));
         }
         self.run("SET SESSION sql_log_bin = 0").await

@@ -8,6 +8,7 @@ mod instances;
 mod provisioning;
 mod replica_reads;
 mod resharding;
+mod schema_changes;
 mod stalled_commits;
 mod switchover;
 mod transfers;

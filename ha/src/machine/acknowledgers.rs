@@ -2,7 +2,9 @@
 //!
 //! The invariant: if the set is not empty and all its members are confirmed, every acknowledged commit is on
 //! one of them. So a replica joins the set before it acknowledges, is confirmed once it has caught up with no
-//! outsider acknowledging, and leaves after it was silenced and another member has caught up.
+//! outsider acknowledging, and leaves after it was silenced and another member has caught up. While the
+//! members already hold every commit, a newcomer is confirmed before it joins, so that a failover stays
+//! possible throughout.
 
 use super::{FailoverMachine, InstanceTask, ServerAction};
 use crate::observation::{ReplicaSet, ServerStatus};
@@ -15,6 +17,15 @@ type Members = BTreeSet<InstanceId>;
 
 fn current(set: &ReplicaSet<'_>) -> Members {
     set.shard.acknowledgers().map(|r| r.id).collect()
+}
+
+/// Returns true if every acknowledged commit is known to be on a member.
+fn is_protected(set: &ReplicaSet<'_>) -> bool {
+    let mut members = set.shard.acknowledgers().peekable();
+    set.primary().is_some_and(|p| p.requires_ack)
+        && !set.has_unknown_acknowledger()
+        && members.peek().is_some()
+        && members.all(|r| set.is_confirmed(r))
 }
 
 /// Returns the replicas that should acknowledge commits.
@@ -78,7 +89,7 @@ impl FailoverMachine {
         let is_member = |r: &&Instance| match (r.acknowledges, wanted.contains(&r.id)) {
             (true, true) => true,
             (true, false) => !(wanted.is_empty() || (is_covered && self.is_silenced(set, r))),
-            (false, is_wanted) => is_wanted && !set.is_confirmed(r),
+            (false, is_wanted) => is_wanted && set.is_confirmed(r) == is_protected(set),
         };
         let members: Vec<_> = shard.replicas().iter().filter(is_member).collect();
         let after: Members = members.iter().map(|r| r.id).collect();
@@ -133,9 +144,15 @@ impl FailoverMachine {
             let is_ready = status.is_acknowledging && status.replicates_from(shard.primary());
             let is_ready = is_ready && set.is_attached(replica) && set.has_caught_up(replica);
             let is_confirmed = set.is_confirmed(replica);
-            if is_confirmed && (is_void || !replica.acknowledges) {
+            let is_joining =
+                !replica.acknowledges && wanted.contains(&replica.id) && is_protected(set);
+            // Right after a newcomer is confirmed, no earlier probe shows that it is still wanted.
+            let may_join = is_joining || (earlier.is_none() && is_protected(set));
+            if is_confirmed && (is_void || !(replica.acknowledges || may_join)) {
                 tasks.push((replica.id, ServerAction::Mark(TermMarker::None)));
-            } else if !is_confirmed && replica.acknowledges && can_confirm && is_ready {
+            } else if !is_confirmed
+                && (is_joining || (replica.acknowledges && can_confirm && is_ready))
+            {
                 tasks.push((
                     replica.id,
                     ServerAction::Mark(TermMarker::Replica(shard.term)),

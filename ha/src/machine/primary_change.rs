@@ -217,7 +217,9 @@ impl FailoverMachine {
         let (shard, primary) = (set.shard, set.shard.primary());
         let failed = format!("the new primary {} could not be configured", primary.name);
         let Some(status) = set.primary() else {
-            return self.within(set, ACTION_LIMIT, NextStep::Wait, &failed);
+            let step = without_new_primary(set);
+            let step = step.ok_or_else(|| format!("the new primary {} failed", primary.name))?;
+            return self.within(set, ACTION_LIMIT, step, &failed);
         };
         let prepare = (primary.id, ServerAction::PrepareForPromotion);
         let is_active = status.marker == TermMarker::Primary(shard.term) && status.is_writable;
@@ -235,11 +237,19 @@ impl FailoverMachine {
         }
         let outsiders = shard.replicas().iter().filter(|r| !r.acknowledges);
         self.disconnected.extend(outsiders.map(|r| r.id));
-        // One attempt each: a replica that fails is repaired or replaced after the promotion.
-        let attach = shard
-            .acknowledgers()
-            .map(|r| (r.id, ServerAction::Attach { acknowledge: true }));
-        let attach = Vec::from_iter(attach.filter(|task| !self.attempts.contains_key(task)));
+        // If one member has everything, the shard is protected from its first commit on.
+        let mut statuses = shard.acknowledgers().filter_map(|r| set.status(r));
+        let is_covered = statuses.any(|s| s.executed.contains(&status.executed));
+        let confirm = is_covered.then_some(ServerAction::Mark(TermMarker::Replica(shard.term)));
+        let mut attach = Vec::new();
+        for replica in shard.acknowledgers() {
+            let task = (replica.id, ServerAction::Attach { acknowledge: true });
+            // One attempt each: a replica that fails is repaired or replaced after the promotion.
+            if !self.attempts.contains_key(&task) {
+                attach.push(task);
+                attach.extend(confirm.map(|action| (replica.id, action)));
+            }
+        }
         let step = if attach.is_empty() {
             self.activate(set)
         } else {
@@ -247,6 +257,27 @@ impl FailoverMachine {
         };
         self.within(set, ACTION_LIMIT, step, &failed)
     }
+}
+
+/// Returns the step for a new primary that does not respond, or `None` to leave it to the next failover.
+///
+/// That failover needs confirmed members. One that still has its marker of the previous term has acknowledged
+/// nothing since, so it can be confirmed as long as some member is known to have all earlier commits.
+fn without_new_primary(set: &ReplicaSet<'_>) -> Option<NextStep> {
+    let (term, previous) = (set.shard.term, set.shard.term.wrapping_sub(1));
+    if !set.has_failed(set.shard.primary()) {
+        return Some(NextStep::Wait);
+    }
+    let marked = |markers: [TermMarker; 2]| {
+        let members = set.reachable_replicas().filter(|(r, _)| r.acknowledges);
+        members.filter(move |(_, status)| markers.contains(&status.marker))
+    };
+    marked([TermMarker::Demoted(previous), TermMarker::Replica(term)]).next()?;
+    let untouched = marked([TermMarker::Demoted(previous), TermMarker::Replica(previous)]);
+    let tasks = Vec::from_iter(
+        untouched.map(|(r, _)| (r.id, ServerAction::Mark(TermMarker::Replica(term)))),
+    );
+    (!tasks.is_empty()).then_some(NextStep::Run(tasks))
 }
 
 /// Returns the step that makes an instance the primary.

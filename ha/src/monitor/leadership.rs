@@ -8,7 +8,7 @@ use catalog::{Catalog, Command};
 use std::time::Duration;
 
 /// Timeout for a read from the metadata service.
-pub(super) const META_TIMEOUT: Duration = Duration::from_secs(2);
+const META_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Monitor {
     /// Returns this proxy's incarnation if the catalog names it as the leader.

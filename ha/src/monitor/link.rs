@@ -1,7 +1,7 @@
 //! The connection to one instance. An instance that is known to be down never delays a round of probes.
 
-use crate::observation::Probe;
-use crate::server::{InstanceConn, InstanceError, InstanceLogin};
+use crate::observation::{Probe, ProbeFailure};
+use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S};
 use catalog::Instance;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -19,6 +19,9 @@ pub(super) struct Link {
     pub server: Option<InstanceConn>,
     /// The leader for whom the connection holds the server's leader lock; 0 if it does not.
     pub locked_for: u64,
+    /// Why the leader lock cannot be taken. A killed holder keeps it until its statement ends, and STOP REPLICA
+    /// waits for the applier. The server counts as failed meanwhile, so that it does not hold up the others.
+    pub lock_refusal: Option<String>,
     connecting: Option<JoinHandle<Result<InstanceConn, InstanceError>>>,
     /// The last failure, if the instance has not responded since.
     failure: Option<Probe>,
@@ -46,6 +49,7 @@ impl Link {
             address: (instance.host.clone(), instance.port),
             server: None,
             locked_for: 0,
+            lock_refusal: None,
             connecting: None,
             failure: None,
         }
@@ -58,6 +62,31 @@ impl Link {
     /// Closes the connection, which may have a request in flight, and with it releases the leader lock.
     pub(super) fn close(&mut self) {
         (self.server, self.locked_for) = (None, 0);
+    }
+
+    /// Returns the connection, if it may be used for changes.
+    pub(super) fn locked_server(&mut self) -> Option<&mut InstanceConn> {
+        self.server.as_mut().filter(|_| self.locked_for != 0)
+    }
+
+    /// Takes the server's leader lock, if it is connected. Returns true on success.
+    pub(super) async fn lock(&mut self, cluster: &str) -> bool {
+        let is_retry = self.lock_refusal.take().is_some();
+        let Some(server) = &mut self.server else {
+            return false;
+        };
+        let lock = server.take_leader_lock(cluster, if is_retry { 0 } else { LOCK_WAIT_S });
+        match within(Duration::from_secs(u64::from(LOCK_WAIT_S) + 1), lock).await {
+            Ok(()) => return true,
+            Err(InstanceError::Unexpected(why)) => {
+                (self.lock_refusal, self.locked_for) = (Some(why), 0)
+            }
+            Err(error) => {
+                tracing::debug!(%error, "cannot take the leader lock of an instance");
+                self.close();
+            }
+        }
+        false
     }
 
     /// Probes the instance, reconnecting if necessary.
@@ -83,7 +112,10 @@ impl Link {
                 .unwrap_or_else(|| failed(InstanceError::Timeout)),
         };
         self.failure = probe.is_err().then(|| probe.clone());
-        probe
+        match &self.lock_refusal {
+            Some(why) if probe.is_ok() => Err((ProbeFailure::Rejected, why.clone())),
+            _ => probe,
+        }
     }
 
     async fn status(&mut self) -> Option<Result<crate::observation::ServerStatus, InstanceError>> {

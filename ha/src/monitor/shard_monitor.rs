@@ -1,6 +1,7 @@
 //! The loop of one shard: probe, publish, and act if this proxy is the failover leader.
 
-use super::leadership::META_TIMEOUT;
+mod stalls;
+
 use super::link::{Link, within};
 use super::{AUDIT_USER, Monitor};
 use crate::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
@@ -75,6 +76,10 @@ impl ShardMonitor {
         let leader = self.monitor.leader(catalog);
         if let Some(leader) = leader.filter(|_| shard.is_managed()) {
             self.lock_servers(catalog, leader).await;
+        } else {
+            self.links
+                .values_mut()
+                .for_each(|link| link.lock_refusal = None);
         }
         let point = SyncPoint {
             at: Instant::now(),
@@ -93,8 +98,9 @@ impl ShardMonitor {
         let step = self.machine.next(&set);
         let has_contact = shard.instances().iter().any(|i| set.status(i).is_some());
         let is_term_witnessed = is_term_witnessed(&set);
-        if let Some(received) = set.received_despite_stall().filter(|_| leader.is_some()) {
-            self.release_commits(shard, &received).await;
+        if leader.is_some() && shard.is_managed() {
+            let stalls = stalls::Stalls::of(&set);
+            self.end_stalls(shard, stalls).await;
         }
         if has_contact || leader.is_none() {
             self.last_contact = point.at;
@@ -135,16 +141,16 @@ impl ShardMonitor {
         if before.0 != now.0 {
             self.machine = FailoverMachine::default();
         }
+        let primary = shard.primary().id;
         if before.1 != now.1 {
             self.positions = PositionHistory::default();
-        }
-        if before.1 != now.1
-            || shard
-                .replication
-                .change
-                .is_some_and(|c| c.to == Some(shard.primary().id))
+            self.seen.restart_timers(None);
+        } else if shard
+            .replication
+            .change
+            .is_some_and(|c| c.to == Some(primary))
         {
-            self.seen.restart_timers();
+            self.seen.restart_timers(Some(primary));
         }
         self.links
             .retain(|id, link| shard.instance(*id).is_some_and(|i| link.leads_to(i)));
@@ -171,17 +177,7 @@ impl ShardMonitor {
             .links
             .values_mut()
             .filter(|link| link.locked_for != leader);
-        let locking = unlocked.map(async |link| {
-            let lock = link.server.as_mut()?.take_leader_lock(&catalog.cluster);
-            match within(META_TIMEOUT + Duration::from_secs(1), lock).await {
-                Ok(()) => Some(link),
-                Err(error) => {
-                    tracing::debug!(%error, "cannot take the leader lock of an instance");
-                    link.close();
-                    None
-                }
-            }
-        });
+        let locking = unlocked.map(async |link| link.lock(&catalog.cluster).await.then_some(link));
         let locked = Vec::from_iter(join_all(locking).await.into_iter().flatten());
         if locked.is_empty() {
             return;
@@ -222,11 +218,10 @@ impl ShardMonitor {
         step: NextStep,
     ) -> Duration {
         // A server that has just reconnected may still be changed by an earlier leader.
-        if self
-            .links
-            .values()
-            .any(|link| link.server.is_some() && link.locked_for != leader)
-        {
+        let is_unlocked = |link: &Link| {
+            link.server.is_some() && link.locked_for != leader && link.lock_refusal.is_none()
+        };
+        if self.links.values().any(is_unlocked) {
             return CHANGE_PAUSE;
         }
         let (step, why) = match step {
@@ -285,7 +280,7 @@ impl ShardMonitor {
         let runs = self.links.iter_mut().map(async |(id, link)| {
             let mut results = Vec::new();
             for task in tasks.iter().filter(|task| task.0 == *id) {
-                let result = match &mut link.server {
+                let result = match link.locked_server() {
                     Some(server) => {
                         within(ACTION_TIMEOUT, server.act(task.1, policy, logins.get(id))).await
                     }
@@ -309,31 +304,11 @@ impl ShardMonitor {
         }
     }
 
-    async fn release_commits(&mut self, shard: &Shard, received: &shard::GtidSet) {
-        let Some(link) = self.links.get_mut(&shard.primary().id) else {
-            return;
-        };
-        let Some(primary) = &mut link.server else {
-            return;
-        };
-        match within(ACTION_TIMEOUT, primary.release_received_commits(received)).await {
-            Ok(false) => {}
-            Ok(true) => tracing::warn!(
-                shard = shard.name,
-                "killed a session whose commit a replica had received but not acknowledged"
-            ),
-            Err(error) => {
-                tracing::warn!(shard = shard.name, %error, "cannot release stalled commits");
-                link.close();
-            }
-        }
-    }
-
     async fn admit(&mut self, shard: &Shard, replica: InstanceId) -> Option<ReplicationLogin> {
         let link = self.links.get_mut(&shard.primary().id)?;
         let admitted = within(
             ACTION_TIMEOUT,
-            link.server.as_mut()?.admit(shard.primary(), replica),
+            link.locked_server()?.admit(shard.primary(), replica),
         )
         .await;
         let failed = |error: &InstanceError| {
@@ -352,12 +327,16 @@ impl ShardMonitor {
         // A failover has records of its own, and a repair that does not last must not flood the log.
         let is_news = shard.replication.change.is_none() && self.machine.is_first_attempt(task);
         if let Some(what) = task.1.audit_text().filter(|_| is_news) {
-            let record = Change::RecordRepair(format!("instance {instance}: {what}"));
-            tokio::spawn(timeout(
-                ACTION_TIMEOUT,
-                self.monitor.meta.submit(AUDIT_USER, record, None),
-            ));
+            self.audit(instance, what);
         }
+    }
+
+    fn audit(&self, instance: &str, what: &str) {
+        let record = Change::RecordRepair(format!("instance {instance}: {what}"));
+        tokio::spawn(timeout(
+            ACTION_TIMEOUT,
+            self.monitor.meta.submit(AUDIT_USER, record, None),
+        ));
     }
 }
 

@@ -1,6 +1,6 @@
 //! One attempt of a provisioning job: its progress, and the checks that allow it to overwrite a server.
 
-use crate::server::{InstanceConn, InstanceError, InstanceLogin, LoginSource};
+use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, LoginSource};
 use catalog::replication::ProvisionProgress;
 use catalog::{Catalog, Instance, JobLease, Shard};
 use futures_util::future::join_all;
@@ -87,7 +87,9 @@ impl Attempt<'_> {
     /// Returns the only connection that may change the target. Its statements are not logged.
     pub(super) async fn lock_target(&self) -> Result<InstanceConn, JobError> {
         let mut server = self.connect(self.target).await?;
-        server.take_lock("provision", &self.catalog.cluster).await?;
+        server
+            .take_lock("provision", &self.catalog.cluster, LOCK_WAIT_S)
+            .await?;
         // If the job is cancelled while this process is frozen, nobody kills the connection.
         server.run("SET SESSION wait_timeout = 120").await?;
         // Only now: a later owner would kill the connection, and an earlier takeover shows here.

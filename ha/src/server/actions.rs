@@ -3,6 +3,7 @@
 use super::{InstanceConn, InstanceError};
 use crate::machine::ServerAction;
 use crate::observation::{FailoverPolicy, replication_user};
+use catalog::replication::PrimaryChangeKind;
 use catalog::{Instance, InstanceId};
 use mysql_async::prelude::Queryable;
 use shard::{GtidSet, TermMarker};
@@ -11,6 +12,12 @@ use sql::ident::quote_string;
 /// Selects the client sessions in the process list.
 const CLIENTS: &str = "USER NOT IN ('system user', 'event_scheduler') \
     AND COMMAND NOT IN ('Binlog Dump', 'Binlog Dump GTID', 'Daemon', 'Killed')";
+
+/// Selects the proxies' sessions that have a transaction or a running read.
+const READERS: &str = "USER LIKE 'shardwright\\_%' \
+    AND ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
+/// How far an applier may fall behind while it waits for the proxies' readers, in seconds.
+const READER_GRACE_S: u32 = 30;
 
 /// What a replica needs to connect to the primary.
 pub(crate) struct ReplicationLogin {
@@ -127,6 +134,24 @@ impl InstanceConn {
         Ok(true)
     }
 
+    /// On a replica: if its applier waits for a table, kills the sessions that may hold it. Returns true if
+    /// there were any. Other clients than the proxies, such as a backup, yield only to a failover.
+    pub(crate) async fn unblock_applier(
+        &mut self,
+        change: Option<PrimaryChangeKind>,
+    ) -> Result<bool, InstanceError> {
+        let (grace_s, victims) = match change {
+            None => (READER_GRACE_S, READERS),
+            Some(PrimaryChangeKind::Switchover { .. }) => (0, READERS),
+            Some(_) => (0, CLIENTS),
+        };
+        let waiting = format!(
+            "SELECT 1 FROM information_schema.PROCESSLIST \
+             WHERE USER = 'system user' AND STATE LIKE 'Waiting for % lock' AND GREATEST(TIME, 0) >= {grace_s}"
+        );
+        Ok(!self.rows(&waiting).await?.is_empty() && self.kill_matching(victims).await? > 0)
+    }
+
     /// Prepares a server for being overwritten: only the management account can write to it afterwards.
     pub(crate) async fn isolate(&mut self) -> Result<(), InstanceError> {
         self.mark(TermMarker::None).await?;
@@ -180,17 +205,19 @@ impl InstanceConn {
         self.set_globals(&[setting]).await
     }
 
-    async fn kill_matching(&mut self, condition: &str) -> Result<(), InstanceError> {
+    /// Returns the number of killed connections.
+    async fn kill_matching(&mut self, condition: &str) -> Result<usize, InstanceError> {
         // On MariaDB, killing the thread that waits for an acknowledgement completes its whole commit group,
         // so the others must have lost their clients by then.
         let sql = format!(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {condition} \
              ORDER BY STATE LIKE 'Waiting for semi-sync%'"
         );
-        for thread in self.conn.query::<u64, _>(sql).await? {
-            self.kill(thread).await?;
+        let threads: Vec<u64> = self.conn.query(sql).await?;
+        for thread in &threads {
+            self.kill(*thread).await?;
         }
-        Ok(())
+        Ok(threads.len())
     }
 
     /// Drops the replication accounts whose name meets `condition`, and kills their connections.
@@ -200,7 +227,9 @@ impl InstanceConn {
             let user = quote_string(&user, false);
             self.run(&format!("DROP USER IF EXISTS {user}@'%'")).await?;
         }
-        self.kill_matching(&format!("USER {condition}")).await
+        self.kill_matching(&format!("USER {condition}"))
+            .await
+            .map(drop)
     }
 
     async fn stop_receiver(&mut self) -> Result<(), InstanceError> {

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod leader;
+mod scenarios;
 mod servers;
 
 use catalog::replication::{InstanceCommand, LeaderCommand, PrimaryChangeKind};

@@ -197,7 +197,7 @@ impl Servers {
         (is_running && is_prefix && self.all[source].accounts.contains(&n)).then_some(source)
     }
 
-    fn release(&mut self, n: usize, up_to: usize) {
+    pub(crate) fn release(&mut self, n: usize, up_to: usize) {
         let server = &mut self.all[n];
         for (gtid, has_client) in server.waiting.extract_if(.., |(gtid, _)| gtid.1 <= up_to) {
             server.acknowledged_commits += 1;

@@ -372,11 +372,27 @@ impl DdlExecutor<'_> {
         };
         failed.extend(count(pending, "not started"));
         failed.extend(count(done, "done"));
-        DdlError::JobPartiallyApplied {
-            job: job.id.0,
-            progress: failed.join("; "),
+        let continues = self.outlasts_failure(job);
+        let (job, progress) = (job.id.0, failed.join("; "));
+        if continues {
+            DdlError::JobInterrupted { job, progress }.into()
+        } else {
+            DdlError::JobPartiallyApplied { job, progress }.into()
         }
-        .into()
+    }
+
+    /// Returns true if the job should go on without its client, because a failover will bring the failed
+    /// shard back. A paused job would keep distributed transactions from using the table.
+    fn outlasts_failure(&self, job: &ActiveJob) -> bool {
+        let (catalog, ddl) = (self.worker.catalog(), &self.client.ddl);
+        let unfinished = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
+        let mut unfinished = unfinished.filter_map(|(id, _)| catalog.shards.get(id));
+        !ddl.was_rejected
+            && ddl
+                .origin
+                .as_ref()
+                .is_some_and(|origin| origin.is_automatic)
+            && unfinished.any(|shard| !shard.replicas().is_empty())
     }
 
     /// Records the progress of the job's shard at index `i`.

@@ -9,7 +9,7 @@ use crate::registry::{Kill, SessionInfo};
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransition, JobType};
-use errors::DdlError;
+use errors::{Cause, DdlError};
 use jobs::JobError;
 use router::plan::ddl::create_select::is_filling;
 use sql::ddl::Ddl;
@@ -45,7 +45,8 @@ pub(crate) fn message(error: &ExecError) -> String {
 }
 
 /// Records that a client's statement has failed, and pauses the job that it leaves behind: the client knows
-/// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead.
+/// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead, and one
+/// that a failover has interrupted to the job runner.
 pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
     let (ddl, shared) = (&s.client.ddl, &s.worker.shared);
     let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
@@ -55,9 +56,16 @@ pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
     else {
         return;
     };
+    let continues = matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Ddl(DdlError::JobInterrupted { .. })));
     let (meta, error) = (shared.meta.clone(), JobError::Permanent(message(error)));
+    let (job, transition) = (lease.id, JobTransition::Resume);
     // The client's error must not wait for the metadata service, whose outage may be its cause.
-    tokio::task::spawn_local(async move { jobs::record_failure(&*meta, lease, &error).await });
+    tokio::task::spawn_local(async move {
+        let resume = Command::Job { job, transition }.as_job_owner(job, lease.owner);
+        if !continues || meta.propose(resume, None).await.is_err() {
+            jobs::record_failure(&*meta, lease, &error).await;
+        }
+    });
 }
 
 /// Interrupts a session's statement, like KILL QUERY, when an operator cancels its job.
