@@ -14,6 +14,10 @@ pub struct StatementFlags {
     pub last_insert_id: bool,
     /// Calls LAST_INSERT_ID(expression), which sets the session's value.
     pub sets_last_insert_id: bool,
+    /// Reads the session's LAST_INSERT_ID() in its own text.
+    pub reads_last_insert_id: bool,
+    /// An INSERT, REPLACE or UPDATE with LAST_INSERT_ID(expression), whose value its OK packet reports.
+    pub reports_insert_id: bool,
     /// May supply an explicit AUTO_INCREMENT value, so only the server knows whether LAST_INSERT_ID()
     /// changes.
     pub gives_id: bool,
@@ -159,6 +163,9 @@ impl StatementFlags {
                 _ => {}
             }
         }
+        let starts_with = |word: &[u8]| tokens.first().is_some_and(|t| is_word(text, *t, word));
+        out.reports_insert_id = out.sets_last_insert_id
+            && (starts_with(b"INSERT") || starts_with(b"REPLACE") || starts_with(b"UPDATE"));
         out.sequences = out.non_deterministic && uses_sequences(text, tokens);
         out
     }
@@ -169,6 +176,7 @@ impl StatementFlags {
         let empty = arguments.first().map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
         self.last_insert_id |= effects.insert_id;
         self.sets_last_insert_id |= effects.insert_id && !empty;
+        self.reads_last_insert_id |= effects.insert_id && empty;
         self.session_values |= effects.session;
         self.quoted_session_value |= effects.session && quoted;
         self.named_locks |= effects.lock;
@@ -209,9 +217,12 @@ impl StatementFlags {
             "session" | "local" | "global" | "" => {
                 (self.last_insert_id, self.diagnostics) = (true, true);
                 (self.session_values, self.last_value) = (true, true);
+                self.reads_last_insert_id = true;
                 (self.non_deterministic, self.server_specific) = (true, true);
             }
-            "last_insert_id" | "identity" => self.last_insert_id = true,
+            "last_insert_id" | "identity" => {
+                (self.last_insert_id, self.reads_last_insert_id) = (true, true)
+            }
             "warning_count" | "error_count" => self.diagnostics = true,
             "pseudo_thread_id" | "in_transaction" => self.session_values = true,
             "last_gtid" => self.last_value = true,

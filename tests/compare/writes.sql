@@ -12,6 +12,18 @@ CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, 
 INSERT INTO a VALUES (1, 1, 'one', 10), (2, 1, 'two', 20), (3, 2, 'three', 30), (4, 2, 'four', NULL), (5, 3, NULL, 50), (6, NULL, 'six', 60), (7, 9, 'Seven', 70)
 INSERT INTO ref VALUES (1, 'x', 1), (2, 'y', 2), (3, 'z', NULL)
 INSERT INTO types VALUES (1, -5, 18446744073709551615, 123456789012345678901234567890.0123456789, 0.1, 1.1, b'101', '2026-01-01', '2026-01-01 10:00:00.123456', '2026-03-29 01:30:00.25', '-838:59:59', 2026, 'äb', x'00ff27', 'it''s\n\\', 'y', 'p,q', '{"a": [1, 2.50]}', POINT(1, 2), 'a', DEFAULT, DEFAULT), (2, NULL, 0, -0.5, -3.25e10, 1e300, b'0', '1000-01-01', '1000-01-01', NULL, '00:00:00.001', 1901, '', '', '', 'x', '', 'null', NULL, x'000000', DEFAULT, DEFAULT), (3, 127, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULT, DEFAULT)
+-- The OK packet reports LAST_INSERT_ID(expr), also if undo triggers run after it
+CREATE TABLE counters (k INT NOT NULL PRIMARY KEY, v BIGINT) COMMENT 'shard by hash(k)'
+INSERT INTO counters VALUES (1, 10), (2, 20)
+UPDATE counters SET v = LAST_INSERT_ID(v + 1) WHERE k = 1
+UPDATE counters SET v = LAST_INSERT_ID(v) WHERE k = 1
+UPDATE counters SET v = LAST_INSERT_ID(v + 1) WHERE k = 99
+SELECT LAST_INSERT_ID()
+INSERT INTO counters VALUES (2, 1) ON DUPLICATE KEY UPDATE v = LAST_INSERT_ID(v + 1)
+INSERT INTO counters VALUES (3, 1) ON DUPLICATE KEY UPDATE v = LAST_INSERT_ID(v + 1)
+SELECT LAST_INSERT_ID()
+UPDATE ref SET x = LAST_INSERT_ID(x) WHERE id = 2
+SELECT LAST_INSERT_ID()
 -- Warnings from schema changes
 CREATE TABLE warned (id INT, a INT, CONSTRAINT named_key PRIMARY KEY (id)) COMMENT 'shard by hash(id)'
 SHOW WARNINGS
@@ -169,11 +181,11 @@ UPDATE lone SET n = 9 WHERE id IN (SELECT id FROM a)
 UPDATE ref SET x = (SELECT COUNT(*) FROM a)
 UPDATE ref JOIN a ON a.id = ref.id SET ref.r = a.v WHERE a.id < 4
 UPDATE lone JOIN ref ON ref.id = lone.id SET lone.n = 7, ref.x = 3
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
 UPDATE a JOIN ref ON ref.id = a.g SET ref.x = 4 WHERE a.id = 1
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
 UPDATE (SELECT 1 AS id, 8 AS v) d JOIN ref ON ref.id = d.id SET ref.x = d.v
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
 UPDATE a SET n = 77, v = NOW(6)
 SELECT COUNT(DISTINCT v) FROM a
 ALTER TABLE ref ADD made DATETIME(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6)

@@ -3,6 +3,7 @@
 pub(crate) mod bound_statement;
 pub(crate) mod collation_weights;
 pub(crate) mod cursor;
+pub(crate) mod insert_id;
 pub(crate) mod leased;
 pub(crate) mod pipelined;
 pub(crate) mod relay;

@@ -288,7 +288,12 @@ impl Pair {
             (true, _) => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
             // Column flags depend on whether a derived table is materialized. They also depend on the join
             // order, which a server chooses by row counts, and temporary tables have fewer rows.
-            (false, _) if sql.contains("FROM (SELECT") || sql.contains("any join order") => {
+            // Undo logs make a corpus slow enough for InnoDB to update those counts on one side first.
+            (false, _)
+                if self.is_compensating
+                    || sql.contains("FROM (SELECT")
+                    || sql.contains("any join order") =>
+            {
                 ours.without_keys() == theirs.without_keys()
             }
             (false, _) => ours == theirs,

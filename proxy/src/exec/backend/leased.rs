@@ -3,6 +3,7 @@
 
 use super::bound_statement::statement_key;
 use super::cursor::{close_cursor, note_cursor};
+use super::insert_id;
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use super::request::Request;
 use crate::exec::Run;
@@ -81,7 +82,7 @@ pub(crate) async fn run_request(
     let loads = flags.loads && flags.reads_user_variables;
     let writes = std::mem::take(&mut flags.writes_user_variables) || loads;
     let assigned = writes && !flags.stored_code;
-    let keeps_id = flags.gives_id && leaves_last_insert_id(s, &request, run);
+    let keeps_id = flags.gives_id && insert_id::stays_unchanged(s, &request, run);
     if keeps_id {
         (flags.gives_id, flags.last_insert_id) = (false, false);
     }
@@ -132,15 +133,6 @@ pub(crate) async fn run_request(
     }
 }
 
-/// Returns true if an INSERT's values show that the server generates no id, which saves a round trip.
-fn leaves_last_insert_id(s: &Session, request: &Request, run: Run<'_>) -> bool {
-    // A temporary table may shadow the planned one; a bulk execution has rows besides the first.
-    let is_as_planned = s.branches.iter().all(|b| b.pins.is_empty());
-    let is_one = !matches!(request, Request::Bulk(_)) && !run.wants_cursor();
-    let args = run.route_context(s).args;
-    is_as_planned && is_one && run.plan.given_ids.preserve_last_insert_id(&args)
-}
-
 /// Refuses LOAD DATA LOCAL for a client without the `CLIENT_LOCAL_FILES` capability.
 pub(crate) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
     if !run.plan.flags.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
@@ -185,7 +177,7 @@ pub(crate) async fn exchange(
     shard: ShardId,
     request: &Request,
     flags: StatementFlags,
-    options: RelayOptions,
+    mut options: RelayOptions,
 ) -> Result<(Outcome, ResponseInfo), ExecError> {
     if let Err(err) = send(s, shard, request, (flags, None)).await? {
         let autocommit = s.client.settings.autocommit;
@@ -194,13 +186,14 @@ pub(crate) async fn exchange(
     }
     let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
     let known_effects = options.known_effects;
-    let end = relay_on(s, shard, options).await?;
+    options.holds_ok_without_id = insert_id::may_be_lost(flags);
+    let mut end = relay_on(s, shard, options).await?;
     if known_effects {
         s.branches.held(shard)?.conn()?.mark_state_known();
     }
     let micros = started.elapsed().as_micros() as u64;
     pool.leased_latency.note(micros as f64);
-    let response = ResponseInfo {
+    let mut response = ResponseInfo {
         micros,
         bytes: end.bytes,
         warnings: end.warnings,
@@ -208,9 +201,21 @@ pub(crate) async fn exchange(
         affected: end.ok.as_ref().map(|ok| ok.affected_rows),
         insert_id: end.ok.as_ref().map_or(0, |ok| ok.last_insert_id),
     };
-    let in_transaction = s.branches.in_transaction();
+    let (in_transaction, held_ok) = (s.branches.in_transaction(), end.held_ok.take());
     let applied = apply_response(s, shard, end, flags).await;
-    let outcome = after_response(s, in_transaction, applied)?;
+    let mut outcome = after_response(s, in_transaction, applied)?;
+    if let Some(outcome) = &mut outcome {
+        outcome.insert_id = insert_id::evaluated(outcome.insert_id);
+    }
+    if let Some(mut ok) = held_ok {
+        // The statement has succeeded, but its id is unknown.
+        let id = outcome
+            .as_ref()
+            .ok_or(AvailabilityError::Disconnected)?
+            .insert_id;
+        (ok.last_insert_id, response.insert_id) = (id.unwrap_or(0), id.unwrap_or(0));
+        s.io.put_ok(&ok);
+    }
     Ok((outcome.unwrap_or_else(Outcome::nothing), response))
 }
 
@@ -339,7 +344,9 @@ pub(crate) async fn send(
         }
         branch.clear_foreign_warnings(flags.stored_code)?;
         if flags.last_insert_id {
-            branch.conn()?.plan_last_insert_id(client.last.insert_id);
+            branch
+                .conn()?
+                .plan_last_insert_id(insert_id::preset(flags, client.last.insert_id));
         }
         match request.queue(branch.conn()?).await {
             Ok(queued) => {
@@ -510,7 +517,7 @@ pub(crate) async fn apply_response(
         (false, 0) => Conditions::Cleared,
         (false, _) => diagnostics::fetch(branch.conn()?).await?.into(),
     };
-    if needs_insert_id(flags, &end) {
+    if insert_id::must_be_read(flags, &end) {
         // Query this last, because it changes the values read above.
         let id = branch.conn()?.last_insert_id().await?;
         outcome.insert_id = id.or(outcome.insert_id);
@@ -550,13 +557,6 @@ async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: Statemen
     }
     let autocommit = s.client.settings.autocommit;
     s.branches.check_after_error(shard, autocommit).await;
-}
-
-/// Returns true if LAST_INSERT_ID() must be queried. Result sets and the responses to DO, DELETE and LOAD
-/// DATA do not report it, and an OK packet also reports explicit ids.
-fn needs_insert_id(flags: StatementFlags, end: &RelayEnd) -> bool {
-    let is_reported = end.ok.as_ref().is_some_and(|ok| ok.last_insert_id != 0);
-    flags.gives_id || flags.sets_last_insert_id && !is_reported
 }
 
 /// Updates the session after stored code may have changed the connection's state.

@@ -3,7 +3,7 @@
 use super::{control, key_moves};
 use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::request::Request;
-use crate::exec::backend::row_numbers;
+use crate::exec::backend::{insert_id, row_numbers};
 use crate::exec::lock::row_locks;
 use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
@@ -223,7 +223,7 @@ async fn send(
         for (n, (shard, request)) in parts.clone().zip(&write.parts[parts.clone()]) {
             let conn = branches.held(*shard)?.conn()?;
             if write.flags.last_insert_id {
-                conn.plan_last_insert_id(client.last.insert_id);
+                conn.plan_last_insert_id(insert_id::preset(write.flags, client.last.insert_id));
             }
             if !implicit {
                 conn.plan_savepoint(STATEMENT_SAVEPOINT);
@@ -328,6 +328,14 @@ async fn run_parts(
         return Err(rollback_statement(s, implicit, &sent, err).await);
     }
     key_moves::check(s)?;
+    if insert_id::may_be_lost(write.flags) {
+        for (shard, response) in write.shards().zip(&mut responses) {
+            if let Some(ok) = response.ok.as_mut().filter(|ok| ok.last_insert_id == 0) {
+                let read = s.branches.held(shard)?.conn()?.last_insert_id().await?;
+                ok.last_insert_id = insert_id::evaluated(read).unwrap_or(0);
+            }
+        }
+    }
     Ok(WriteResult {
         ok: combine_ok(write, &responses),
         responses,

@@ -34,6 +34,8 @@ pub(crate) struct RelayOptions {
     pub status_cleared: u16,
     /// The last insert id to report instead of the shard's.
     pub insert_id: Option<u64>,
+    /// Leave an OK packet without an insert id in [`RelayEnd::held_ok`], for the caller to send.
+    pub holds_ok_without_id: bool,
     /// The part of the client's response to produce.
     pub part: Part,
     /// Warning count of the preceding parts.
@@ -57,6 +59,7 @@ impl Default for RelayOptions {
             status_set: 0,
             status_cleared: 0,
             insert_id: None,
+            holds_ok_without_id: false,
             part: Part::Whole,
             warnings_before: 0,
             columns: None,
@@ -94,6 +97,8 @@ pub(crate) struct RelayEnd {
     pub columns: Vec<u8>,
     /// The (last) OK packet, as the shard sent it.
     pub ok: Option<OkPacket>,
+    /// The OK packet for the client, if it has not been sent.
+    pub held_ok: Option<Box<OkPacket>>,
     /// Session state changes reported by the last packet.
     pub session_state: Vec<u8>,
     /// The ERR packet, if the statement failed.

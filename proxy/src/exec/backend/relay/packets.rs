@@ -137,7 +137,11 @@ fn pass_control(
                 ok.last_insert_id = id;
             }
             io.seq = packet[3];
-            io.put_ok(&ok);
+            if options.holds_ok_without_id && ok.last_insert_id == 0 {
+                end.held_ok = Some(Box::new(ok));
+            } else {
+                io.put_ok(&ok);
+            }
         }
         // The next part continues with this packet's sequence id.
         Control::RowsEnd if matches!(options.part, Part::First | Part::Middle) => {
