@@ -64,7 +64,8 @@ soak_part() {
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: ;;
     compensating)
       SHARDWRIGHT_TRANSACTION_MODE=compensating \
-        run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: ;;
+        run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: \
+        $(sed -n 's/^[a-z]/--skip &/p' tests/compare/skipped_in_compensating.txt) ;;
     transactions) run "$1" "$it" atomic:: --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;

@@ -22,7 +22,7 @@ pub struct InstanceSummary {
     pub semi_sync: Option<&'static str>,
     /// How far a replica is behind the primary, if that is known.
     pub lag: Option<Duration>,
-    /// The last error of the probe or of replication, or why a primary is not replaced; empty if there is none.
+    /// The last error of the probe or of replication, or why a primary is not replaced; or empty.
     pub error: String,
 }
 

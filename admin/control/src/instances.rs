@@ -157,7 +157,7 @@ async fn check_server(
         }
     }
     if admission == Ok(Admission::Provision) && !new.mariadb {
-        let restart = "MySQL shuts down after cloning; unless systemd or mysqld_safe restarts it, start it again";
+        let restart = "MySQL shuts down after cloning; start it again, unless a supervisor does";
         warnings.push(new.about(restart));
     }
     match admission {

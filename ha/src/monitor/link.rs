@@ -19,8 +19,8 @@ pub(super) struct Link {
     pub server: Option<InstanceConn>,
     /// The leader for whom the connection holds the server's leader lock; 0 if it does not.
     pub locked_for: u64,
-    /// Why the leader lock cannot be taken. A killed holder keeps it until its statement ends, and STOP REPLICA
-    /// waits for the applier. The server counts as failed meanwhile, so that it does not hold up the others.
+    /// Why the leader lock cannot be taken. A killed holder keeps it until its statement ends, and STOP
+    /// REPLICA waits for the applier. The server counts as failed meanwhile, so that it holds up no other.
     pub lock_refusal: Option<String>,
     connecting: Option<JoinHandle<Result<InstanceConn, InstanceError>>>,
     /// The last failure, if the instance has not responded since.

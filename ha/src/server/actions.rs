@@ -146,8 +146,8 @@ impl InstanceConn {
             Some(_) => (0, CLIENTS),
         };
         let waiting = format!(
-            "SELECT 1 FROM information_schema.PROCESSLIST \
-             WHERE USER = 'system user' AND STATE LIKE 'Waiting for % lock' AND GREATEST(TIME, 0) >= {grace_s}"
+            "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'system user' \
+             AND STATE LIKE 'Waiting for % lock' AND GREATEST(TIME, 0) >= {grace_s}"
         );
         Ok(!self.rows(&waiting).await?.is_empty() && self.kill_matching(victims).await? > 0)
     }

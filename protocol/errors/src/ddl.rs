@@ -263,8 +263,8 @@ area! {
         "DDL job {job} was applied to some shards only ({progress}). Run the same statement again to resume \
          it, or CANCEL DDL JOB {job} to abandon it";
 
-    /// A shard with replicas became unavailable during the statement, typically in a failover. The proxy keeps
-    /// trying until all shards have applied it.
+    /// A shard with replicas became unavailable during the statement, typically in a failover. The proxy
+    /// keeps trying until all shards have applied it.
     JobInterrupted { job: u64, progress: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
         "DDL job {job} was interrupted and continues in the background ({progress}). Do not repeat the \
          statement; follow it with SHOW DDL JOBS";
