@@ -56,7 +56,9 @@ pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
     else {
         return;
     };
-    let continues = matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Ddl(DdlError::JobInterrupted { .. })));
+    let is_interrupted =
+        |cause: &Cause| matches!(cause, Cause::Ddl(DdlError::JobInterrupted { .. }));
+    let continues = matches!(error, ExecError::Error(e) if is_interrupted(e.cause()));
     let (meta, error) = (shared.meta.clone(), JobError::Permanent(message(error)));
     let (job, transition) = (lease.id, JobTransition::Resume);
     // The client's error must not wait for the metadata service, whose outage may be its cause.

@@ -128,21 +128,7 @@ fn pass_control(
             io.put_err(&err);
             end.err = Some(err);
         }
-        Control::Ok => {
-            let mut ok = OkPacket::decode(payload, true)?;
-            end.ok = Some(ok.clone());
-            note_session_state(options, end, &mut ok)?;
-            ok.status = options.status(ok.status);
-            if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
-                ok.last_insert_id = id;
-            }
-            io.seq = packet[3];
-            if options.holds_ok_without_id && ok.last_insert_id == 0 {
-                end.held_ok = Some(Box::new(ok));
-            } else {
-                io.put_ok(&ok);
-            }
-        }
+        Control::Ok => pass_ok(io, options, end, packet)?,
         // The next part continues with this packet's sequence id.
         Control::RowsEnd if matches!(options.part, Part::First | Part::Middle) => {
             io.seq = packet[3]
@@ -165,6 +151,28 @@ fn pass_control(
             io.put_raw(packet);
             io.seq = packet[3].wrapping_add(1);
         }
+    }
+    Ok(())
+}
+
+fn pass_ok(
+    io: &mut ClientIo,
+    options: &RelayOptions,
+    end: &mut RelayEnd,
+    packet: &[u8],
+) -> Result<(), wire::Malformed> {
+    let mut ok = OkPacket::decode(&packet[HEADER_LEN..], true)?;
+    end.ok = Some(ok.clone());
+    note_session_state(options, end, &mut ok)?;
+    ok.status = options.status(ok.status);
+    if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
+        ok.last_insert_id = id;
+    }
+    io.seq = packet[3];
+    if options.holds_ok_without_id && ok.last_insert_id == 0 {
+        end.held_ok = Some(Box::new(ok));
+    } else {
+        io.put_ok(&ok);
     }
     Ok(())
 }
