@@ -2,7 +2,8 @@
 # Measures read scalability and the switchover pause on one shard with two replicas.
 # Reads: point selects on the primary alone and on all three instances, alternating. Each server is capped at the same
 # small CPU share, so that a few cores suffice. Results are means over the rounds.
-# Switchover: the longest autocommit update of 4 clients during each switchover, without the caps.
+# Switchover: the longest autocommit update during each switchover, without the caps. The load is paced, because a
+# switchover waits for a replica that keeps up.
 #
 #   [BIN=target/release] benches/replicas.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients]
 #
@@ -42,7 +43,7 @@ uncap
 is_protected() { [ "$(ctl instance list --output json | field confirmed | grep -c true)" = 2 ]; }
 for _ in $(seq "$rounds"); do
   wait_until is_protected
-  start_load switchover "${table[@]}" --threads=4 --mysql-ignore-errors=off oltp_update_non_index
+  start_load switchover "${table[@]}" --threads=4 --rate=200 --mysql-ignore-errors=off oltp_update_non_index
   sleep 1
   quietly ctl shard switchover s1 --yes
   sleep 2
