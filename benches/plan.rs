@@ -33,6 +33,7 @@ fn catalog() -> catalog::Catalog {
         placement: Placement::Sharded(Box::new(Sharding::new(key, function, GroupId(1)).unwrap())),
         definition: TableDefinition::of_names(["id", "k", "c", "pad"]).into(),
         auto_increment: None,
+        options: Default::default(),
     };
     c.insert_table(table);
     c

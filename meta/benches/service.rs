@@ -164,6 +164,7 @@ fn large_state() -> State {
             placement: Placement::Sharded(Box::new(sharding)),
             definition: definition(n).into(),
             auto_increment: None,
+            options: Default::default(),
         };
         c.insert_table(table);
     }

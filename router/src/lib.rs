@@ -10,6 +10,7 @@ pub mod args;
 pub mod cache;
 mod commutative_update;
 pub mod functions;
+pub mod global_keys;
 pub mod identifier_set;
 pub mod is_used_lock;
 mod limit_offset;

@@ -58,6 +58,7 @@ fn catalog() -> Catalog {
         placement: Placement::Sharded(Box::new(Sharding::new(key, function, GroupId(1)).unwrap())),
         definition: TableDefinition::of_names(["id", "total"]).into(),
         auto_increment: None,
+        options: Default::default(),
     };
     c.insert_table(table);
     c

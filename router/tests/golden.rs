@@ -58,6 +58,7 @@ impl Build {
             placement,
             definition,
             auto_increment,
+            options: Default::default(),
         };
         self.0.insert_table(table);
     }

@@ -144,6 +144,7 @@ mod tests {
             placement: Placement::Single(ShardId(2)),
             definition: Arc::new(TableDefinition::of_names(["a"])),
             auto_increment: None,
+            options: Default::default(),
         });
         let written = serde_json::to_string(&c).unwrap();
         assert_eq!(serde_json::from_str::<Catalog>(&written).unwrap(), c);

@@ -5,6 +5,7 @@
 //! computes the same state.
 
 mod column_name;
+pub mod column_type;
 pub mod command;
 pub mod day_window;
 pub mod definition;
@@ -12,6 +13,7 @@ mod deserialization;
 pub mod effective_privileges;
 pub mod external_server;
 pub mod function;
+pub mod global_index;
 pub mod globals;
 pub mod group;
 pub mod incarnation;
@@ -29,6 +31,7 @@ pub mod shard;
 pub mod silence;
 pub mod slot;
 pub mod state;
+pub mod table_options;
 pub mod temporal;
 pub mod text;
 pub mod traffic;
@@ -56,5 +59,6 @@ pub use record::TableRecord;
 pub use reshard::{NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
 pub use shard::{Instance, InstanceId, InstanceState, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
+pub use table_options::TableOptions;
 pub use text::TextRule;
 pub use user::{Privilege, PrivilegeSet, User, Verifiers};

@@ -2,12 +2,14 @@
 
 use crate::definition::TableDefinition;
 use crate::deserialization::StoredCatalog;
+use crate::global_index::Uniqueness;
 use crate::group::{Sharding, TableGroup};
 use crate::job::{Job, JobId};
 use crate::key::KeyType;
 use crate::reshard::Reshard;
 use crate::shard::Shard;
 use crate::silence::Silence;
+use crate::table_options::TableOptions;
 use crate::traffic::TrafficRule;
 use crate::user::User;
 use serde::{Deserialize, Serialize, Serializer};
@@ -127,6 +129,9 @@ pub struct Table {
     pub definition: Arc<TableDefinition>,
     /// The AUTO_INCREMENT column of a sharded or reference table.
     pub auto_increment: Option<AutoIncrement>,
+    /// Rule options and global indexes.
+    #[serde(skip_serializing_if = "TableOptions::is_default")]
+    pub options: Arc<TableOptions>,
 }
 
 impl Table {
@@ -140,13 +145,14 @@ impl Table {
         self.definition.column(name).is_some()
     }
 
-    /// Returns the AUTO_INCREMENT column if the shards cannot enforce its uniqueness, which then relies on
-    /// all values coming from one sequence.
+    /// Returns the AUTO_INCREMENT column if a unique key relies on it instead of on the sharding key; see
+    /// [`Uniqueness::Sequence`].
     pub fn sequence_key(&self) -> Option<&str> {
         let id = &self.auto_increment.as_ref()?.column;
-        let key = &self.sharding()?.key;
         let mut unique = self.definition.unique_keys.iter();
-        unique.any(|u| !u.has_all(key)).then_some(id)
+        unique
+            .any(|key| self.uniqueness(key) == Uniqueness::Sequence)
+            .then_some(id)
     }
 
     /// Returns the sharding of a sharded table.

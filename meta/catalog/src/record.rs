@@ -7,6 +7,7 @@ use crate::definition::TableDefinition;
 use crate::function::Function;
 use crate::group::{Sharding, TableGroup};
 use crate::model::*;
+use crate::table_options::TableOptions;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -48,6 +49,9 @@ pub struct TableRecord {
     pub definition: Arc<TableDefinition>,
     /// See [`Table::auto_increment`].
     pub auto_increment: Option<AutoIncrement>,
+    /// See [`Table::options`].
+    #[serde(default, skip_serializing_if = "TableOptions::is_default")]
+    pub options: Arc<TableOptions>,
 }
 
 impl PlacementRecord {
@@ -88,6 +92,7 @@ impl From<&Table> for TableRecord {
             },
             definition: t.definition.clone(),
             auto_increment: t.auto_increment.clone(),
+            options: t.options.clone(),
         }
     }
 }
@@ -112,6 +117,7 @@ impl Catalog {
             placement,
             definition: record.definition,
             auto_increment: record.auto_increment,
+            options: record.options,
         });
         Ok(())
     }

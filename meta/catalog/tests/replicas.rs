@@ -90,6 +90,7 @@ fn with_a_table() -> State {
         placement: Placement::Single(ShardId(1)),
         definition: TableDefinition::of_names(["id"]).into(),
         auto_increment: None,
+        options: Default::default(),
     };
     let mut s = State::default();
     s.catalog.insert_table(table);

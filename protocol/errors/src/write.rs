@@ -52,11 +52,46 @@ area! {
         "This cross-shard write changes keys of {table} that a foreign key of {by} references; modify the \
          rows of one sharding key value at a time";
 
+    /// Another row has this value of a unique key, possibly on another shard.
+    DuplicateEntry { value: String, key: String } = ER_DUP_ENTRY, Mistake, No:
+        "Duplicate entry '{value}' for key '{key}'";
+
+    /// The key lacks the sharding key, and has a column prefix, an expression or a type that a global index
+    /// does not support.
+    UnenforceableKey { key: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Unique key {key} of {table} cannot be enforced across shards; drop it, or add the sharding key to it";
+
+    /// The entries of a global index are sharded by their values, with the restrictions of a sharding key.
+    UnindexableValue { value: String, key: String, table: String, why: &'static str }
+        = ER_NOT_SUPPORTED_YET, Mistake, No:
+        "Cannot store value '{value}' in the global index of key {key} of {table}: {why}";
+
+    /// The proxy copies the values of unique keys as UTF-8, which would change this value.
+    UnreadableKeyValue { column: String, table: String } = ER_NOT_SUPPORTED_YET, Mistake, No:
+        "Column {column} of {table} is part of a unique key and has bytes that are not characters of its \
+         character set; use a binary column for such values";
+
+    /// A row and its entries in global indexes must commit atomically, which the modes `single` and
+    /// `best_effort` do not provide.
+    GlobalIndexMode { table: String, mode: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This write changes a global unique index of {table}, which transaction mode {mode} cannot commit \
+         atomically; use mode auto, or declare the key with TRUST UNIQUE";
+
+    /// The duplicate row may be on another shard than the new row would be. The statement then runs on that
+    /// shard, which works only if the proxy can tell which row a single server would change, and how.
+    CrossShardDuplicate { table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot handle duplicates of a unique key of {table} across shards, because {why}; use INSERT or \
+         UPDATE instead";
+
+    /// A column of a unique key that lacks the sharding key can only be changed by a statement whose effect
+    /// the proxy can determine.
+    GlobalKeyUpdated { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This statement may change a key of {table} that is unique across shards, and cannot be checked; \
+         update the rows with a single-table UPDATE by their primary key";
+
     /// No shard can check the IDs on other shards, so changing an ID could create a duplicate.
     IdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "UPDATE of {column} in {table} is not supported, because the column is unique across shards only \
-         while the proxies generate its values; delete the row and insert it again, either without the \
-         column or through a proxy with proxy.explicit_ids = true";
+        "UPDATE of {column} in {table} is not supported";
 
     /// The proxy copies TIMESTAMP values between shards as local times in the session's time zone, in which
     /// this time is ambiguous.

@@ -47,6 +47,7 @@ impl Service {
             placement: OLD,
             definition: Arc::new(TableDefinition::of_names(["id"])),
             auto_increment: None,
+            options: Default::default(),
         };
         Arc::make_mut(&mut catalog.tables).insert(table.name.clone(), Arc::new(table.clone()));
         let start = Command::StartReshard(NewReshard {

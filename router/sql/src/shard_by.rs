@@ -1,6 +1,9 @@
 //! Parser for the SHARD BY clause and for statements that manage sharding rules.
 
 mod display;
+mod options;
+
+pub use options::RuleOptions;
 
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;
@@ -82,6 +85,8 @@ pub struct Rule {
     pub by: ShardBy,
     /// WITH table: joins that table's group. Both tables must have the same method and placement.
     pub with: Option<ObjectName>,
+    /// The clauses after the method.
+    pub options: RuleOptions,
 }
 
 /// A statement that manages sharding rules or DDL jobs.
@@ -188,8 +193,9 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
             "WITH must be followed by the table whose table group to join",
         )?);
     }
+    let options = RuleOptions::parse(c)?;
     require(c, c.at_end(), "nothing may follow the SHARD BY clause")?;
-    Ok(Rule { by, with })
+    Ok(Rule { by, with, options })
 }
 
 fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {

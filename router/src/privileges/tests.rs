@@ -18,6 +18,7 @@ fn catalog() -> Catalog {
             placement: catalog::Placement::Single(shard),
             definition: Default::default(),
             auto_increment: None,
+            options: Default::default(),
         };
         c.insert_table(table);
     }

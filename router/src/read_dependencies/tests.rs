@@ -24,6 +24,7 @@ fn catalog() -> Catalog {
                 column: "id".into(),
                 max: 1000,
             }),
+            options: Default::default(),
         };
         c.insert_table(table);
     };

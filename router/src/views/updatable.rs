@@ -174,6 +174,7 @@ impl UpdatableView {
             placement: self.view.placement.clone(),
             definition: Arc::new(definition),
             auto_increment,
+            options: Default::default(),
         }))
     }
 

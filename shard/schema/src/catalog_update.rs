@@ -119,6 +119,7 @@ mod tests {
             placement: Placement::Sharded(Box::new(sharding)),
             definition: TableDefinition::of_names(["id"]).into(),
             auto_increment: None,
+            options: Default::default(),
         }
     }
 

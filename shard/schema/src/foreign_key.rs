@@ -108,6 +108,7 @@ mod tests {
                 placement,
                 definition: Default::default(),
                 auto_increment: None,
+                options: Default::default(),
             });
         }
         c

@@ -2,6 +2,7 @@
 
 use crate::collation_weights::charset_of;
 use catalog::SameName;
+use catalog::column_type::TypeParts;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
 use errors::RuleObstacle;
@@ -15,48 +16,6 @@ const DECIMAL_DIGITS_MAX: u8 = 36;
 const EXACT_DOUBLE: u64 = 1 << 53;
 /// Largest generated ID for a FLOAT column.
 const EXACT_FLOAT: u64 = 1 << 24;
-
-/// A parsed column type: `decimal(10,2) unsigned` has base `decimal`, arguments 10 and 2, and is unsigned.
-struct TypeParts<'a> {
-    base: &'a str,
-    first: Option<u32>,
-    second: Option<u32>,
-    unsigned: bool,
-}
-
-impl<'a> TypeParts<'a> {
-    fn of(column: &'a Column) -> TypeParts<'a> {
-        let text = column.data_type.as_str();
-        let (base, rest) = text.split_at(text.find(['(', ' ']).unwrap_or(text.len()));
-        let (inside, suffix) = match rest.strip_prefix('(').and_then(|r| r.split_once(')')) {
-            Some((inside, suffix)) => (inside, suffix),
-            None => ("", rest),
-        };
-        let mut numbers = inside.split(',').map(|n| n.trim().parse().ok());
-        TypeParts {
-            base,
-            first: numbers.next().flatten(),
-            second: numbers.next().flatten(),
-            unsigned: suffix.split(' ').any(|w| w == "unsigned"),
-        }
-    }
-
-    fn integer_bounds(&self) -> Option<(i128, i128)> {
-        let bits = match self.base {
-            "tinyint" => 8,
-            "smallint" => 16,
-            "mediumint" => 24,
-            "int" => 32,
-            "bigint" => 64,
-            _ => return None,
-        };
-        Some(if self.unsigned {
-            (0, (1i128 << bits) - 1)
-        } else {
-            (-(1i128 << (bits - 1)), (1i128 << (bits - 1)) - 1)
-        })
-    }
-}
 
 /// Returns the table's AUTO_INCREMENT column and the largest ID that fits in it.
 pub fn auto_increment(table: &TableDefinition) -> Option<AutoIncrement> {

@@ -2,7 +2,7 @@
 
 use catalog::group::Bounds;
 use catalog::{BoundLiteral, Catalog, Placement, ShardId, Sharding, Table};
-use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
+use sql::shard_by::{ListPart, RangePart, Rule, RuleOptions, RuleValue, ShardBy};
 
 /// A version that no server has, so that only proxies read the contents of `/*!999990 ... */`.
 pub use sql::mode::CLAUSE_VERSION;
@@ -26,11 +26,17 @@ pub fn shard_by_clause(catalog: &Catalog, table: &Table) -> Option<String> {
             }
         }
     };
-    let rule = Rule { by, with: None };
+    let rule = Rule { by, with: None, options: rule_options(table) };
     // The rule must not terminate the comment.
     let text = rule.to_string();
     let is_safe = !text.contains("*/") && !text.contains("/*");
     is_safe.then(|| format!("/*!{CLAUSE_VERSION} SHARD BY {text} */"))
+}
+
+fn rule_options(table: &Table) -> RuleOptions {
+    RuleOptions {
+        trusted_unique: table.options.trusted_unique.clone(),
+    }
 }
 
 fn by_key(catalog: &Catalog, sharding: &Sharding) -> Option<ShardBy> {

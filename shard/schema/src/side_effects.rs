@@ -169,6 +169,7 @@ mod tests {
                 placement,
                 definition: Default::default(),
                 auto_increment: None,
+                options: Default::default(),
             });
         }
         let mut definition = TableDefinition::default();

@@ -33,6 +33,7 @@ fn catalog(placement: Placement, definition: TableDefinition) -> Catalog {
         placement,
         definition: definition.into(),
         auto_increment: None,
+        options: Default::default(),
     });
     c
 }

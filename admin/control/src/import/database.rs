@@ -60,7 +60,7 @@ pub(crate) async fn import_database(
         let by = ShardBy::Single {
             shard: Some(shard.clone()),
         };
-        let rule = Rule { by, with: None };
+        let rule = Rule { by, with: None, options: Default::default() };
         let one = ImportParams {
             name: name.clone(),
             clause: rule.to_string(),

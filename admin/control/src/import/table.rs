@@ -293,6 +293,7 @@ async fn verify(
         placement,
         definition: model.clone().into(),
         auto_increment: key::auto_increment(model),
+        options: Default::default(),
     };
     if let Some(spread) = TableDistribution::of(&table.placement) {
         check_no_dependents(name, spread, &mut infos).await?;

@@ -89,6 +89,7 @@ mod tests {
                 }
                 .into(),
                 auto_increment: None,
+                options: Default::default(),
             };
             moves.push(TableMove::new(&table, single(2), None));
             catalog.insert_table(table);

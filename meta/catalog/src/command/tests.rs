@@ -33,6 +33,7 @@ fn table(name: &str) -> Table {
         placement: Placement::Sharded(Box::new(Sharding::new(key, f, GroupId(0)).unwrap())),
         definition: TableDefinition::of_names(["id"]).into(),
         auto_increment: None,
+        options: Default::default(),
     }
 }
 

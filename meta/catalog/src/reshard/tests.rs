@@ -28,6 +28,7 @@ fn catalog() -> Catalog {
                 placement: Placement::Sharded(Box::new(sharding)),
                 definition: Arc::new(TableDefinition::of_names(["id"])),
                 auto_increment: None,
+                options: Default::default(),
             })
                 .into(),
         )

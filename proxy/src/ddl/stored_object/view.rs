@@ -90,6 +90,7 @@ impl DdlExecutor<'_> {
             placement: self.placement_of_view(first, rows, &definition),
             definition: definition.into(),
             auto_increment: None,
+            options: Default::default(),
         };
         self.finish_job(&job, Effect::put_table(&table)).await?;
         let mut before = old.map_or_else(Vec::new, |t| self.shards_of(&t));

@@ -323,6 +323,7 @@ impl DdlExecutor<'_> {
             placement,
             auto_increment: key::auto_increment(&info),
             definition: info.into(),
+            options: Default::default(),
         })
     }
 

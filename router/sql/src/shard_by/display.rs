@@ -80,9 +80,12 @@ impl Display for ShardBy {
 impl Display for Rule {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         write!(f, "{}", self.by)?;
-        match &self.with {
-            Some(table) => write!(f, " WITH {}", object(table)),
-            None => Ok(()),
+        if let Some(table) = &self.with {
+            write!(f, " WITH {}", object(table))?;
         }
+        for columns in &self.options.trusted_unique {
+            write!(f, " TRUST UNIQUE {}", names(columns))?;
+        }
+        Ok(())
     }
 }

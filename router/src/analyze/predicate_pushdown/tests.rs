@@ -32,6 +32,7 @@ fn catalog() -> Catalog {
             placement: Placement::Single(ShardId(1)),
             definition: definition.into(),
             auto_increment: None,
+            options: Default::default(),
         });
     }
     c

@@ -26,6 +26,7 @@ fn catalog() -> Catalog {
             placement: Placement::Sharded(Box::new(sharding)),
             definition: TableDefinition::of_names(["id", "a", "b", "c", "n", "x", "v"]).into(),
             auto_increment: None,
+            options: Default::default(),
         };
         c.insert_table(table);
     }

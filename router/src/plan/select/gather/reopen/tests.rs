@@ -22,6 +22,7 @@ fn catalog() -> Catalog {
             placement: Placement::Single(ShardId(1)),
             definition: TableDefinition::of_names(["a", "b"]).into(),
             auto_increment: None,
+            options: Default::default(),
         });
     }
     c

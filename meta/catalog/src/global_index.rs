@@ -1,0 +1,160 @@
+//! Global unique indexes: hidden tables that enforce unique keys which lack the sharding key
+//! (docs/decisions/global-indexes.md).
+//!
+//! An index table is an ordinary catalog table in the database of its base table. Its primary key consists of
+//! the columns `k0`, `k1`, ..., with the types and collations of the unique key's columns. Then follow
+//! [`OWNER_COLUMN`] and [`CONTENTION_COLUMN`].
+
+use crate::column_type::TypeParts;
+use crate::definition::{Column, UniqueKey};
+use crate::{Catalog, SameName, Table, TableName};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The name prefix of index tables.
+pub const INDEX_TABLE_PREFIX: &str = "__shardwright_index_";
+/// The column with the encoded sharding key of the entry's row: `VARBINARY(255) NOT NULL`.
+pub const OWNER_COLUMN: &str = "owner";
+/// The length of [`OWNER_COLUMN`].
+pub const OWNER_BYTES_MAX: usize = 255;
+/// The column that a writer sets when it finds the entry taken: `BIGINT UNSIGNED NOT NULL DEFAULT 0`.
+pub const CONTENTION_COLUMN: &str = "contention";
+
+/// Returns the name of the index table's column for the key column at `position`.
+pub fn entry_column(position: usize) -> String {
+    format!("k{position}")
+}
+
+/// Returns true for the name of an index table. These tables are hidden from clients.
+pub fn is_index_table(table: &str) -> bool {
+    let start = table.get(..INDEX_TABLE_PREFIX.len());
+    start.is_some_and(|start| start.eq_ignore_ascii_case(INDEX_TABLE_PREFIX))
+}
+
+/// The global index of one unique key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GlobalIndex {
+    /// The base table's columns, in key order.
+    pub columns: Vec<String>,
+    /// The name of the index table.
+    pub table: String,
+    /// Whether every row has its entry.
+    pub state: IndexState,
+}
+
+impl GlobalIndex {
+    /// Returns true if this is the index of `key`.
+    pub fn serves(&self, key: &UniqueKey) -> bool {
+        let mut pairs = self.columns.iter().zip(&key.columns);
+        key.partial.is_empty()
+            && self.columns.len() == key.columns.len()
+            && pairs.all(|(a, b)| a.is_name(b))
+    }
+}
+
+/// The state of a global index. Uniqueness is enforced in both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum IndexState {
+    /// Older rows may lack entries. Writers maintain the entries, and also search all shards for duplicates.
+    Building,
+    /// Every row has its entry.
+    Public,
+}
+
+/// How a unique key is enforced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Uniqueness<'t> {
+    /// By each shard alone: the table is not sharded, or the key contains the sharding key.
+    Local,
+    /// By the application (TRUST UNIQUE).
+    Trusted,
+    /// The key contains the AUTO_INCREMENT column. Generated ids are unique, and explicit ones are searched
+    /// for on all shards.
+    Sequence,
+    /// By a global index.
+    Indexed(&'t GlobalIndex),
+    /// The key needs a global index and has none. Writers search all shards for duplicates.
+    Unindexed,
+}
+
+/// The way in which values of a column are copied to index entries and compared with them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValueClass {
+    /// Exact numbers.
+    Number,
+    /// Binary strings.
+    Bytes,
+    /// Character strings, and types with an exact text form such as DATE, ENUM and UUID.
+    Text,
+    /// TIMESTAMP, whose text form depends on the time zone.
+    Timestamp,
+}
+
+impl ValueClass {
+    /// Classifies a column; `None` if it cannot be part of a global index.
+    pub fn of(column: &Column) -> Option<ValueClass> {
+        let parts = TypeParts::of(column);
+        Some(match parts.base {
+            _ if column.generated.is_some() => return None,
+            _ if parts.integer_bounds().is_some() => ValueClass::Number,
+            "decimal" | "bit" | "year" => ValueClass::Number,
+            "binary" | "varbinary" => ValueClass::Bytes,
+            "char" | "varchar" | "enum" | "set" | "date" | "datetime" | "time" | "uuid"
+            | "inet4" | "inet6" => ValueClass::Text,
+            "timestamp" => ValueClass::Timestamp,
+            _ => return None,
+        })
+    }
+}
+
+impl Table {
+    /// Returns how one of the table's unique keys is enforced.
+    pub fn uniqueness(&self, key: &UniqueKey) -> Uniqueness<'_> {
+        let has_all = |columns: &Vec<String>| columns.iter().all(|c| key.has(c));
+        let id = self.auto_increment.as_ref();
+        if self.sharding().is_none_or(|s| key.has_all(&s.key)) {
+            Uniqueness::Local
+        } else if self.options.trusted_unique.iter().any(has_all) {
+            Uniqueness::Trusted
+        } else if id.is_some_and(|id| key.has(&id.column)) {
+            Uniqueness::Sequence
+        } else {
+            let index = self.options.global_indexes.iter().find(|i| i.serves(key));
+            index.map_or(Uniqueness::Unindexed, Uniqueness::Indexed)
+        }
+    }
+
+    /// Returns the unique keys that have or need a global index.
+    pub fn indexed_keys(&self) -> impl Iterator<Item = &UniqueKey> {
+        self.definition.unique_keys.iter().filter(|key| {
+            matches!(
+                self.uniqueness(key),
+                Uniqueness::Indexed(_) | Uniqueness::Unindexed
+            )
+        })
+    }
+
+    /// Returns true if only a proxy may assign the column, because it checks the new value on other shards.
+    pub fn is_globally_unique_column(&self, column: &str) -> bool {
+        self.definition.unique_keys.iter().any(|key| {
+            key.has(column)
+                && !matches!(
+                    self.uniqueness(key),
+                    Uniqueness::Local | Uniqueness::Trusted
+                )
+        })
+    }
+
+    /// Returns the names of the table's index tables.
+    pub fn index_tables(&self) -> impl Iterator<Item = TableName> {
+        let indexes = self.options.global_indexes.iter();
+        indexes.map(|index| TableName::new(&self.name.database, &index.table))
+    }
+}
+
+impl Catalog {
+    /// Returns the table that holds the entries of one of `table`'s indexes.
+    pub fn index_table(&self, table: &Table, index: &GlobalIndex) -> Option<&Arc<Table>> {
+        self.table(&table.name.database, &index.table)
+    }
+}
