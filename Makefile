@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
-.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
+.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
@@ -17,10 +17,11 @@ help:
 	@echo "make bench        compare the proxy with direct connections and haproxy"
 	@echo "make docs         build the manual in target/book (needs mdbook)"
 
-# Installs missing Debian packages, given as program:package pairs; needs root or sudo.
+# Installs missing Debian packages, given as program:package or package:package pairs; needs root or sudo.
 define install
 	@missing=; for pair in $(1); do command -v "$${pair%%:*}" >/dev/null 2>&1 \
-	  || [ -x "/usr/sbin/$${pair%%:*}" ] || missing="$$missing $${pair##*:}"; done; \
+	  || [ -x "/usr/sbin/$${pair%%:*}" ] || [ -f "/var/lib/dpkg/info/$${pair%%:*}.md5sums" ] \
+	  || missing="$$missing $${pair##*:}"; done; \
 	if [ -n "$$missing" ]; then \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; echo "installing:$$missing"; \
 	  $$sudo apt-get update -qq && \
@@ -41,6 +42,11 @@ install-network-tools:
 install-test-tools: install-servers install-reading-tools install-network-tools
 	$(call install,python3:python3 pip3:python3-pip node:nodejs npm:npm go:golang-go javac:default-jdk-headless mvn:maven)
 	tests/clients/install.sh
+
+# For the soak part `applications`.
+install-application-tools:
+	$(call install,php:php-cli mydumper:mydumper pt-archiver:percona-toolkit git:git)
+	$(call install,$(foreach p,php-intl php-mbstring php-mysql php-xml,$(p):$(p)))
 
 install-bench-tools: install-servers
 	$(call install,sysbench:sysbench haproxy:haproxy)

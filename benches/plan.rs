@@ -72,6 +72,7 @@ fn bench(c: &mut Criterion) {
                 strings: router::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
+                context: Default::default(),
             };
             let cx = RouteContext {
                 catalog: &catalog,

@@ -11,7 +11,7 @@ threads=${THREADS:-$((cores > 4 ? 12 : cores * 3))}
 # One set of features for all tiers: each other set is another build.
 packages=(--workspace --all-features)
 # These need a download.
-no_downloads=(--skip mysql:: --skip schemas::benchmarks)
+no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications::)
 
 # run NAME CARGO_OPTIONS HARNESS_OPTION...: keeps what the servers log in NAME.log, and test times in NAME.times.
 run() {
@@ -54,12 +54,13 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
+applications   Gitea, MediaWiki, Django, and dump and archive tools, in each mode (needs micromamba)
 mysql-8.0      all tests with MySQL shards (needs micromamba)
 mysql-8.4      the same
 mysql-9        the same"
 
 soak_part() {
-  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
+  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards mode
   case $1 in
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: ;;
     compensating)
@@ -80,6 +81,12 @@ soak_part() {
       for shards in 1 2 4 7; do
         SHARDWRIGHT_COMPARE=$shards SHARDWRIGHT_BENCHMARKS=$target/benchmarks \
           run "compare-$shards" "--test it" schemas:: --show-output || return
+      done ;;
+    applications)
+      make install-application-tools && tests/applications/install.sh "$target/applications" || return
+      for mode in xa compensating; do
+        SHARDWRIGHT_TRANSACTION_MODE=$mode SHARDWRIGHT_APPLICATIONS=$target/applications \
+          run "applications-$mode" "--test it" applications:: || return
       done ;;
     mysql-*) on_mysql "${1#mysql-}" mysql:: ;;
     *) printf 'There is no part %s. The parts are:\n%s\n' "$1" "$parts" >&2; return 1 ;;

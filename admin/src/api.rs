@@ -2,12 +2,14 @@
 //! whose doc comments and `#[utoipa::path]` attributes become the OpenAPI document ([`crate::openapi`]).
 
 mod access;
+mod advice;
 mod alerts;
 mod audit;
 mod cluster;
 mod commands;
 mod counters;
 mod databases;
+mod indexes;
 mod inspection;
 mod instances;
 mod jobs;
@@ -61,7 +63,9 @@ fn resources() -> OpenApiRouter<App> {
         .merge(instances::routes())
         .merge(databases::routes())
         .merge(tables::routes())
+        .merge(indexes::routes())
         .merge(rules::routes())
+        .merge(advice::routes())
         .merge(reshards::routes())
         .merge(jobs::routes())
         .merge(proxies::routes())

@@ -11,7 +11,7 @@ pub enum AccessRole {
     /// Read-only access.
     Viewer,
     /// On-call actions: kill statements, manage traffic rules and silences, control existing resharding jobs,
-    /// drain proxies, evacuate zones, and replace primaries without data loss.
+    /// drain proxies, evacuate zones, replace primaries without data loss, and ask for sharding advice.
     Operator,
     /// Full access.
     Admin,
@@ -60,7 +60,7 @@ impl AccessRole {
             }
             (
                 _,
-                "/v1/log" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs" | "/alerts"
+                "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs" | "/alerts"
                 | "/alerts/unsilence",
             ) => AccessRole::Operator,
             _ => AccessRole::Admin,

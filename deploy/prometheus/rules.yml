@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "Table definitions on the shards differ from the catalog"
           description: "Run `shardctl inspect` to list the tables."
+      - alert: ShardwrightIdsUnordered
+        expr: increase(shardwright_unordered_ids_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "AUTO_INCREMENT values may be out of order"
+          description: "Check the proxy's connections to the metadata service and the other proxies."
       - alert: ShardwrightBackgroundTaskFailing
         expr: increase(shardwright_task_restarts_total[10m]) > 0
         labels:

@@ -28,6 +28,8 @@ use tokio::time::Instant;
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a heartbeat waits for a majority to confirm the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout of a membership change, including replication to a new node.
@@ -390,9 +392,20 @@ impl MetaNode {
                     return Ok(RenewReply::Fenced);
                 };
                 self.leases().renew(r.incarnation, r.epoch, Instant::now());
-                Ok(RenewReply::Leased { lease_ms, draining })
+                Ok(RenewReply::Leased {
+                    lease_ms,
+                    draining,
+                    generation: self.sequence_generation().await,
+                })
             }
         }
+    }
+
+    /// Reads the generation of the sequence holders. A deposed leader must not renew their claims.
+    async fn sequence_generation(&self) -> Option<u64> {
+        let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, self.0.raft.ensure_linearizable());
+        confirmed.await.ok()?.ok()?;
+        Some(self.0.machine.with_state(|s| s.holders.generation))
     }
 
     fn leases(&self) -> std::sync::MutexGuard<'_, Leases> {

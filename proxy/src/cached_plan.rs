@@ -50,6 +50,13 @@ impl Default for WriteSet {
 
 impl WriteSet {
     pub(crate) fn of(planned: &PlannedStatement, text: &[u8], lexed: &Lexed) -> Self {
+        if let Some(written) = &planned.routines.written {
+            return Self {
+                tables: written.iter().cloned().collect(),
+                has_unknown_tables: false,
+                ..Self::default()
+            };
+        }
         let all = planned.tables.iter();
         let tables: Rc<[TableName]> = match (&planned.plan, &planned.statement) {
             _ if planned.view_base_table.is_some() => {
@@ -146,11 +153,16 @@ impl CachedPlan {
         let mentions = IdentifierSet::of(ctx.database, text, &lexed.tokens);
         // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
         let mentions = mentions.with(planned.view_base_table.as_ref());
+        let changes = WriteSet::of(&planned, text, lexed);
+        let changed = changes.tables.iter().filter_map(|name| ctx.catalog.tables.get(name));
+        let indexes = changed.flat_map(|table| table.index_tables());
+        let mentions = indexes.fold(mentions, |all, index| all.with(Some(&index)));
+        let mentions = mentions.with_all(&planned.routines.objects);
         let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
         let counted_as = status_counter_name(&planned.statement, cursor);
         Rc::new(Self {
             counted_as: counted_as.map(Rc::from),
-            changes: WriteSet::of(&planned, text, lexed),
+            changes,
             planned,
             text_keys,
             digest: Rc::new(digest),

@@ -63,9 +63,6 @@ pub struct ProxyConfig {
     pub ddl_wait_ms: u64,
     /// Allow UPDATE and DELETE without a WHERE clause. Disable this to guard against a forgotten WHERE.
     pub allow_writes_without_where: bool,
-    /// Allow explicit values for AUTO_INCREMENT columns whose uniqueness only the proxies guarantee. Intended
-    /// for restores.
-    pub explicit_ids: bool,
 }
 
 impl Default for ProxyConfig {
@@ -95,7 +92,6 @@ impl Default for ProxyConfig {
             cutover_wait_ms: 10_000,
             ddl_wait_ms: 10_000,
             allow_writes_without_where: true,
-            explicit_ids: false,
         }
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod admin;
 mod alter;
 mod database;
 pub(crate) mod dispatch;
+mod global_index;
 pub(crate) mod job;
 pub(crate) mod lock;
 pub(crate) mod stored_object;
@@ -43,6 +44,8 @@ struct DdlExecutor<'s> {
     table_locks: Vec<LockedTables>,
     /// The catalog at the start of the statement.
     initial_catalog: Arc<Catalog>,
+    /// The plan for the foreign keys of CREATE TABLE or ALTER TABLE.
+    planned_keys: Option<table::foreign_keys::PlannedKeys>,
     /// The OK packets of all shards, summed.
     ok: OkPacket,
     /// Notes and warnings for the client.
@@ -61,6 +64,7 @@ impl<'s> DdlExecutor<'s> {
             has_query: false,
             table_locks: Vec::new(),
             initial_catalog: s.worker.catalog(),
+            planned_keys: None,
             ok: OkPacket::default(),
             notes: Diagnostics::default(),
         }
@@ -94,7 +98,9 @@ impl DdlExecutor<'_> {
             Ddl::AlterTable {
                 table, if_exists, ..
             } if *if_exists && self.is_missing(table)? => Ok(()),
-            Ddl::AlterTable { table, actions, .. } => self.alter_table(table, actions, run).await,
+            Ddl::AlterTable { table, actions, .. } => {
+                self.alter_with_foreign_keys(table, actions, run).await
+            }
             Ddl::RenameTable { pairs, if_exists } => {
                 self.rename_tables(pairs, *if_exists, run).await
             }

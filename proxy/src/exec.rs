@@ -85,11 +85,12 @@ impl<'a> Run<'a> {
     pub(crate) fn route_context(&self, s: &Session) -> RouteContext<'a> {
         let locked = s.branches.locked().count();
         let params: &[ParamRef<'_>] = self.bound.map_or(&[], |b| &b.refs);
+        let (client, flags) = (&s.client, self.plan.flags);
+        let mut args = client.args(&self.plan.text_keys, self.text, &self.lexed.tokens, params);
+        args.context = client.settings.value_context(&s.worker, flags.clock);
         RouteContext {
             catalog: self.catalog,
-            args: s
-                .client
-                .args(&self.plan.text_keys, self.text, &self.lexed.tokens, params),
+            args,
             session: SessionFacts {
                 select_limit: s.client.settings.select_limit,
                 locked_tables: locked > 0,
@@ -101,7 +102,6 @@ impl<'a> Run<'a> {
                 prepared: self.bound.is_some(),
                 no_gap_locks: !session_state::isolation::locks_gaps(s),
                 keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
-                explicit_ids: s.worker.shared.config.explicit_ids,
                 gather_unavailable: false,
             },
         }

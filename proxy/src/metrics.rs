@@ -54,6 +54,12 @@ pub struct Metrics {
     pub plan_cache_hits: Counter,
     /// Plan cache misses.
     pub plan_cache_misses: Counter,
+    /// Calls to the holders of sequences.
+    pub id_borrows: Counter,
+    /// Times that this proxy replaced the unreachable holder of a sequence.
+    pub sequence_takeovers: Counter,
+    /// AUTO_INCREMENT values generated without the guarantee of their order.
+    pub unordered_ids: Counter,
     /// Failed logins.
     pub logins_refused: Counter,
     registry: Registry,
@@ -172,6 +178,9 @@ impl Default for Metrics {
             "result",
             [("hit", "Plan cache hits"), ("miss", "Plan cache misses")],
         );
+        let borrows = "Calls to other proxies for AUTO_INCREMENT values";
+        let takeovers = "Replacements of the unreachable holder of a sequence";
+        let unordered = "AUTO_INCREMENT values that may be out of order because of an outage";
         Metrics {
             commands,
             statements_local: local,
@@ -190,6 +199,9 @@ impl Default for Metrics {
             deadlocks,
             plan_cache_hits,
             plan_cache_misses,
+            id_borrows: b.one("id_borrows", borrows),
+            sequence_takeovers: b.one("sequence_takeovers", takeovers),
+            unordered_ids: b.one("unordered_ids", unordered),
             logins_refused: b.one("logins_refused", "Failed logins"),
             registry: b.registry,
             rows: b.rows,

@@ -1,6 +1,6 @@
 //! Process-wide state shared by all workers.
 
-use crate::auto_increment::IdBlocks;
+use crate::auto_increment::Sequences;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::metrics::Metrics;
@@ -75,8 +75,8 @@ pub struct Shared {
     pub(crate) traffic: TrafficStates,
     /// Connection counts of the workers' pools.
     pub(crate) pools: PublishedPools,
-    /// AUTO_INCREMENT blocks.
-    pub(crate) ids: IdBlocks,
+    /// AUTO_INCREMENT sequences.
+    pub(crate) ids: Sequences,
     /// Cached table sizes.
     pub sizes: Arc<SizeCache>,
     /// Starts resharding jobs; set once this proxy accepts admin commands.
@@ -106,6 +106,11 @@ impl Shared {
     /// Returns the latest catalog known to this proxy.
     pub fn catalog(&self) -> Arc<catalog::Catalog> {
         self.meta.watch().borrow().clone()
+    }
+
+    /// Returns the unused AUTO_INCREMENT values to the metadata service. No ids are generated afterwards.
+    pub async fn return_ids(&self) {
+        self.ids.close((self.incarnation)()).await;
     }
 
     /// Returns the current shards by name.

@@ -3,7 +3,7 @@
 mod peer_rpc;
 
 use self::peer_rpc::RpcHandler;
-use crate::auto_increment::IdBlocks;
+use crate::auto_increment::Sequences;
 use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::metrics::Metrics;
@@ -111,6 +111,7 @@ impl Proxy {
         registry.set_number(peers.me().registered().number);
         let (worker_queues, receivers): (Vec<_>, Vec<_>) =
             (0..workers).map(|_| worker_request::channel()).unzip();
+        let metrics = Metrics::default();
         let shared = Arc::new(Shared {
             buffers: BufferBudget::new(config.client_buffers_bytes),
             config,
@@ -121,7 +122,7 @@ impl Proxy {
             recovery: Arc::default(),
             commits: Arc::default(),
             key_moves: Arc::default(),
-            ids: IdBlocks::new(parts.meta.clone()),
+            ids: Sequences::new(parts.meta.clone(), peers.clone(), &metrics),
             meta: parts.meta,
             incarnation: parts.incarnation,
             directory: parts.directory,
@@ -131,7 +132,7 @@ impl Proxy {
             tls: parts.tls,
             peers,
             registry,
-            metrics: Metrics::default(),
+            metrics,
             statistics: Arc::new(statistics),
             log: parts.log,
             traffic: TrafficStates::default(),

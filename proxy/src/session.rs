@@ -37,6 +37,7 @@ use self::client_state::{ClientState, TransactionChoice};
 use self::outcome::LastStatement;
 use self::prepared_statements::Statements;
 use self::settings::SessionSettings;
+use crate::auto_increment::SessionIds;
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -114,6 +115,7 @@ impl Session {
             database: Default::default(),
             ddl: Default::default(),
             statement_time: Default::default(),
+            ids: SessionIds::new(&worker.shared.ids),
             multi_statements: io.capabilities & CLIENT_MULTI_STATEMENTS != 0,
             counters: Default::default(),
             last: LastStatement::default(),

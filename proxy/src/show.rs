@@ -8,6 +8,7 @@ pub(crate) mod diagnostics;
 pub(crate) mod explain_shard;
 pub(crate) mod filter_clause;
 pub(crate) mod from_shard;
+pub(crate) mod global_indexes;
 pub(crate) mod grants;
 pub(crate) mod instances;
 pub(crate) mod processlist;

@@ -103,6 +103,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             let set = show::sharded_tables::rows(s, run.catalog)?;
             Ok(show::send_result(s, &set, run))
         }
+        Local::ShowGlobalIndexes(of) => show::global_indexes::run(s, of.as_deref(), run),
         Local::ShowProxySessions => show::proxy_sessions::run(s, run).await,
         Local::ShowProcessList { full } => show::processlist::run(s, *full, run).await,
         Local::ShowStatus { global, condition } => {

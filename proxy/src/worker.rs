@@ -34,6 +34,7 @@ use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
 use router::PlanCache;
 use router::args::text_keys::TextKeyCache;
+use router::args::time_zone::SessionZone;
 use shard::commands::collation::Pad;
 use shard::settings::Interner;
 use shard::{Settings, ShardError, ShardPool};
@@ -102,6 +103,8 @@ pub(crate) struct Worker {
     /// The default max_sort_length.
     pub default_sort_bytes: Cell<usize>,
     default_mode: Cell<LexMode>,
+    /// The time zone of sessions that have not set one.
+    pub default_zone: Cell<SessionZone>,
     no_auto_value_on_zero: Cell<bool>,
     lexers: RefCell<Vec<Lexed>>,
     databases: RefCell<Vec<Rc<str>>>,
@@ -151,6 +154,7 @@ impl Worker {
             default_id_steps: Cell::default(),
             default_sort_bytes: Cell::default(),
             default_mode: Cell::default(),
+            default_zone: Cell::default(),
             no_auto_value_on_zero: Cell::new(false),
             lexers: RefCell::default(),
             databases: RefCell::default(),
@@ -197,9 +201,7 @@ impl Worker {
             self.readers.forget_dropped(&catalog);
             let traffic = TrafficRules::new(&catalog, &self.shared.traffic);
             *self.traffic.borrow_mut() = traffic;
-            let before = self.epoch();
-            let moved = catalog.moved.iter().filter(|(_, at)| **at > before);
-            moved.for_each(|(table, _)| self.shared.ids.forget(*table));
+            self.shared.ids.follow_catalog();
             let resharded = self.resharding().next(&catalog);
             self.resharding.replace(resharded.into());
             self.shared.worker_reached(self.index, catalog.epoch);
@@ -233,6 +235,7 @@ impl Worker {
         let defaults = self.shared.defaults();
         self.default_id_steps.set(defaults.id_steps());
         self.default_sort_bytes.set(defaults.sort_bytes());
+        self.default_zone.set(SessionZone::parse(defaults.time_zone()));
         let mode = defaults.sql_mode();
         self.default_mode.set(LexMode::from_sql_mode(mode));
         self.no_auto_value_on_zero

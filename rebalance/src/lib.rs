@@ -15,6 +15,7 @@ pub(crate) mod catch_up;
 mod context;
 pub(crate) mod cutover;
 pub mod ddl;
+pub mod global_index;
 pub mod job;
 pub mod model;
 pub mod planning;

@@ -21,6 +21,7 @@ mod from;
 pub mod information_schema;
 pub mod instance;
 pub mod key_constraints;
+mod key_expression;
 pub mod leading_table;
 pub mod limit_pushdown;
 mod mixed_types;

@@ -1,17 +1,26 @@
 //! Routing values: where they occur in a statement, and how they are converted to keys for one execution.
 
+pub mod clock;
+mod decoded;
 mod param;
 mod string_encoding;
+mod temporal;
 pub mod text_keys;
+pub mod time_zone;
 
+use self::clock::ClockValue;
 use self::string_encoding::has_four_bytes;
 use self::text_keys::TextKeyCache;
+use self::time_zone::SessionZone;
 use catalog::temporal::DateTime;
 use catalog::text::Repertoire;
 use catalog::{KeyType, KeyUsage, KeyValue, Unroutable};
 use sql::LexMode;
+use sql::decode_call::{ConstantArgument, DecodeCallSite};
+use sql::insert::{Value, ValueKind};
 use sql::lexer::{Token, TokenKind};
 use sql::literal::unescape;
+use std::borrow::Cow;
 
 pub use string_encoding::StringEncoding;
 
@@ -31,6 +40,36 @@ pub enum ValueSource {
     Null,
     /// DATABASE(), the name of the current database. Used only to route information_schema queries.
     Database,
+    /// A call such as `UNHEX(x)`.
+    Decoded(DecodeCallSite),
+    /// A time such as `NOW() - INTERVAL 7 DAY`. It is known only approximately, so it can only bound a range.
+    Clock(ClockValue),
+}
+
+impl ValueSource {
+    /// The source of a value of an INSERT; `None` for DEFAULT, and for expressions that only a server can
+    /// evaluate.
+    pub fn of_value(value: &Value) -> Option<Self> {
+        match value.kind {
+            ValueKind::Literal { token, negated } => Some(Self::Literal { token, negated }),
+            ValueKind::Param(n) => Some(Self::Param(n)),
+            ValueKind::Null => Some(Self::Null),
+            ValueKind::Default => None,
+            ValueKind::Expression => value.decode_call.map(Self::Decoded),
+        }
+    }
+}
+
+/// The facts about the session and the servers that determine what a value means. By default none is known,
+/// and values that depend on them cannot be routed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ValueContext {
+    /// The session's time zone.
+    pub zone: SessionZone,
+    /// True if the servers are MariaDB, false if they are MySQL.
+    pub mariadb: Option<bool>,
+    /// The session's current time, in Unix seconds.
+    pub now_s: Option<i64>,
 }
 
 /// A parameter value for routing, which the proxy decodes from the wire format.
@@ -67,8 +106,10 @@ pub struct Args<'a> {
     pub strings: StringEncoding,
     /// The parameters of a prepared statement.
     pub params: &'a [ParamRef<'a>],
-    /// The cache of collation weights obtained from servers.
+    /// The cache of collation weights and time zone offsets obtained from servers.
     pub text_keys: &'a TextKeyCache,
+    /// The time zone, the clock and the kind of server.
+    pub context: ValueContext,
 }
 
 const NO_PARAM: Unroutable = Unroutable("the parameter was not sent");
@@ -94,11 +135,54 @@ impl Args<'_> {
         kind: &KeyType,
         usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
+        if let Some(key) = self.temporal_key(source, kind, usage) {
+            return key;
+        }
         match source {
             ValueSource::Null => Ok(KeyValue::Null),
+            ValueSource::Decoded(site) => kind.from_hex(self.decoded(site)?, usage),
+            ValueSource::Clock(_) => Err(Unroutable("it depends on the server's clock")),
             ValueSource::Database => Err(Unroutable("DATABASE() is not a constant")),
             ValueSource::Param(n) => self.param(n, kind, usage),
             ValueSource::Literal { token, negated } => self.literal(token, negated, kind, usage),
+        }
+    }
+
+    /// The bytes of a string literal or string parameter.
+    fn string_of(&self, source: ValueSource) -> Option<Cow<'_, [u8]>> {
+        match source {
+            ValueSource::Literal { token, .. } => {
+                let token = self.tokens.get(token as usize);
+                let token = token.filter(|t| t.kind == TokenKind::Str)?;
+                unescape(self.text.get(token.range())?, self.mode)
+            }
+            ValueSource::Param(n) => match *self.params.get(usize::from(n))? {
+                ParamRef::Bytes(b) | ParamRef::Binary(b) => Some(Cow::Borrowed(b)),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// The value of a string that spells an integer as a server prints it.
+    pub(crate) fn quoted_integer(&self, source: ValueSource) -> Option<i128> {
+        let text = self.string_of(source)?;
+        let n: i128 = std::str::from_utf8(&text).ok()?.parse().ok()?;
+        (n.to_string().as_bytes() == &*text).then_some(n)
+    }
+
+    /// The value of an argument that is an integer, with or without quotes.
+    fn integer_argument(&self, argument: ConstantArgument) -> Option<i32> {
+        const INT: KeyType = KeyType::Integer {
+            min: i32::MIN as i128,
+            max: i32::MAX as i128,
+        };
+        if let ConstantArgument::Boolean(value) = argument {
+            return Some(value.into());
+        }
+        match self.key_value(source_of(argument)?, &INT, KeyUsage::Store) {
+            Ok(KeyValue::Number(n)) => n.try_into().ok(),
+            _ => None,
         }
     }
 
@@ -256,6 +340,14 @@ impl Args<'_> {
         match source {
             ValueSource::Null => "NULL".to_string(),
             ValueSource::Database => "DATABASE()".to_string(),
+            ValueSource::Clock(_) => "the current time".to_string(),
+            ValueSource::Decoded(site) => match self.decoded(site) {
+                Ok(bytes) => {
+                    let digits = bytes.iter().take(32).map(|b| format!("{b:02x}"));
+                    format!("x'{}'", digits.collect::<String>())
+                }
+                Err(_) => "the result of the function".to_string(),
+            },
             ValueSource::Param(n) => match self.params.get(usize::from(n)) {
                 Some(ParamRef::Int(v)) => v.to_string(),
                 Some(ParamRef::Null) => "NULL".to_string(),
@@ -278,6 +370,17 @@ impl Args<'_> {
     }
 }
 
+fn source_of(argument: ConstantArgument) -> Option<ValueSource> {
+    match argument {
+        ConstantArgument::Literal(token) => Some(ValueSource::Literal {
+            token,
+            negated: false,
+        }),
+        ConstantArgument::Param(n) => Some(ValueSource::Param(n)),
+        ConstantArgument::Boolean(_) => None,
+    }
+}
+
 /// True for a string column whose character set has no single-byte characters.
 fn has_wide_charset(kind: &KeyType) -> bool {
     let is_wide = |name: &str| {
@@ -296,14 +399,14 @@ fn hex(raw: &[u8]) -> Option<Vec<u8>> {
         [_, b'\'', rest @ .., b'\''] => rest,
         _ => return None,
     };
-    let text = std::str::from_utf8(digits).ok()?;
-    let text = if text.len() % 2 == 1 {
-        format!("0{text}")
-    } else {
-        text.to_string()
+    unhex(digits)
+}
+
+/// Decodes hexadecimal digits. An odd number of digits has an implied leading zero.
+fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
+    let byte = |pair: &[u8]| {
+        let add = |high: u8, digit: &u8| Some(high << 4 | char::from(*digit).to_digit(16)? as u8);
+        pair.iter().try_fold(0, add)
     };
-    (0..text.len())
-        .step_by(2)
-        .map(|i| u8::from_str_radix(&text[i..i + 2], 16).ok())
-        .collect()
+    digits.rchunks(2).rev().map(byte).collect()
 }

@@ -68,6 +68,19 @@ impl TrackedKey {
     }
 }
 
+/// The tracked values of a row, with its placement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyedRow {
+    /// The values of [`GlobalKeys::columns`].
+    pub values: RowValues,
+    /// The row's sharding key.
+    pub hint: OwnerHint,
+    /// The shard that the sharding key maps to.
+    pub shard: ShardId,
+    /// The proxy has just generated the row's id, so no other row has it.
+    pub has_generated_id: bool,
+}
+
 /// The unique keys of a sharded table, at least one of which the proxy enforces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GlobalKeys {
@@ -85,8 +98,15 @@ impl GlobalKeys {
     /// Describes the keys of a table; `None` if the proxy enforces none. Fails if it would have to enforce a
     /// key that cannot have a global index.
     pub fn of(catalog: &Catalog, table: &Arc<Table>) -> Result<Option<Arc<Self>>, Refusal> {
-        let is_plain = table.sequence_key().is_none() && table.indexed_keys().next().is_none();
-        let Some(sharding) = table.sharding().filter(|_| !is_plain) else {
+        if table.sequence_key().is_none() && table.indexed_keys().next().is_none() {
+            return Ok(None);
+        }
+        Self::of_any(catalog, table)
+    }
+
+    /// Like [`Self::of`], also for a sharded table none of whose keys the proxy enforces.
+    pub(crate) fn of_any(catalog: &Catalog, table: &Arc<Table>) -> Result<Option<Arc<Self>>, Refusal> {
+        let Some(sharding) = table.sharding() else {
             return Ok(None);
         };
         let mut all = Self {
@@ -192,8 +212,34 @@ impl GlobalKeys {
         self.table.sharding().map_or(&[], |s| s.shards())
     }
 
-    /// Encodes the sharding key of a row. Strings that `text_keys` lacks are recorded there: resolve them on
-    /// a server, then call this again.
+    /// The value of `key` in a row, unless it cannot conflict: a part is NULL, or is an id just generated.
+    pub fn value_to_check(&self, key: &TrackedKey, row: &KeyedRow) -> Option<KeyTuple> {
+        let is_new = row.has_generated_id && self.id_position().is_some_and(|id| key.columns.contains(&id));
+        key.value(&row.values).filter(|_| !is_new)
+    }
+
+    /// Computes the placement of a row that a server returned. Strings that `text_keys` lacks are recorded
+    /// there: resolve them on a server, then call this again.
+    pub fn locate(&self, values: &RowValues, text_keys: &TextKeyCache) -> Result<KeyedRow, Refusal> {
+        let hint = self.owner_hint(values, text_keys)?;
+        let shard = hint.shard(&self.table).ok_or_else(|| {
+            let width = self.table.sharding().map_or(0, |s| s.key.len());
+            let shown = self.columns.iter().zip(values).take(width);
+            let shown = shown.map(|(part, value)| value.as_ref().map_or("NULL".into(), |v| part.show(v)));
+            InsertError::NoPartition {
+                table: self.table.name.to_string(),
+                values: shown.collect(),
+            }
+        })?;
+        Ok(KeyedRow {
+            values: values.clone(),
+            hint,
+            shard,
+            has_generated_id: false,
+        })
+    }
+
+    /// Encodes the sharding key of a row. Uses `text_keys` like [`Self::locate`].
     pub fn owner_hint(&self, row: &RowValues, text_keys: &TextKeyCache) -> Result<OwnerHint, Refusal> {
         let Some(sharding) = self.table.sharding() else {
             return Ok(OwnerHint::default());
@@ -209,7 +255,7 @@ impl GlobalKeys {
     }
 
     /// The shard that stores the entry for a value of `key` in its index table. Uses `text_keys` like
-    /// [`Self::owner_hint`].
+    /// [`Self::locate`].
     pub fn entry_shard(
         &self,
         (key, index): (&TrackedKey, &Table),

@@ -48,6 +48,18 @@ impl IdentifierSet {
         Self { names, ..self }
     }
 
+    /// Adds the objects, in any database, that the statement uses through routines.
+    #[must_use]
+    pub fn with_all<'n>(self, objects: impl IntoIterator<Item = &'n TableName>) -> Self {
+        let mut names = self.names.into_vec();
+        let both = |o: &TableName| [folded(&o.database), folded(&o.table)];
+        names.extend(objects.into_iter().flat_map(both));
+        names.sort_unstable();
+        names.dedup();
+        let names = names.into();
+        Self { names, ..self }
+    }
+
     /// True if the statement may use `table`. An empty table name matches any table of the database; an empty
     /// database name matches a table of that name in any database.
     pub fn may_reference(&self, table: &TableName) -> bool {

@@ -21,6 +21,7 @@ pub mod privileges;
 pub mod read_dependencies;
 pub mod routine;
 pub mod row_key;
+pub mod schema_tables;
 pub mod statement_flags;
 pub mod stored_code;
 pub mod stored_function;

@@ -14,6 +14,7 @@ pub mod select;
 pub(crate) mod utility;
 
 use self::ddl::DdlPlan;
+use self::routing::routine_call::CalledRoutines;
 use crate::Refusal;
 use crate::account_tables;
 use crate::analyze::scope::internal_database_in;
@@ -23,6 +24,7 @@ use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, referenced_tables};
 use crate::{stored_code, undo_trigger_filter, virtual_tables};
 use catalog::definition::ROW_ID;
+use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
 use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
 use smallvec::SmallVec;
@@ -93,6 +95,8 @@ pub struct ListPlan {
     pub sizes_of: Option<String>,
     /// Tables to hide because their CREATE TABLE ... SELECT has not finished.
     pub unfilled: Vec<String>,
+    /// True if the result may contain index tables, which are hidden.
+    pub has_index_tables: bool,
     /// True for SHOW TRIGGERS, whose result is filtered to hide the undo triggers.
     pub of_triggers: bool,
 }
@@ -123,6 +127,8 @@ pub struct PlannedStatement {
     pub view_base_table: Option<TableName>,
     /// The cross-shard views read by an UPDATE or DELETE of other tables.
     pub read_views: Vec<TableName>,
+    /// The effects of the routines that the statement calls.
+    pub routines: CalledRoutines,
     /// True if the plan depends only on the digest, and so is valid for every text with that digest.
     pub is_cacheable: bool,
     /// The classified statement. For EXPLAIN and PREPARE it locates the inner statement.
@@ -179,6 +185,7 @@ impl PlannedStatement {
                 .or_else(|r| planner.defer_refusal(r, &statement))
                 .unwrap_or_else(|r| planner.refused(r, &statement)),
         };
+        let (plan, routines) = planner.with_routines(&statement, plan);
         let privileges = match &plan {
             // Virtual tables need no privilege. Other tables are checked after these are replaced by rows.
             Plan::Local(local) if reads_virtual_tables(local) => RequiredPrivileges::default(),
@@ -196,26 +203,38 @@ impl PlannedStatement {
         let is_read =
             |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
         let read_views = names.tables.iter().filter(is_read);
+        let is_routed_call = matches!(&plan, Plan::Query(f) if matches!(f.target, Target::Routine(_)));
+        let tables = match &plan {
+            Plan::Query(f) if is_routed_call => f.tables.clone(),
+            _ => names.tables.iter().map(|t| t.name.clone()).collect(),
+        };
         Self {
             plan,
+            routines,
             read_views: read_views.map(|t| t.name.clone()).collect(),
             view_base_table: view.ok().flatten().map(|v| v.table.name.clone()),
             flags,
             given_ids: given_ids.unwrap_or_default(),
             privileges,
-            tables: names.tables.iter().map(|t| t.name.clone()).collect(),
-            is_cacheable: matches!(
-                statement,
-                Statement::Query
-                    | Statement::Insert(Some(_))
-                    | Statement::Update
-                    | Statement::Delete
-                    | Statement::Transaction(_)
-            ) && !has_string_identifier(text, tokens)
+            tables,
+            is_cacheable: (is_routed_call || depends_on_digest_only(&statement))
+                && !has_string_identifier(text, tokens)
                 && lexed.matches_name_case(ctx.catalog.lower_case_names),
             statement,
         }
     }
+}
+
+/// True for the kinds of statements whose plans never contain their literals.
+fn depends_on_digest_only(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Query
+            | Statement::Insert(Some(_))
+            | Statement::Update
+            | Statement::Delete
+            | Statement::Transaction(_)
+    )
 }
 
 /// Derives a statement's flags from its tokens, its kind and its tables.
@@ -348,6 +367,11 @@ impl Planner<'_> {
         }
         let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
         undo_trigger_filter::check(self.ctx.database, start, statement)?;
+        let long = self.tokens.iter().filter(|t| t.range().len() >= INDEX_TABLE_PREFIX.len());
+        let mut names = long.filter_map(|t| sql::ident::name_of(self.text, *t));
+        if let Some(hidden) = names.find(|name| is_index_table(name)) {
+            return Err(Refusal::no_such_table(self.ctx.database.unwrap_or_default(), &hidden));
+        }
         match internal_database_in(self.text, self.tokens) {
             Some(own) => Err(Refusal::unknown_database(own)),
             None => Ok(()),

@@ -204,8 +204,15 @@ impl PrivilegeCollector<'_> {
             Statement::Show(show) => self.show(show),
             Statement::Ddl(ddl) => self.ddl(ddl),
             Statement::Rule(rule) => match &**rule {
-                RuleStatement::Create { table, .. } | RuleStatement::Drop { table } => {
+                RuleStatement::Create { table, .. }
+                | RuleStatement::Drop { table }
+                | RuleStatement::DeclareForeignKeys { table, .. } => {
                     self.named_in(table, Privilege::Ddl);
+                }
+                RuleStatement::CreateForDatabase { database, .. }
+                | RuleStatement::DropForDatabase { database } => {
+                    let (database, name) = (Some(database.clone()), String::new());
+                    self.named_in(&sql::ObjectName { database, name }, Privilege::Ddl);
                 }
                 RuleStatement::Reshard { .. } => self.server("ALTER TABLE ... RESHARD"),
                 RuleStatement::CancelJob { .. } => self.server("CANCEL DDL JOB"),
@@ -485,6 +492,7 @@ impl PrivilegeCollector<'_> {
             }
             // These filter out the rows that the user may not see.
             Show::ShardedTables
+            | Show::GlobalIndexes(_)
             | Show::ProxySessions
             | Show::ProcessList { .. }
             | Show::ProxyStatus

@@ -1,26 +1,39 @@
-//! Token-level checks of routines, triggers, events and compound statements. They run inside one server,
-//! which restricts what they may contain.
+//! Checks of routines, triggers, events and compound statements. They run inside one server, which restricts
+//! what they may contain. [`routing`] finds the argument by which a procedure or function can be routed.
+
+mod body;
+mod calls;
+mod declaration;
+mod obstacle;
+mod proof;
+mod table_access;
+
+pub use calls::{RoutineCall, calls, is_called};
+pub use declaration::kind_of;
+pub use obstacle::RoutineObstacle;
+pub use proof::{KeyArgument, RoutineKey, RoutineRouting, routing};
 
 use crate::statement_flags::is_word;
+use catalog::routine::RoutineKind;
 use errors::DdlError;
+use sql::cursor::Cursor;
 use sql::ident::name_of;
-use sql::{Op, Token, TokenKind};
+use sql::splice::Splices;
+use sql::{LexMode, ObjectName, Op, Token, TokenKind};
 
 /// Keywords that start a DDL statement; all but the last are reserved.
 const DDL_VERBS: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"RENAME", b"TRUNCATE"];
 
-/// Refuses dynamic SQL, DDL and connection-level statements. Skips the first token, which may be the CREATE
-/// or ALTER of the routine itself.
+/// Refuses DDL, connection-level statements, and dynamic SQL outside procedures. Skips the first token, which
+/// may be the CREATE or ALTER of the routine itself.
 pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
-    for i in 1..tokens.len() {
-        let prepares = is(i, b"PREPARE") && !is(i - 1, b"DEALLOCATE") && !is(i - 1, b"DROP");
-        let executes =
-            is(i, b"EXECUTE") && (is(i + 1, b"IMMEDIATE") || may_be_verb(text, tokens, i));
-        if prepares || executes {
-            return Err(DdlError::DynamicSqlInRoutine);
-        }
+    if !creates_procedure(text, tokens) && has_dynamic_sql(text, tokens) {
+        return Err(DdlError::DynamicSqlInRoutine);
+    }
+    let own_drops = temporary_drops(text, tokens);
+    for i in (1..tokens.len()).filter(|i| !own_drops.contains(i)) {
         if let Some(what) = connection_statement(text, tokens, i) {
             return Err(DdlError::ConnectionInRoutine { what });
         }
@@ -43,6 +56,63 @@ pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
         }
     }
     Ok(())
+}
+
+fn creates_procedure(text: &[u8], tokens: &[Token]) -> bool {
+    tokens.first().is_some_and(|t| is_word(text, *t, b"CREATE"))
+        && kind_of(text, tokens).is_some_and(|(kind, _)| kind == RoutineKind::Procedure)
+}
+
+/// True if the text has PREPARE or EXECUTE after its first token.
+pub fn has_dynamic_sql(text: &[u8], tokens: &[Token]) -> bool {
+    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
+    (1..tokens.len()).any(|i| {
+        is(i, b"PREPARE") && !is(i - 1, b"DEALLOCATE") && !is(i - 1, b"DROP")
+            || is(i, b"EXECUTE") && (is(i + 1, b"IMMEDIATE") || may_be_verb(text, tokens, i))
+    })
+}
+
+/// The positions of the DROP TABLE statements by which a procedure drops only temporary tables that it
+/// creates.
+fn temporary_drops(text: &[u8], tokens: &[Token]) -> Vec<usize> {
+    if !creates_procedure(text, tokens) {
+        return Vec::new();
+    }
+    let start = Cursor::new(text, tokens, LexMode::default());
+    let created = |at: usize| {
+        let mut c = start.at(at);
+        c.eat("CREATE").then_some(())?;
+        c.eat_all(&["OR", "REPLACE"]);
+        c.eat_all(&["TEMPORARY", "TABLE"]).then_some(())?;
+        c.eat_all(&["IF", "NOT", "EXISTS"]);
+        c.object_name()
+    };
+    let own: Vec<ObjectName> = (0..tokens.len()).filter_map(created).collect();
+    let drops_own = |at: &usize| {
+        let mut c = start.at(*at);
+        if !c.eat_all(&["DROP", "TABLE"]) {
+            return false;
+        }
+        c.eat_all(&["IF", "EXISTS"]);
+        while c.object_name().is_some_and(|name| own.contains(&name)) {
+            if !c.eat_op(Op::Comma) {
+                return c.is_op(Op::Semicolon);
+            }
+        }
+        false
+    };
+    (0..tokens.len()).filter(drops_own).collect()
+}
+
+/// Adds TEMPORARY where a procedure drops its own temporary tables, so that it never drops a base table of
+/// the same name. `None` if there is nothing to add.
+pub fn with_temporary_drops(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
+    let mut splices = Splices::default();
+    for at in temporary_drops(text, tokens) {
+        let end = tokens[at].end as usize;
+        splices.replace(end..end, " TEMPORARY");
+    }
+    (!splices.is_empty()).then(|| splices.apply(text))
 }
 
 /// Names the statement at `at` if it would affect the proxy's connections or accounts, or expose other
@@ -184,6 +254,7 @@ pub fn may_end_transaction(text: &[u8], tokens: &[Token]) -> bool {
             || is(i, b"ROLLBACK") && !to_savepoint
             || is(i, b"START") && is(i + 1, b"TRANSACTION")
             || is(i, b"AUTOCOMMIT")
+            || is(i, b"EXECUTE") && may_be_verb(text, tokens, i)
             || tokens[i].kind == TokenKind::SysVar && {
                 let name = String::from_utf8_lossy(text.get(tokens[i].range()).unwrap_or_default());
                 name.to_ascii_lowercase().contains("autocommit")
@@ -288,8 +359,8 @@ mod tests {
                 "TRUNCATE",
             ),
             (
-                "create procedure p() sql security invoker execute s",
-                "dynamic",
+                "create procedure p() begin create temporary table x (a int); drop table x, y; end",
+                "DROP",
             ),
             ("if 1 then execute `s` using 1; end if", "dynamic"),
             (
@@ -305,7 +376,7 @@ mod tests {
                 "dynamic",
             ),
             (
-                "create procedure p() begin prepare s from 'x'; drop prepare s; end",
+                "create event e on schedule every 1 day do begin prepare s from 'x'; drop prepare s; end",
                 "dynamic",
             ),
         ] {
@@ -392,6 +463,7 @@ mod tests {
     fn session_local_statements_are_allowed() {
         for sql in [
             "create procedure p() begin create temporary table x (a int); drop temporary table x; end",
+            "create procedure p() begin drop table if exists x; create temporary table x (a int); end",
             "create or replace procedure p() create or replace temporary table x (a int)",
             "create function f() returns int return truncate(1.5, 1)",
             "create procedure p() select t.`create`, truncate(a, 1) from t",

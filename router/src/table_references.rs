@@ -1,7 +1,7 @@
 //! Finds the tables that a statement may reference from its identifiers alone, without parsing.
 //!
 //! Every identifier is looked up in the catalog. The result may contain too many tables but never too few
-//! (routines that use sharded tables are refused at creation; see `views.rs`). That is enough to route
+//! (the tables of routines are added by `plan/routing/routine_call.rs`). That is enough to route
 //! statements on unsharded tables, in any syntax, to the shard that has them all.
 
 use crate::analyze::scope::is_system_schema;

@@ -2,11 +2,9 @@
 //! show sizes are rewritten to read a derived table with the totals across all shards.
 
 use crate::statement_flags::is_word;
-use crate::undo_trigger_filter::in_place_of;
 use catalog::TableName;
-use sql::ident::{name_of, quote_name, spelling_of};
-use sql::splice::Splices;
-use sql::{Flavor, Op, Token, TokenKind};
+use sql::ident::name_of;
+use sql::{Op, Token, TokenKind};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -27,7 +25,8 @@ pub(crate) fn may_be_shown(text: &[u8], tokens: &[Token]) -> bool {
     has_star(text, tokens) || tokens.iter().filter_map(|t| name_of(text, *t)).any(is_size)
 }
 
-fn has_star(text: &[u8], tokens: &[Token]) -> bool {
+/// True if a query selects all columns of a table.
+pub(crate) fn has_star(text: &[u8], tokens: &[Token]) -> bool {
     let is = |t: &Token, op| t.kind == TokenKind::Op(op);
     let pairs = tokens.windows(2);
     // `EXISTS (SELECT *` returns no columns.
@@ -40,39 +39,9 @@ fn has_star(text: &[u8], tokens: &[Token]) -> bool {
         > exists.count()
 }
 
-/// Rewrites a query to read `totals`. `columns` lists all columns of information_schema.TABLES.
-pub fn with_totals(
-    (database, flavor): (Option<&str>, Flavor),
-    (text, tokens): (&[u8], &[Token]),
-    columns: &[String],
-    totals: &TotalSizes,
-) -> Vec<u8> {
-    // MariaDB names a result column as the query spells it, except for columns of a derived table.
-    let names = tokens.iter().filter_map(|t| spelling_of(text, *t));
-    let keeps_spelling = flavor.mariadb && !has_star(text, tokens);
-    let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
-    let item = |column: &String| {
-        let name = written.iter().find(|n| n.eq_ignore_ascii_case(column));
-        let size = SIZE_COLUMNS.iter().position(|c| c.0 == column);
-        let value = size.map_or_else(|| quote_name(column), |n| total(n, totals));
-        format!("{value} AS {}", quote_name(name.unwrap_or(column)))
-    };
-    let items: Vec<String> = columns.iter().map(item).collect();
-    let query = format!(
-        "(SELECT {} FROM information_schema.TABLES)",
-        items.join(", ")
-    );
-    let mut splices = Splices::default();
-    for (range, with) in in_place_of(("TABLES", &query), database, text, tokens) {
-        splices.replace(range, with);
-    }
-    splices.keep_column_names(text, tokens);
-    splices.apply(text)
-}
-
 /// Builds the expression for one size column. Names are compared as bytes, so that case matters and the
 /// client's character set does not.
-fn total(size: usize, totals: &TotalSizes) -> String {
+pub(crate) fn total(size: usize, totals: &TotalSizes) -> String {
     let mut out = "CAST(CASE CONCAT(HEX(TABLE_SCHEMA), '00', HEX(TABLE_NAME))".to_string();
     for (name, sizes) in totals {
         let bytes = name.database.bytes().chain([0]).chain(name.table.bytes());

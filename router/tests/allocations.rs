@@ -103,6 +103,7 @@ fn routing_a_cached_plan_does_not_allocate() {
                 strings: router::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
+                context: Default::default(),
             };
             let cx = RouteContext {
                 catalog: &catalog,

@@ -113,6 +113,30 @@ impl Build {
     }
 }
 
+/// Adds tables with time and binary keys. February 2026 and earlier is on s1.
+fn add_everyday_keys(b: &mut Build) {
+    let key = |name: &str, kind| {
+        let name = name.into();
+        vec![KeyColumn { name, kind }]
+    };
+    let range = |name: &str, upper, shard| RangePartition {
+        name: name.into(),
+        upper: vec![upper],
+        shard: ShardId(shard),
+    };
+    let months = Function::Range(vec![
+        range("old", BoundLiteral::Text("2026-03-01".into()), 1),
+        range("new", BoundLiteral::MaxValue, 2),
+    ]);
+    let datetime = key("at", KeyType::DateTime { fsp: 0 });
+    b.sharded("visits", &["at", "v"], datetime, months.clone(), 21);
+    let timestamp = key("at", KeyType::Timestamp { fsp: 3 });
+    b.sharded("clicks", &["at", "v"], timestamp, months, 22);
+    let hash = Function::even_hash(&[ShardId(1), ShardId(2)]);
+    let binary = key("id", KeyType::Binary { len: 16 });
+    b.sharded("devices", &["id", "v"], binary, hash, 23);
+}
+
 fn shop() -> Catalog {
     let mut c = Catalog::default();
     for n in ["s1", "s2"] {
@@ -200,6 +224,7 @@ fn shop() -> Catalog {
         Placement::Single(ShardId(1)),
     );
     b.table("logs", &["id", "line"], None, Placement::Single(ShardId(2)));
+    add_everyday_keys(&mut b);
     b.0
 }
 
@@ -226,6 +251,12 @@ fn show(catalog: &Catalog, sql: &str) -> String {
         strings: router::args::StringEncoding::Utf8mb4,
         params: &params,
         text_keys: &Default::default(),
+        // 2026-03-15 12:00:00 UTC on MySQL, in a session two hours east of UTC.
+        context: router::args::ValueContext {
+            zone: router::args::time_zone::SessionZone::parse("+02:00"),
+            mariadb: Some(false),
+            now_s: Some(1_773_576_000),
+        },
     };
     let mut out = String::new();
     let session = SessionFacts::default();

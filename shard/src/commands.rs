@@ -13,6 +13,7 @@ pub mod insert_id;
 pub mod kill;
 pub mod lock_waits;
 mod named_locks;
+mod orphans;
 pub mod ping;
 mod queries;
 mod replication;

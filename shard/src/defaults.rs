@@ -72,6 +72,8 @@ pub struct ServerDefaults {
     pub(crate) version: String,
     values: Vec<(&'static str, String)>,
     zone: String,
+    /// The time zone SYSTEM is UTC.
+    system_is_utc: bool,
 }
 
 impl ServerDefaults {
@@ -83,18 +85,21 @@ impl ServerDefaults {
         let list = String::from_iter(names.iter().map(|name| format!(", @@GLOBAL.{name}")));
         // An explicit LIMIT overrides sql_select_limit.
         let last = format!("/*!80030 , @@GLOBAL.{SHOW_GIPK} */");
+        let first = "VERSION(), @@system_time_zone = 'UTC'";
         let response = conn
-            .run(&format!("SELECT VERSION(), {ZONE}{list} {last} LIMIT 1"))
+            .run(&format!("SELECT {first}, {ZONE}{list} {last} LIMIT 1"))
             .await?;
         let rows = response.text_rows().map_err(|e| conn.broken(e))?;
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
+        let system_is_utc = row.next().is_some_and(|is| is == "1");
         let zone = row.next().unwrap_or_default();
         let values = names.into_iter().chain([SHOW_GIPK]).zip(row).collect();
         Ok(Self {
             version,
             values,
             zone,
+            system_is_utc,
         })
     }
 
@@ -114,6 +119,14 @@ impl ServerDefaults {
     /// Returns sql_mode; empty before a server has responded.
     pub fn sql_mode(&self) -> &str {
         self.get("sql_mode")
+    }
+
+    /// Returns time_zone, with `UTC` for a SYSTEM zone that is UTC; empty before a server has responded.
+    pub fn time_zone(&self) -> &str {
+        match self.get("time_zone") {
+            "SYSTEM" if self.system_is_utc => "UTC",
+            zone => zone,
+        }
     }
 
     /// Returns the default transaction isolation level.

@@ -24,6 +24,7 @@ use meta::Service;
 use meta_client::{BoxFuture, MetaError, Registered, token};
 use peers::port::reachable;
 use peers::{LocalPeer, OwnPort, Peers};
+use rebalance::global_index::IndexJobHandler;
 use rebalance::job::handler::ReshardHandler;
 use stats::config::TracingConfig;
 use std::collections::BTreeMap;
@@ -136,7 +137,9 @@ impl RunningProxy {
 
     /// Kills the remaining sessions, waits for the workers, and deregisters from the metadata service.
     pub(crate) async fn stop(self) {
+        let shared = self.proxy.shared.clone();
         self.proxy.stop(SHUTDOWN_GRACE);
+        shared.return_ids().await;
         self.service.leave().await;
     }
 }
@@ -405,6 +408,8 @@ fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_work
     if !is_reshard_worker {
         handlers.insert(JobType::Ddl, Rc::new(DdlJobHandler(proxy.clone())));
         handlers.insert(JobType::Import, Rc::new(ImportHandler(cluster.clone())));
+        let indexes = IndexJobHandler::new(meta.clone(), proxy.directory.clone(), proxy.peers.clone());
+        handlers.insert(JobType::Index, Rc::new(indexes));
         let provision = ha::ProvisionHandler {
             meta: meta.clone(),
             logins: cluster.logins.clone(),

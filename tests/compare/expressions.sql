@@ -94,6 +94,11 @@ SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOL
 SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
 UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
 SELECT * FROM t ORDER BY id
+-- An unsharded table knows the relevance of its rows.
+CREATE TABLE words (t_id INT NOT NULL UNIQUE, b TEXT, FULLTEXT (b))
+INSERT INTO words SELECT seq, CONCAT(REPEAT('apple ', seq * 3 MOD 7), 'pear') FROM seq_1_to_14
+SELECT id, v FROM t, words WHERE id = t_id AND MATCH (b) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY MATCH (b) AGAINST ('+apple' IN NATURAL LANGUAGE MODE) DESC, id LIMIT 5 /* any join order */
+SELECT w.*, t.id FROM words w LEFT JOIN t ON t.v = w.t_id ORDER BY MATCH (w.b) AGAINST ('apple'), w.t_id, t.id /* any join order */
 -- An id or key assigned to itself.
 CREATE TABLE orm (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL, v INT) COMMENT 'shard by hash(tenant)'
 INSERT INTO orm (tenant, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)

@@ -3,6 +3,7 @@
 // A test binary exports nothing: here `pub` marks the items that other test modules use.
 #![allow(unreachable_pub)]
 
+mod applications;
 mod client_protocol;
 mod distributed_txn;
 mod fault;

@@ -2,8 +2,10 @@
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
 mod dump;
+mod everyday_keys;
 mod external_servers;
 mod failover;
+mod foreign_key_rules;
 mod hints;
 mod json;
 mod locks;

@@ -3,14 +3,17 @@
 pub mod auto_increment;
 pub mod compare;
 pub mod computed_values;
+pub mod everyday_keys;
 pub mod explain;
 pub mod gather;
+pub mod global_keys;
 pub mod implicit_effects;
 pub mod key_charsets;
 pub mod key_values;
 pub mod lexer_differences;
 pub mod merge;
 pub mod name_case;
+pub mod ordered_ids;
 pub mod pitfalls;
 pub mod pushdown;
 pub mod random;

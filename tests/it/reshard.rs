@@ -5,12 +5,14 @@ mod admin_commands;
 mod auto_increment;
 pub mod backfill_locks;
 mod balancing;
+mod bank_adoption;
 mod bank_workload;
 pub mod constraint_names;
 mod cutover_faults;
 pub mod exact_definitions;
 mod faults;
 mod foreign_keys;
+mod global_indexes;
 mod idle_transaction;
 mod key_isolation;
 mod ledger_workload;
@@ -18,6 +20,7 @@ mod prerequisites;
 mod primary_keys;
 mod replica_lag;
 mod row_differences;
+mod rules_file;
 mod scale_out;
 mod server_import;
 mod shard_removal;
@@ -76,7 +79,7 @@ fn start(cluster: &Cluster, what: &[&str]) {
 }
 
 /// Finishes all resharding jobs and waits until they are removed.
-fn finish(cluster: &Cluster) {
+pub fn finish(cluster: &Cluster) {
     for job in jobs(cluster) {
         let job = job["job"].to_string();
         // The exit code is ignored: a job that was already finishing may be gone by now.

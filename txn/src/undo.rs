@@ -28,6 +28,7 @@ pub mod lock_records;
 mod logged_tables;
 mod name;
 pub mod policy;
+pub mod provisional_deletes;
 pub mod purge_queue;
 pub mod recovery;
 mod restrictions;
@@ -44,7 +45,7 @@ pub use compensation::{Compensation, ConflictPolicy, UndoOutcome, UndoResponse, 
 pub use foreign_key_triggers::IsStable;
 pub use global_row_lock::is_killed_by_lock_check;
 pub use logged_tables::LoggedTables;
-pub use name::is_undo_trigger;
+pub use name::{before_images, is_undo_trigger};
 pub use restrictions::NotUndoable;
 pub use table::{Cascade, UndoMetadata, UndoTable};
 

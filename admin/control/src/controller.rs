@@ -1,17 +1,23 @@
 //! Executes admin commands: validates a command locally, applies it to a copy of the state (dry run) or
 //! submits it, and returns once the proxies have applied the change.
 
+mod new_server;
+
+use crate::advisor::AdviceResult;
+use crate::global_indexes::VerifyResult;
 use crate::import::{DatabaseImportParams, ImportParams};
 use crate::proxies::Proxies;
 use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
 use crate::{Cluster, ShardConfig, instances, job_control, reshard};
+use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
-use admin_types::report::{Report, Severity};
+use admin_types::report::Report;
 use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
 use admin_types::sequence::uses_sequence;
 use admin_types::transaction::{TransactionList, TransactionView};
+use catalog::index_job::IndexCommand;
 use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
 use catalog::{
     Change, ChangeResult, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName,
@@ -45,17 +51,6 @@ fn put_server((name, host, port): (String, String, u16), is_external: bool) -> C
     } else {
         Command::PutShard { name, host, port }
     })
-}
-
-/// Validates a shard name, which appears in sharding rules and file names.
-fn check_shard_name(name: &str) -> Result<(), MetaError> {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_' || b == b'-';
-    if (1..=64).contains(&name.len()) && name.bytes().all(plain) {
-        return Ok(());
-    }
-    Err(invalid(
-        "a shard name must consist of 1 to 64 letters, digits, _ and -",
-    ))
 }
 
 impl Controller {
@@ -92,11 +87,22 @@ impl Controller {
         self.tasks.inspect()
     }
 
+    /// Verifies all rows of a table against its unique keys, until the future is dropped.
+    pub fn verify_indexes(&self, table: TableName) -> BoxFuture<VerifyResult> {
+        self.tasks.verify_indexes(table)
+    }
+
     /// Returns estimated table sizes, or `None` if the shards take longer than `wait`. Collection then
     /// continues, so a later call finds them cached.
     pub async fn table_sizes(&self, wait: Duration) -> Option<Arc<TableSizes>> {
         let asked = self.tasks.sizes();
         tokio::time::timeout(wait, asked).await.ok()
+    }
+
+    /// Chooses sharding rules for a database, or evaluates a rules file.
+    pub fn advise(&self, mut request: AdviceRequest) -> BoxFuture<AdviceResult> {
+        request.database = self.normalize_name(&request.database);
+        self.tasks.advise(request)
     }
 
     /// Lists the in-doubt branches of distributed transactions.
@@ -430,7 +436,10 @@ impl Controller {
             let claimed = self.tasks.claim(name, host, *port).await;
             claimed.map_err(invalid)?;
         }
-        self.meta().submit(who, change, expected_epoch).await
+        let submitted = self.meta().submit(who, change.clone(), expected_epoch);
+        let result = submitted.await?;
+        self.proxies().announce(&change).await;
+        Ok(result)
     }
 
     /// Validates a command as far as possible locally and converts it to a metadata change, with notes for
@@ -465,6 +474,10 @@ impl Controller {
             AdminCommand::DropRule { database, table } => {
                 let table = TableName::new(database, table);
                 Change::Catalog(Command::DropRule { table })
+            }
+            AdminCommand::RebuildIndexes { database, table } => {
+                let rebuild = IndexCommand::Rebuild(TableName::new(database, table));
+                Change::Catalog(Command::Index(rebuild))
             }
             AdminCommand::RaiseSequence {
                 database,
@@ -547,33 +560,5 @@ impl Controller {
             table: found.id,
             next,
         })
-    }
-
-    /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems
-    /// become notes.
-    async fn validate_server(
-        &self,
-        server: (&str, &str, u16),
-        (force, as_external): (bool, bool),
-    ) -> Result<Vec<String>, MetaError> {
-        check_shard_name(server.0)?;
-        let found = self.tasks.probe(server, as_external).await;
-        let bad = found.iter().find(|f| f.severity == Severity::Critical);
-        if let (Some(first), false) = (bad, force) {
-            return Err(invalid(format!(
-                "{}: {}; {}",
-                first.subject, first.text, first.advice
-            )));
-        }
-        let noted = found.iter().filter(|f| f.severity > Severity::Ok);
-        Ok(noted
-            .map(|f| {
-                if f.advice.is_empty() {
-                    format!("{}: {}", f.subject, f.text)
-                } else {
-                    format!("{}: {}; {}", f.subject, f.text, f.advice)
-                }
-            })
-            .collect())
     }
 }

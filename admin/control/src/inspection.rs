@@ -25,6 +25,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let mut out = Vec::new();
     shards(cluster, &mut out).await;
     out.extend(crate::transaction_mode::inspect(cluster).await);
+    out.extend(crate::orphans::inspect(cluster).await);
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {
@@ -88,7 +89,8 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         out.push(Finding::new(Severity::Warning, "shards", text, advice));
     }
     // Shards differ briefly during a schema change.
-    let is_changing = !catalog.jobs.is_empty() || cluster.catalog().epoch != catalog.epoch;
+    let mut schema_jobs = catalog.jobs.values().filter(|job| !job.is_index_job());
+    let is_changing = schema_jobs.next().is_some() || cluster.catalog().epoch != catalog.epoch;
     let drifted = if is_changing {
         Vec::new()
     } else {
@@ -102,8 +104,9 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         out.push(Finding::ok("schema", text));
     }
     out.extend(drifted);
+    out.extend(crate::global_indexes::inspect(cluster, &catalog, &tables).await);
     out.extend(crate::external_servers::inspect(cluster).await);
-    for job in catalog.jobs.values() {
+    for job in catalog.jobs.values().filter(|job| !job.is_index_job()) {
         let text = format!(
             "DDL job {} is not finished: {}",
             job.id.0,

@@ -49,10 +49,11 @@ fn transition(
     request: JobRequest,
 ) -> Result<JobTransition, Rejected> {
     let applied = job.changed_shards(false);
+    let is_revertible = is_filling(job) || job.keys_to_drop_on_cancel().is_some();
     Ok(match request {
         JobRequest::Pause => JobTransition::Pause,
         JobRequest::Resume => JobTransition::Resume,
-        JobRequest::Cancel if !applied.is_empty() && !is_filling(job) => {
+        JobRequest::Cancel if !applied.is_empty() && !is_revertible => {
             let names: Vec<_> = applied.iter().map(|s| catalog.shard_name(*s)).collect();
             return Err(Rejected::Invalid(format!(
                 "job {} is already applied on {}, so cancelling it would leave the shards with different \

@@ -5,6 +5,7 @@
 //! only as a [`LocalProxy`]. Shard connections stay on the thread that runs these tasks.
 
 pub mod accounts;
+mod advisor;
 mod alert_state;
 pub mod alerts;
 mod cluster;
@@ -14,6 +15,7 @@ mod definers;
 mod drift;
 mod external_servers;
 mod gauges;
+mod global_indexes;
 mod grants;
 mod health;
 mod host_checks;
@@ -22,6 +24,7 @@ mod inspection;
 mod instances;
 mod job_control;
 mod name_case;
+mod orphans;
 mod ownership;
 mod probe;
 mod promotion;

@@ -88,6 +88,11 @@ pub(crate) async fn copy_schema(
         let created = target.routines(default_shard, name).await;
         created.map_err(|e| format!("cannot create the routines of {name}: {e}"))?;
     }
+    // An adopted routine keeps a definer of its own server on the default shard.
+    for routine in catalog.routines.values() {
+        let created = schema::routine::create(&mut target.conn, routine).await;
+        created.map_err(|e| format!("cannot create the {}: {e}", routine.id))?;
+    }
     // Reference tables have no triggers.
     let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
     for table in sharded.filter(|t| !t.definition.triggers.is_empty()) {

@@ -3,6 +3,8 @@
 use admin_types::counters::{CounterList, ProxyCounters};
 use admin_types::log::{LogList, ProxyLog};
 use admin_types::session::{ClientSession, SessionList, UnreachableProxy};
+use catalog::Change;
+use peers::call::ids::ExcludeIds;
 use peers::call::{
     Counters, CountersRequest, LogFilterRequest, LogFilterResult, SessionView, SessionsRequest,
 };
@@ -49,6 +51,15 @@ impl Proxies {
             proxies: replies.per_proxy.into_iter().filter_map(convert).collect(),
             unreachable,
             stale: replies.stale,
+        }
+    }
+
+    /// Makes a committed change of a sequence take effect at once. A proxy that misses the call learns of
+    /// the change through its heartbeats.
+    pub(crate) async fn announce(&self, change: &Change) {
+        if let Change::RaiseSequence { table, next } = *change {
+            let ids = std::iter::once(0..next).collect();
+            self.0.call_all(ExcludeIds { table, ids }).await;
         }
     }
 

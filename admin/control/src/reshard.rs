@@ -3,9 +3,12 @@
 pub(crate) mod advice;
 mod cross_engine;
 mod forecast;
+mod global_indexes;
+mod foreign_keys;
 mod partition_move;
 mod partition_weights;
 mod referenced_tables;
+pub(crate) mod rules_file;
 mod table_groups;
 mod views;
 
@@ -17,6 +20,7 @@ use catalog::{
     Catalog, Change, ChangeResult, Command, Function, JobId, Placement, ShardId, State, Table,
 };
 use cross_engine::CrossEngineTables;
+use global_indexes::{set_rule_options, unindexable_keys};
 use meta_client::MetaError;
 use partition_move::{key_values, with_partition_on};
 use partition_weights::{WeightedGroup, plan_spread, size_notes, weigh_groups};
@@ -48,28 +52,63 @@ pub(crate) struct ReshardParams {
     pub expected_epoch: Option<u64>,
 }
 
+/// What a resharding request would do, and what prevents it.
+pub(crate) struct ReshardPlan {
+    /// Changes to the catalog that precede the jobs.
+    declarations: Vec<Command>,
+    jobs: Vec<NewReshard>,
+    pub notes: Vec<String>,
+    /// Each with its remedy.
+    pub obstacles: Vec<String>,
+}
+
+impl ReshardPlan {
+    /// Returns the catalog as it would be after the cutovers.
+    pub(crate) fn outcome(&self, catalog: &Catalog) -> Catalog {
+        let moves = Vec::from_iter(self.jobs.iter().flat_map(|job| job.tables.clone()));
+        catalog.after_moves(&moves).unwrap_or_else(|_| catalog.clone())
+    }
+}
+
 /// Starts one resharding job per affected table group; a dry run only reports what each would do.
 pub(crate) async fn start(
     cluster: &Cluster,
     request: ReshardParams,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    if let ReshardOperation::RulesFile { database, text } = request.operation.clone() {
+        return rules_file::start(cluster, (&database, &text), request).await;
+    }
     let catalog = cluster.catalog();
-    let state = cluster.meta.state().await?;
-    check_versions(&state)?;
-    check_move_database(&catalog)?;
-    let flavor = cluster.flavor();
-    let weighted = weigh_groups(cluster, &catalog, &request.operation).await?;
-    let crossing = cross_engine_tables(&catalog, &request).map_err(refused)?;
-    let cross_engine =
-        CrossEngineTables::translate_tables(cluster, &catalog, crossing, &request.external).await;
-    let cross_engine = cross_engine.map_err(refused)?;
-    let jobs = plan_jobs(&cross_engine.catalog, flavor, (&request, &weighted));
-    let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
-    if jobs.is_empty() {
+    let plan = examine(cluster, &catalog, &request).await?;
+    if !plan.obstacles.is_empty() {
+        return Err(refused(plan.obstacles.join("; ")));
+    }
+    if plan.jobs.is_empty() {
         return Err(refused(
             "nothing to move: all rows are already on their target shards",
         ));
     }
+    submit_jobs(cluster, &request, &catalog, plan).await
+}
+
+/// Plans the jobs of a request, and checks them against the servers.
+async fn examine(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    request: &ReshardParams,
+) -> Result<ReshardPlan, MetaError> {
+    let state = cluster.meta.state().await?;
+    check_versions(&state)?;
+    check_move_database(catalog)?;
+    let flavor = cluster.flavor();
+    let weighted = weigh_groups(cluster, catalog, &request.operation).await?;
+    let crossing = cross_engine_tables(catalog, request).map_err(refused)?;
+    let cross_engine =
+        CrossEngineTables::translate_tables(cluster, catalog, crossing, &request.external).await;
+    let cross_engine = cross_engine.map_err(refused)?;
+    let mut planning = Vec::new();
+    let jobs = plan_jobs(&cross_engine.catalog, flavor, (request, &weighted), &mut planning);
+    let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
     let mut found = Vec::new();
     for job in &jobs {
         let examined = run_preflight(cluster.meta.clone(), cluster.shards.clone(), job).await;
@@ -88,42 +127,49 @@ pub(crate) async fn start(
         request.operation,
         ReshardOperation::Spread { by_size: true, .. }
     ) {
-        notes.extend(size_notes(&catalog, &weighted));
+        notes.extend(size_notes(catalog, &weighted));
     }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
-    let obstacles = obstacles.chain(cross_engine.obstacles);
+    let obstacles = obstacles.chain(cross_engine.obstacles).chain(planning);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
-    if !obstacles.is_empty() {
-        return Err(refused(Vec::from_iter(obstacles).join("; ")));
-    }
-    submit_jobs(cluster, &request, (&catalog, jobs), notes).await
+    Ok(ReshardPlan {
+        declarations: Vec::new(),
+        jobs,
+        notes,
+        obstacles: Vec::from_iter(obstacles),
+    })
 }
 
-/// Starts the jobs unless this is a dry run, and adds their ids to `notes`.
+/// Carries out the plan unless this is a dry run. Returns its notes, with the ids of the jobs.
 async fn submit_jobs(
     cluster: &Cluster,
     request: &ReshardParams,
-    (catalog, jobs): (&Catalog, Vec<catalog::NewReshard>),
-    mut notes: Vec<String>,
+    catalog: &Catalog,
+    plan: ReshardPlan,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    let (mut commands, mut notes) = (plan.declarations, plan.notes);
+    commands.extend(plan.jobs.into_iter().map(Command::StartReshard));
     // All or nothing: a later job may be rejected because it overlaps an earlier one.
     let mut combined = catalog.clone();
-    for job in &jobs {
-        combined = combined.apply(&Command::StartReshard(job.clone()))?;
+    for command in &commands {
+        combined = combined.apply(command)?;
     }
     let mut answer = ChangeResult::Done {
         epoch: catalog.epoch,
     };
     let mut epoch = request.expected_epoch;
-    for job in jobs {
+    for command in commands {
         if request.dry_run {
             break;
         }
-        let change = Change::Catalog(Command::StartReshard(job.clone()));
+        let change = Change::Catalog(command.clone());
         answer = cluster
             .meta
             .submit(&request.who, change, epoch.take())
             .await?;
+        let Command::StartReshard(job) = command else {
+            continue;
+        };
         // The job has started even if its id cannot be determined.
         let now = cluster.meta.state().await;
         let now = now.map_or_else(|_| cluster.catalog(), |state| Arc::new(state.catalog));
@@ -186,10 +232,12 @@ fn estimate_notes(found: &PreflightReport) -> Vec<String> {
         .collect()
 }
 
+/// Plans the jobs of a request. Problems that leave the rest worth checking are added to `obstacles`.
 fn plan_jobs(
     catalog: &Catalog,
     flavor: Flavor,
     (request, weighted): (&ReshardParams, &[WeightedGroup]),
+    obstacles: &mut Vec<String>,
 ) -> Result<Vec<NewReshard>, String> {
     if let ReshardOperation::Remove { shard } = &request.operation {
         let leaving = catalog
@@ -200,7 +248,7 @@ fn plan_jobs(
             ..leaving
         }]);
     }
-    let tables = match &request.operation {
+    let mut tables = match &request.operation {
         ReshardOperation::Spread { .. } => plan_spread(catalog, weighted)?,
         ReshardOperation::Drain { shards } => plan_drain(catalog, shards)?,
         ReshardOperation::Remove { .. } => Vec::new(),
@@ -227,14 +275,22 @@ fn plan_jobs(
         ReshardOperation::Key { table, key, shard } => {
             vec![plan_key_move(catalog, (table, key), shard)?]
         }
-        ReshardOperation::Rules { .. } => vec![plan_rules(catalog, &request.rules)?],
+        ReshardOperation::Rules { .. } | ReshardOperation::RulesFile { .. } => {
+            vec![plan_rules(catalog, &request.rules, obstacles)?]
+        }
     };
+    if !request.rules.is_empty() {
+        for (_, moved) in &mut tables {
+            obstacles.extend(foreign_keys::convert(catalog, moved).err());
+        }
+    }
     let jobs = tables.into_iter().filter(|(_, moved)| !moved.is_empty());
     let jobs = with_referred(catalog, jobs.collect()).into_iter();
-    let job = |(text, moved)| {
+    let job = |(text, moved): (String, Vec<TableMove>)| {
+        obstacles.extend(unindexable_keys(catalog, &moved)?);
         Ok(NewReshard {
             text,
-            tables: with_views(catalog, flavor, moved)?,
+            tables: with_views(catalog, flavor, moved, obstacles)?,
             joins: Vec::new(),
             leaves: Vec::new(),
             goal: if request.auto {
@@ -356,14 +412,26 @@ fn plan_drain(
 fn plan_rules(
     catalog: &Catalog,
     rules: &[(Rule, TableRule)],
+    obstacles: &mut Vec<String>,
 ) -> Result<(String, Vec<TableMove>), String> {
     let (mut now, mut all) = (catalog.clone(), Vec::<TableMove>::new());
     for (rule, asked) in rules {
-        let mut moved = plan_rule(&now, &*table_named(&now, &asked.table)?, rule)?;
+        let table = table_named(&now, &asked.table)?;
+        let planned = plan_rule(&now, &table, rule).map_err(|why| format!("{}: {why}", table.name));
+        let planned = planned.and_then(|mut m| set_rule_options(&mut m, &table, rule).map(|()| m));
+        let mut moved = match planned {
+            Ok(moved) => moved,
+            Err(why) => {
+                obstacles.push(why);
+                continue;
+            }
+        };
         now = now.after_moves(&moved).map_err(|e| e.to_string())?;
         for one in &mut moved {
             if let Some(known) = catalog.tables.get(&one.name) {
-                one.before = TableMove::new(known, known.placement.clone(), None).before;
+                let original = TableMove::in_place(known);
+                (one.before, one.options_before) = (original.before, original.options_before);
+                one.auto_increment_before = original.auto_increment_before;
             }
         }
         all.retain(|m| !moved.iter().any(|new| new.name == m.name));
@@ -392,11 +460,6 @@ fn plan_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<TableM
         }
         _ => rule::placement(catalog, Some(&name.database), rule, d)?,
     };
-    if let Placement::Sharded(s) = &after {
-        // The existing ids are already unique and remain so.
-        let ids = key::auto_increment(d).map(|a| a.column);
-        key::check_unique_keys(d, &s.key, ids.as_deref())?;
-    }
     let others = tables_in_same_group(catalog, table);
     if let (Placement::Sharded(new), Some(old)) = (&after, table.sharding())
         && new.key == old.key

@@ -1,15 +1,18 @@
 //! Runs admin tasks that access shards on the thread that owns the shard connections, for callers on any
 //! thread.
 
+use crate::advisor::{self, AdviceResult};
 use crate::connection::PROBE_TIMEOUT;
+use crate::global_indexes::{self, VerifyResult};
 use crate::import::{self, DatabaseImportParams, ImportParams, ImportResult};
 use crate::table_refresh;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::{self, ResolveParams};
 use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provisioning, reshard};
+use admin_types::advice::AdviceRequest;
 use admin_types::report::{Finding, Report, Severity};
 use admin_types::transaction::{TransactionList, TransactionView};
-use catalog::{ChangeResult, JobId};
+use catalog::{ChangeResult, JobId, TableName};
 use meta_client::{BoxFuture, MetaError};
 use rebalance::preflight::cutover_dry_run::DryRunReport;
 use schema::size::TableSizes;
@@ -58,8 +61,16 @@ enum ShardTask {
         params: Box<DatabaseImportParams>,
         reply: oneshot::Sender<Result<(ChangeResult, Vec<String>), MetaError>>,
     },
+    Advise {
+        request: AdviceRequest,
+        reply: oneshot::Sender<AdviceResult>,
+    },
     Sizes {
         reply: oneshot::Sender<Arc<TableSizes>>,
+    },
+    VerifyIndexes {
+        table: TableName,
+        reply: oneshot::Sender<VerifyResult>,
     },
     Transactions {
         reply: oneshot::Sender<Result<TransactionList, MetaError>>,
@@ -238,10 +249,26 @@ impl ShardTasks {
         )
     }
 
+    /// Verifies the unique keys of a table.
+    pub(crate) fn verify_indexes(&self, table: TableName) -> BoxFuture<VerifyResult> {
+        self.call(
+            |reply| ShardTask::VerifyIndexes { table, reply },
+            |why| Err(MetaError::Unavailable(why)),
+        )
+    }
+
     /// Lists in-doubt transaction branches.
     pub(crate) fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
         self.call(
             |reply| ShardTask::Transactions { reply },
+            |why| Err(MetaError::Unavailable(why)),
+        )
+    }
+
+    /// Returns sharding advice for a database.
+    pub(crate) fn advise(&self, request: AdviceRequest) -> BoxFuture<AdviceResult> {
+        self.call(
+            |reply| ShardTask::Advise { request, reply },
             |why| Err(MetaError::Unavailable(why)),
         )
     }
@@ -307,29 +334,19 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
                 let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
             }
             ShardTask::Reshard { params, reply } => {
-                let cluster = cluster.clone();
-                tokio::task::spawn_local(async move {
-                    let _ = reply.send(reshard::start(&cluster, *params).await);
-                });
+                spawn(&cluster, reply, async move |c| reshard::start(c, *params).await);
             }
             ShardTask::Import { params, reply } => {
-                // An import reads every row, so other requests must not wait for it.
-                let cluster = cluster.clone();
-                tokio::task::spawn_local(async move {
-                    let _ = reply.send(import::import(&cluster, *params).await);
-                });
+                spawn(&cluster, reply, async move |c| import::import(c, *params).await);
             }
             ShardTask::ValidateCutover { job, reply } => {
-                let cluster = cluster.clone();
-                tokio::task::spawn_local(async move {
-                    let _ = reply.send(reshard::validate_cutover(&cluster, job).await);
-                });
+                spawn(&cluster, reply, async move |c| reshard::validate_cutover(c, job).await);
             }
             ShardTask::ImportDatabase { params, reply } => {
-                let cluster = cluster.clone();
-                tokio::task::spawn_local(async move {
-                    let _ = reply.send(import::import_database(&cluster, *params).await);
-                });
+                spawn(&cluster, reply, async move |c| import::import_database(c, *params).await);
+            }
+            ShardTask::Advise { request, reply } => {
+                spawn(&cluster, reply, async move |c| advisor::advise(c, request).await);
             }
             ShardTask::Sizes { reply } => {
                 // If this outlasts the caller, the result is cached for the next one.
@@ -338,6 +355,9 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
                     let (shards, catalog) = (cluster.shards.all(), cluster.catalog());
                     let _ = reply.send(cluster.sizes.of(&shards, &catalog).await);
                 });
+            }
+            ShardTask::VerifyIndexes { table, reply } => {
+                tokio::task::spawn_local(global_indexes::serve(cluster.clone(), table, reply));
             }
             ShardTask::Transactions { reply } => {
                 let _ = reply.send(Ok(transactions::list(&cluster).await));
@@ -351,6 +371,18 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
         }
         supervisor::succeeded();
     }
+}
+
+/// Serves a slow request in its own task, so that other requests do not wait for it.
+fn spawn<T: 'static>(
+    cluster: &Arc<Cluster>,
+    reply: oneshot::Sender<T>,
+    work: impl AsyncFnOnce(&Cluster) -> T + 'static,
+) {
+    let cluster = cluster.clone();
+    tokio::task::spawn_local(async move {
+        let _ = reply.send(work(&cluster).await);
+    });
 }
 
 async fn provision(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {

@@ -93,10 +93,37 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: table::Verb,
     },
+    /// List, verify and rebuild global unique indexes.
+    #[command(
+        after_help = "Examples:\n  shardctl index list\n  shardctl index verify shop.users\n  \
+        shardctl index rebuild shop.users"
+    )]
+    Index {
+        #[command(subcommand)]
+        verb: index::Verb,
+    },
     /// Manage sharding rules for tables that do not exist yet.
     Rule {
         #[command(subcommand)]
         verb: rule::Verb,
+    },
+    /// Propose sharding rules for a database, as a rules file for `reshard start`.
+    ///
+    /// Chooses keys, table groups and reference tables from the schema, the table sizes and the statements
+    /// that the proxies have recorded. Comments list the global indexes, the share of the statements that
+    /// would stay on one shard, and all obstacles. Changes nothing.
+    #[command(
+        after_help = "Examples:\n  shardctl advise shop >shop.sql\n  \
+        shardctl advise shop --rules shop.sql\n  \
+        shardctl advise shop --output json | jq .obstacles\n  \
+        shardctl reshard start shop --rules shop.sql --wait"
+    )]
+    Advise {
+        /// Database name. Import it first if it is on a server that you are adopting.
+        database: String,
+        /// Evaluate this rules file instead of choosing rules; `-` for standard input.
+        #[arg(long, value_name = "FILE")]
+        rules: Option<PathBuf>,
     },
     /// Move rows between shards online.
     Reshard {

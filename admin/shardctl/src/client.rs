@@ -114,9 +114,19 @@ impl Client {
         path: &str,
         body: &B,
     ) -> Result<T, CliError> {
+        self.post_within(path, body, CHANGE_TIMEOUT).await
+    }
+
+    /// Like [`Client::post`], with another timeout.
+    pub(crate) async fn post_within<B: Serialize, T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &B,
+        timeout: Duration,
+    ) -> Result<T, CliError> {
         self.check_encrypted(&self.endpoint)?;
         self.http
-            .post(&self.endpoint, path, body, CHANGE_TIMEOUT)
+            .post(&self.endpoint, path, body, timeout)
             .await
             .map_err(|e| to_cli_error(e, self.has_tls))
     }

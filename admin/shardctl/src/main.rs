@@ -96,7 +96,11 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::Zone { verb } => subcommands::zone::run(&client, verb).await,
         Command::Database { verb } => subcommands::database::run(&client, verb).await,
         Command::Table { verb } => subcommands::table::run(&client, verb).await,
+        Command::Index { verb } => subcommands::index::run(&client, verb).await,
         Command::Rule { verb } => subcommands::rule::run(&client, verb).await,
+        Command::Advise { database, rules } => {
+            subcommands::advise::run(&client, database, rules.as_deref()).await
+        }
         Command::Reshard { verb } => subcommands::reshard::run(&client, verb).await,
         Command::Job { verb } => subcommands::job::run(&client, verb).await,
         Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,

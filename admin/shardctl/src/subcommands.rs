@@ -1,9 +1,11 @@
 //! One module per top-level subcommand, with its arguments, requests and output.
 
+pub(crate) mod advise;
 pub(crate) mod alert;
 pub(crate) mod audit;
 pub(crate) mod cluster;
 pub(crate) mod database;
+pub(crate) mod index;
 pub(crate) mod inspect;
 pub(crate) mod instance;
 pub(crate) mod job;

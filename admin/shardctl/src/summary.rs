@@ -4,6 +4,7 @@ use admin_types::alert::SilenceCommand;
 use admin_types::command::AdminCommand;
 use admin_types::instance::ReplicationCommand;
 use admin_types::job::JobRequest;
+use admin_types::reshard::ReshardOperation;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
 use catalog::reshard::Goal;
@@ -101,10 +102,17 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         C::RefreshTable { database, table } => {
             (("Refreshed", "refresh"), format!("{database}.{table}"))
         }
+        C::RebuildIndexes { database, table } => {
+            (REQUEST, format!("a rebuild of the global indexes of {database}.{table}"))
+        }
         C::ResolveTransaction { transaction, .. } => (
             ("Resolved", "resolve"),
             format!("transaction {transaction}"),
         ),
+        C::Reshard {
+            operation: ReshardOperation::RulesFile { database, .. },
+            ..
+        } => (("Accepted", "accept"), format!("the rules for {database}")),
         C::Reshard { .. } => (("Started", "start"), "resharding".to_string()),
         C::SetReshardGoal { job, goal } => (
             REQUEST,

@@ -18,9 +18,8 @@ async fn list_databases(State(app): State<App>) -> ApiResult<Vec<DatabaseView>> 
         name: name.clone(),
         default_shard: catalog.shard_name(d.default_shard).to_string(),
         tables: catalog
-            .tables
-            .keys()
-            .filter(|t| t.database == *name)
+            .visible_tables()
+            .filter(|t| t.name.database == *name)
             .count(),
     };
     Ok(Json(catalog.databases.iter().map(view).collect()))

@@ -62,8 +62,10 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
         progress,
     };
     view.parts = job.progress().into_iter().map(part).collect();
-    let (done, all) = (job.changed_shards(false).len(), view.parts.len());
-    view.progress = format!("{done} of {all} shards");
+    let (done, all) = (job.done_shards(), view.parts.len());
+    if all > 0 {
+        view.progress = format!("{done} of {all} shards");
+    }
 }
 
 fn add_provision_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {

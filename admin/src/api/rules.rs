@@ -4,6 +4,7 @@ use super::{ApiResult, App};
 use admin_types::rule::RuleView;
 use axum::Json;
 use axum::extract::State;
+use catalog::foreign_key_rule::ForeignKeyRule;
 use catalog::{PendingRule, TableName};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -19,5 +20,12 @@ async fn list_rules(State(app): State<App>) -> ApiResult<Vec<RuleView>> {
         table: name.table.clone(),
         clause: rule.clause.clone(),
     };
-    Ok(Json(app.catalog().rules.iter().map(view).collect()))
+    let declared = |(name, rules): (&TableName, &Vec<ForeignKeyRule>)| RuleView {
+        database: name.database.clone(),
+        table: name.table.clone(),
+        clause: Vec::from_iter(rules.iter().map(ForeignKeyRule::to_string)).join(" "),
+    };
+    let catalog = app.catalog();
+    let declared = catalog.foreign_key_rules.iter().map(declared);
+    Ok(Json(catalog.rules.iter().map(view).chain(declared).collect()))
 }

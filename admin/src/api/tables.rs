@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 #[utoipa::path(get, path = "/v1/tables", responses((status = 200, body = Vec<TableView>)))]
 async fn list_tables(State(app): State<App>) -> ApiResult<Vec<TableView>> {
     let catalog = app.catalog();
-    let tables = catalog.tables.values();
+    let tables = catalog.visible_tables();
     Ok(Json(tables.map(|t| TableView::new(&catalog, t)).collect()))
 }
 

@@ -128,11 +128,13 @@ impl PartitionData<'_> {
     fn group(&self, group: &TableGroup) -> Group {
         let of_group = |t: &&Arc<Table>| t.sharding().is_some_and(|s| s.group.id == group.id);
         let tables: Vec<_> = self.catalog.tables.values().filter(of_group).collect();
-        let key = tables.first().and_then(|t| t.sharding());
+        let visible: Vec<_> = self.catalog.visible_tables().filter(of_group).collect();
+        let key = visible.first().and_then(|t| t.sharding());
         let key = key.map_or(Vec::new(), |s| {
             s.key.iter().map(|k| k.name.as_str()).collect()
         });
-        let names: Vec<_> = tables.iter().map(|t| t.name.to_string()).collect();
+        let mut names: Vec<_> = visible.iter().map(|t| t.name.to_string()).collect();
+        names.extend((visible.len() < tables.len()).then(|| "global indexes".to_string()));
         let mut all = self.partition_stats(group, &tables);
         let mut sum = PartitionLoad::default();
         all.iter().for_each(|m| sum.merge(&m.load));
@@ -292,7 +294,7 @@ fn unsharded(catalog: &Catalog) -> Vec<UnshardedRow> {
         UnshardedRow {
             database: name.clone(),
             shard: catalog.shard_name(database.default_shard).to_string(),
-            tables: catalog.tables.values().filter(single).count(),
+            tables: catalog.visible_tables().filter(single).count(),
         }
     };
     catalog.databases.iter().map(of).collect()

@@ -105,6 +105,13 @@ pub enum AdminCommand {
         /// Table name.
         table: String,
     },
+    /// Starts a job that repairs the global indexes of a table.
+    RebuildIndexes {
+        /// Database name.
+        database: String,
+        /// Table name.
+        table: String,
+    },
     /// Resolves a distributed transaction whose coordinator shard is lost.
     ResolveTransaction {
         /// Global transaction id.
@@ -175,6 +182,7 @@ impl AdminCommand {
             | AdminCommand::ImportTable {
                 database, table, ..
             }
+            | AdminCommand::RebuildIndexes { database, table }
             | AdminCommand::RefreshTable { database, table } => vec![database, table],
             AdminCommand::ImportDatabase { name: database, .. }
             | AdminCommand::User(

@@ -22,7 +22,7 @@ pub enum JobRequest {
 pub struct JobView {
     /// Job id.
     pub job: u64,
-    /// `ddl`, `import` or `reshard`.
+    /// `ddl`, `import`, `index`, `provision` or `reshard`.
     pub job_type: String,
     /// `running`, `paused` or `cancelling`; once the job has ended, `completed`, `failed`, `cancelled` or
     /// `rolled back`.

@@ -3,10 +3,12 @@
 //! Each module covers one resource. The crate has no HTTP code, so that a client links nothing of the server.
 //! Nodes, proxies and audit records use the metadata service's own types (`meta_client`, `catalog`).
 
+pub mod advice;
 pub mod alert;
 pub mod command;
 pub mod counters;
 pub mod database;
+pub mod index;
 pub mod instance;
 pub mod job;
 pub mod log;

@@ -66,10 +66,18 @@ pub enum ReshardOperation {
         /// The tables and their new rules.
         tables: Vec<TableRule>,
     },
+    /// Applies a rules file: one job moves the tables that are placed differently, and the rules of tables
+    /// that do not exist yet are declared.
+    RulesFile {
+        /// The database that the rules are for.
+        database: String,
+        /// An SQL script of CREATE SHARDING RULE statements.
+        text: String,
+    },
 }
 
 impl ReshardOperation {
-    /// Returns the table names in the operation.
+    /// Returns the database and table names in the operation.
     pub(crate) fn tables_mut(&mut self) -> Vec<&mut String> {
         match self {
             Self::Spread { table, .. } => table.iter_mut().collect(),
@@ -77,6 +85,7 @@ impl ReshardOperation {
                 vec![table]
             }
             Self::Rules { tables } => tables.iter_mut().map(|rule| &mut rule.table).collect(),
+            Self::RulesFile { database, .. } => vec![database],
             Self::Drain { .. } | Self::Remove { .. } => Vec::new(),
         }
     }

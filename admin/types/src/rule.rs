@@ -8,8 +8,8 @@ use utoipa::ToSchema;
 pub struct RuleView {
     /// Database name.
     pub database: String,
-    /// Table name.
+    /// Table name; empty for the rule of a database.
     pub table: String,
-    /// Sharding clause: the text that follows SHARD BY.
+    /// Sharding clause: the text that follows SHARD BY, or declarations for foreign keys.
     pub clause: String,
 }

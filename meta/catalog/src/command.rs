@@ -3,11 +3,14 @@
 mod apply;
 
 use crate::definition::TableDefinition;
-use crate::job::{Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
+use crate::foreign_key_rule::{ColumnRename, ForeignKeyRule};
+use crate::index_job::IndexCommand;
+use crate::job::{DdlPhase, Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
 use crate::read_preference::ReadPreference;
 use crate::replication::{InstanceCommand, LeaderCommand};
 use crate::reshard::{NewReshard, ReshardStep};
+use crate::routine::{RoutineId, StoredRoutine};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
 use crate::user::{PrivilegeSet, Verifiers};
@@ -66,11 +69,29 @@ pub enum Command {
         /// The sharding rule.
         rule: PendingRule,
     },
-    /// Drops a pending sharding rule.
+    /// Drops a pending sharding rule, and the declarations for the foreign keys of its table.
     DropRule {
-        /// The table that the rule is for.
+        /// The table that the rule is for. An empty table name stands for a database.
         table: TableName,
     },
+    /// Declares what becomes of foreign keys that would cross shards. Existing keys are not changed.
+    DeclareForeignKeys {
+        /// The child table, which need not exist. An empty table name stands for a database.
+        object: TableName,
+        /// The declarations, which replace earlier ones for the same keys.
+        rules: Vec<ForeignKeyRule>,
+    },
+    /// Follows the renaming of a table's columns in the keys that reference it and are not enforced.
+    RenameReferencedColumns {
+        /// The parent table.
+        table: TableName,
+        /// The renamed columns.
+        renames: Vec<ColumnRename>,
+    },
+    /// Adds or replaces stored routines.
+    PutRoutines(Vec<StoredRoutine>),
+    /// Removes a stored routine, if the catalog has it.
+    DropRoutine(RoutineId),
     /// Starts a job. Its id is the new catalog's `last_id`.
     StartJob(NewJob),
     /// Records a job's progress on one shard.
@@ -81,6 +102,15 @@ pub enum Command {
         shard: ShardId,
         /// The job's new state on the shard.
         progress: ShardProgress,
+    },
+    /// Changes the catalog on behalf of a DDL job that goes on.
+    AdvanceJob {
+        /// Job id.
+        job: JobId,
+        /// The job's phase from now on.
+        phase: DdlPhase,
+        /// The change to apply.
+        effect: Effect,
     },
     /// Finishes a job that is done on every shard, and applies its effect to the catalog.
     FinishJob {
@@ -115,6 +145,8 @@ pub enum Command {
         /// The command to apply.
         command: Box<Command>,
     },
+    /// Starts or advances an index job.
+    Index(IndexCommand),
     /// Starts a resharding job. Its id is the new catalog's `last_id`.
     StartReshard(NewReshard),
     /// Applies one step to a resharding job.
@@ -267,7 +299,7 @@ impl Command {
     /// Returns true if the command completes a DDL or import job.
     pub(crate) fn finishes_job(&self) -> bool {
         match self {
-            Command::FinishJob { .. } => true,
+            Command::FinishJob { .. } | Command::Index(IndexCommand::Finish(_)) => true,
             Command::AsJobOwner { command, .. } => command.finishes_job(),
             _ => false,
         }
@@ -297,6 +329,17 @@ impl Command {
                 format!("set the sharding rule for {table}: {}", rule.clause)
             }
             Command::DropRule { table } => format!("dropped the sharding rule for {table}"),
+            Command::DeclareForeignKeys { object, rules } => {
+                let rules = Vec::from_iter(rules.iter().map(ForeignKeyRule::to_string));
+                format!("declared for {object}: {}", rules.join(" "))
+            }
+            Command::RenameReferencedColumns { .. } => return None,
+            Command::PutRoutines(routines) => {
+                let defined = routines.iter().filter(|r| r.definition.is_some());
+                let names = defined.map(|r| r.id.to_string()).reduce(|a, b| a + ", " + &b)?;
+                format!("installed on all shards: {names}")
+            }
+            Command::DropRoutine(id) => format!("dropped {id}"),
             Command::StartJob(new) => new.statement_text(),
             Command::Job { job, transition } => transition.audit_text(*job),
             Command::AsJobOwner { command, .. } => command.audit_text()?,
@@ -318,6 +361,10 @@ impl Command {
                 database,
                 privileges,
             } => format!("revoked {privileges} on {database} from user {name}"),
+            Command::Index(IndexCommand::Rebuild(table)) => {
+                format!("rebuild the global indexes of {table}")
+            }
+            Command::Index(_) => return None,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
@@ -340,7 +387,9 @@ impl Command {
             }
             Command::PutSilence(silence) => format!("silenced {}", silence.describe_match()),
             Command::DropSilence { number } => format!("removed silence {number}"),
-            Command::Progress { .. } | Command::FinishJob { .. } => return None,
+            Command::Progress { .. } | Command::AdvanceJob { .. } | Command::FinishJob { .. } => {
+                return None;
+            }
         })
     }
 }

@@ -24,6 +24,9 @@ pub struct TableDefinition {
     /// For a view, its query as the server stores it, with fully qualified table names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<String>,
+    /// True for a table whose storage engine is not InnoDB.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub non_transactional: bool,
 }
 
 /// A column definition.

@@ -2,11 +2,13 @@
 
 use crate::Rejected;
 use crate::definition::TableDefinition;
+use crate::foreign_key_rule::ForeignKeyRule;
 use crate::group::TableGroup;
 use crate::job::{Job, JobId};
 use crate::model::*;
 use crate::record::TableRecord;
 use crate::reshard::Reshard;
+use crate::routine::StoredRoutine;
 use crate::shard::Shard;
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
@@ -24,6 +26,10 @@ pub(crate) struct StoredCatalog {
     groups: Vec<TableGroup>,
     tables: Vec<TableRecord>,
     rules: Vec<(TableName, PendingRule)>,
+    #[serde(default)]
+    foreign_key_rules: Vec<(TableName, Vec<ForeignKeyRule>)>,
+    #[serde(default)]
+    routines: Vec<StoredRoutine>,
     jobs: BTreeMap<JobId, Job>,
     #[serde(default)]
     joining: BTreeMap<ShardId, Shard>,
@@ -68,6 +74,8 @@ impl TryFrom<StoredCatalog> for Catalog {
             groups: Arc::new(groups.collect()),
             tables: Arc::default(),
             rules: s.rules.into_iter().collect(),
+            foreign_key_rules: s.foreign_key_rules.into_iter().collect(),
+            routines: Arc::default(),
             jobs: s.jobs,
             joining: s.joining,
             external_servers: s.external_servers,
@@ -84,6 +92,7 @@ impl TryFrom<StoredCatalog> for Catalog {
             failover_leader: s.failover_leader,
             evacuated_zones: s.evacuated_zones,
         };
+        catalog.put_routines(s.routines);
         // Share equal definitions, which are common when each tenant has its own database.
         let mut definitions: HashSet<Arc<TableDefinition>> = HashSet::new();
         for mut table in s.tables {

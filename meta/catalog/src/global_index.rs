@@ -150,11 +150,74 @@ impl Table {
         let indexes = self.options.global_indexes.iter();
         indexes.map(|index| TableName::new(&self.name.database, &index.table))
     }
+
+    /// Returns true if a key lacks its global index, or the index may lack entries.
+    pub fn has_incomplete_index(&self) -> bool {
+        self.incomplete_keys().next().is_some()
+    }
+
+    /// Returns the keys that lack their global index, or whose index may lack entries.
+    pub fn incomplete_keys(&self) -> impl Iterator<Item = &UniqueKey> {
+        self.indexed_keys().filter(|key| {
+            !matches!(self.uniqueness(key), Uniqueness::Indexed(i) if i.state == IndexState::Public)
+        })
+    }
+
+    /// Returns the table without the global indexes that `is_unwanted` selects.
+    pub fn without_indexes(&self, is_unwanted: impl Fn(&GlobalIndex) -> bool) -> Table {
+        let mut table = self.clone();
+        let indexes = &mut Arc::make_mut(&mut table.options).global_indexes;
+        indexes.retain(|index| !is_unwanted(index));
+        table
+    }
 }
 
 impl Catalog {
     /// Returns the table that holds the entries of one of `table`'s indexes.
     pub fn index_table(&self, table: &Table, index: &GlobalIndex) -> Option<&Arc<Table>> {
         self.table(&table.name.database, &index.table)
+    }
+
+    /// Returns the tables and views that clients see, which excludes index tables.
+    pub fn visible_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.tables.values().filter(|t| !is_index_table(&t.name.table))
+    }
+
+    /// Returns `table` without the TRUST UNIQUE lists that have lost a column, and without the global indexes
+    /// that no key needs or whose entries have other types or collations than its columns.
+    pub fn without_outdated_options(&self, mut table: Table) -> Table {
+        let exists = |column: &String| table.definition.column(column).is_some();
+        let trusted = &mut Arc::make_mut(&mut table.options).trusted_unique;
+        trusted.retain(|columns| columns.iter().all(exists));
+        let fits = |index: &GlobalIndex| {
+            let mut keys = table.indexed_keys();
+            let entries = self.index_table(&table, index).map(|t| &t.definition);
+            let is_same = |(at, name): (usize, &String)| {
+                let entry = entries.and_then(|e| e.column(&entry_column(at)));
+                let both = entry.zip(table.definition.column(name));
+                both.is_some_and(|(a, b)| a.data_type == b.data_type && a.collation == b.collation)
+            };
+            keys.any(|key| index.serves(key)) && index.columns.iter().enumerate().all(is_same)
+        };
+        table.without_indexes(|index| !fits(index))
+    }
+
+    /// Marks as detached the index tables that a table, formerly `before`, no longer has. Jobs drop them.
+    pub(crate) fn detach_index_tables(&mut self, before: Option<Arc<Table>>) {
+        let Some(before) = before else { return };
+        let now = self.tables.get(&before.name).into_iter();
+        let kept = Vec::from_iter(now.flat_map(|table| table.index_tables()));
+        for name in before.index_tables().filter(|name| !kept.contains(name)) {
+            if let Some(table) = self.tables_mut().get_mut(&name) {
+                Arc::make_mut(&mut Arc::make_mut(table).options).is_detached = true;
+            }
+        }
+    }
+
+    /// Returns the objects of a job, followed by their index tables.
+    pub(crate) fn with_index_tables(&self, objects: &[TableName]) -> Vec<TableName> {
+        let tables = objects.iter().filter_map(|name| self.tables.get(name));
+        let index_tables = tables.flat_map(|table| table.index_tables());
+        objects.iter().cloned().chain(index_tables).collect()
     }
 }

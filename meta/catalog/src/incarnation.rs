@@ -158,6 +158,9 @@ impl State {
         let removed = self.incarnations.remove(&f.incarnation);
         let missing = || Rejected::Missing(format!("incarnation {}", f.incarnation));
         let removed = removed.ok_or_else(missing)?;
+        if !f.has_ended {
+            self.holders.revoke(f.incarnation);
+        }
         if f.has_ended && removed.number != 0 {
             self.released_numbers.insert(removed.number);
         }

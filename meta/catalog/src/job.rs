@@ -4,6 +4,7 @@ mod ownership;
 
 pub use ownership::{JobLease, JobState, JobTransition, JobType};
 
+use crate::index_job::IndexJob;
 use crate::model::{ShardId, Table, TableName};
 use crate::record::TableRecord;
 use serde::{Deserialize, Serialize};
@@ -80,6 +81,8 @@ pub enum JobKind {
     Ddl(DdlJob),
     /// An import of a table that already exists on the shards.
     Import(ImportJob),
+    /// A build of a table's global indexes, or the removal of an index table.
+    Index(IndexJob),
 }
 
 /// A resumable DDL job.
@@ -89,6 +92,36 @@ pub struct DdlJob {
     pub statement: String,
     /// The progress on each shard.
     pub shards: Vec<(ShardId, ShardProgress)>,
+    /// The part of the work that the job has reached.
+    #[serde(default, skip_serializing_if = "DdlPhase::is_applying")]
+    pub phase: DdlPhase,
+}
+
+/// The phase of a DDL job. Only a job that builds global indexes leaves the first one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DdlPhase {
+    /// The shards apply the statement.
+    #[default]
+    Applying,
+    /// The catalog has the new definition, and the table's global indexes are being filled.
+    Indexing {
+        /// The unique keys that the statement has added, if it has changed nothing else.
+        added_keys: Vec<String>,
+    },
+    /// The job has failed, and drops unique keys that it cannot enforce.
+    DroppingKeys {
+        /// The names of the keys.
+        keys: Vec<String>,
+        /// The failure.
+        why: String,
+    },
+}
+
+impl DdlPhase {
+    /// Returns true for the first phase.
+    pub fn is_applying(&self) -> bool {
+        *self == DdlPhase::Applying
+    }
 }
 
 /// The progress of a DDL statement on one shard.
@@ -155,6 +188,7 @@ impl NewJob {
             NewJobKind::Ddl(statement) => JobKind::Ddl(DdlJob {
                 statement,
                 shards: shards.map(|s| (s, ShardProgress::Pending)).collect(),
+                phase: DdlPhase::Applying,
             }),
             NewJobKind::Import(clause) => JobKind::Import(ImportJob {
                 clause,
@@ -192,6 +226,24 @@ impl Job {
         self.objects.iter().any(|o| o.covers(table))
     }
 
+    /// Returns true for a DDL job that may still change definitions on the shards.
+    pub fn changes_definitions(&self) -> bool {
+        matches!(&self.kind, JobKind::Ddl(d) if !matches!(d.phase, DdlPhase::Indexing { .. }))
+    }
+
+    /// Returns the unique keys that cancelling a DDL job drops, if that takes back all that is left of it.
+    pub fn keys_to_drop_on_cancel(&self) -> Option<&[String]> {
+        let JobKind::Ddl(ddl) = &self.kind else {
+            return None;
+        };
+        match &ddl.phase {
+            DdlPhase::Applying => None,
+            DdlPhase::Indexing { added_keys: keys } | DdlPhase::DroppingKeys { keys, .. } => {
+                Some(keys.as_slice()).filter(|keys| !keys.is_empty())
+            }
+        }
+    }
+
     /// Returns the shards that have applied the DDL statement or, with `or_in_doubt`, may have.
     pub fn changed_shards(&self, or_in_doubt: bool) -> Vec<ShardId> {
         let JobKind::Ddl(ddl) = &self.kind else {
@@ -207,9 +259,16 @@ impl Job {
 
     /// Returns true if the job has completed on every shard.
     pub(crate) fn is_complete(&self) -> bool {
+        self.done_shards() == self.progress().len()
+    }
+
+    /// Returns the number of shards on which the job has completed.
+    pub fn done_shards(&self) -> usize {
         match &self.kind {
-            JobKind::Ddl(d) => d.shards.iter().all(|(_, p)| *p == ShardProgress::Done),
-            JobKind::Import(i) => i.shards.iter().all(|(_, c)| *c == ImportCheck::Verified),
+            JobKind::Ddl(DdlJob { shards, .. }) | JobKind::Index(IndexJob { shards, .. }) => {
+                shards.iter().filter(|(_, p)| *p == ShardProgress::Done).count()
+            }
+            JobKind::Import(i) => i.shards.iter().filter(|(_, c)| *c == ImportCheck::Verified).count(),
         }
     }
 
@@ -218,13 +277,22 @@ impl Job {
         match &self.kind {
             JobKind::Ddl(d) => d.statement.clone(),
             JobKind::Import(i) => import_text(&self.objects, &i.clause),
+            JobKind::Index(i) => i.text(&self.objects),
         }
     }
 
     /// Returns the progress on each shard as text.
     pub fn progress(&self) -> Vec<(ShardId, String)> {
         match &self.kind {
-            JobKind::Ddl(d) => d.shards.iter().map(|(s, p)| (*s, p.to_string())).collect(),
+            JobKind::Ddl(d) => {
+                let text = |progress: &ShardProgress| match &d.phase {
+                    DdlPhase::Applying => progress.to_string(),
+                    DdlPhase::Indexing { .. } => "building global indexes".to_string(),
+                    DdlPhase::DroppingKeys { why, .. } => format!("dropping unique keys: {why}"),
+                };
+                d.shards.iter().map(|(s, p)| (*s, text(p))).collect()
+            }
+            JobKind::Index(i) => i.progress(),
             JobKind::Import(i) => i.shards.iter().map(|(s, c)| (*s, c.to_string())).collect(),
         }
     }
@@ -232,8 +300,8 @@ impl Job {
     /// Records the progress on one shard.
     pub(crate) fn record_progress(&mut self, shard: ShardId, progress: &ShardProgress) {
         match &mut self.kind {
-            JobKind::Ddl(d) => {
-                for (_, p) in d.shards.iter_mut().filter(|(s, _)| *s == shard) {
+            JobKind::Ddl(DdlJob { shards, .. }) | JobKind::Index(IndexJob { shards, .. }) => {
+                for (_, p) in shards.iter_mut().filter(|(s, _)| *s == shard) {
                     p.clone_from(progress);
                 }
             }
@@ -262,7 +330,9 @@ impl From<&ShardProgress> for ImportCheck {
 pub enum Effect {
     /// Adds or replaces a table.
     PutTable(Box<TableRecord>),
-    /// Removes tables.
+    /// Adds or replaces a table and its new index tables, and detaches those that it no longer has.
+    PutTables(Vec<TableRecord>),
+    /// Removes tables, and detaches their index tables.
     DropTables(Vec<TableName>),
     /// Renames tables, in the given order.
     Rename(Vec<(TableName, TableName)>),
@@ -283,5 +353,11 @@ impl Effect {
     /// Builds the effect that adds or replaces `table`.
     pub fn put_table(table: &Table) -> Effect {
         Effect::PutTable(Box::new(table.into()))
+    }
+
+    /// Builds the effect that adds or replaces `table`, and adds its new index tables.
+    pub fn put_indexed_table(table: &Table, index_tables: &[Table]) -> Effect {
+        let all = [table].into_iter().chain(index_tables);
+        Effect::PutTables(all.map(TableRecord::from).collect())
     }
 }

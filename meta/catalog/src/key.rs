@@ -34,6 +34,11 @@ pub enum KeyType {
         /// Fractional digits.
         fsp: u8,
     },
+    /// TIMESTAMP(fsp). Key values and the bounds of rules are in UTC, whatever the session's time zone.
+    Timestamp {
+        /// Fractional digits.
+        fsp: u8,
+    },
     /// CHAR or VARCHAR.
     Text {
         /// Comparison rules of the collation.
@@ -64,7 +69,7 @@ pub enum KeyValue {
     Null,
     /// An integer, or a decimal scaled to an integer.
     Number(i128),
-    /// A DATE or DATETIME.
+    /// A DATE, a DATETIME, or a TIMESTAMP in UTC.
     Time(DateTime),
     /// A case-folded string, or bytes.
     Bytes(Vec<u8>),
@@ -171,7 +176,8 @@ impl KeyType {
         Ok(KeyValue::Number(v))
     }
 
-    /// Converts a string to a key value. `utf8` tells whether non-ASCII bytes are UTF-8.
+    /// Converts a string to a key value. `utf8` tells whether non-ASCII bytes are UTF-8. A TIMESTAMP is read
+    /// as UTC.
     pub fn from_text(&self, s: &[u8], utf8: bool, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         let is_unconverted = s.is_ascii() || utf8 && std::str::from_utf8(s).is_ok();
         match self {
@@ -188,7 +194,7 @@ impl KeyType {
                 }
                 _ => Err(TYPE_MISMATCH),
             },
-            KeyType::Date | KeyType::DateTime { .. } => {
+            KeyType::Date | KeyType::DateTime { .. } | KeyType::Timestamp { .. } => {
                 let d = std::str::from_utf8(s).ok().and_then(DateTime::parse);
                 self.from_datetime(d.ok_or(Unroutable("it is not a date in the form YYYY-MM-DD"))?)
             }
@@ -296,16 +302,22 @@ impl KeyType {
         usage == KeyUsage::Store || digits <= EXACT_DOUBLE_DIGITS
     }
 
-    /// Converts a date or datetime to a key value.
+    /// Converts a date or datetime to a key value. For a TIMESTAMP, `d` is in UTC.
     pub fn from_datetime(&self, d: DateTime) -> Result<KeyValue, Unroutable> {
+        match (self, self.fractional_digits()) {
+            (KeyType::Date, _) if d.micros == 0 => Ok(KeyValue::Time(d)),
+            (KeyType::Date, _) => Err(Unroutable("it has a time part and the column has none")),
+            (_, Some(fsp)) if d.fits(fsp) => Ok(KeyValue::Time(d)),
+            (_, Some(_)) => Err(Unroutable("it has more fractional digits than the column")),
+            (_, None) => Err(TYPE_MISMATCH),
+        }
+    }
+
+    /// Returns the fractional digits of a DATETIME or TIMESTAMP; `None` for other types.
+    pub fn fractional_digits(&self) -> Option<u8> {
         match self {
-            KeyType::Date if d.micros == 0 => Ok(KeyValue::Time(d)),
-            KeyType::DateTime { fsp } if d.fits(*fsp) => Ok(KeyValue::Time(d)),
-            KeyType::Date => Err(Unroutable("it has a time part and the column has none")),
-            KeyType::DateTime { .. } => {
-                Err(Unroutable("it has more fractional digits than the column"))
-            }
-            _ => Err(TYPE_MISMATCH),
+            KeyType::DateTime { fsp } | KeyType::Timestamp { fsp } => Some(*fsp),
+            _ => None,
         }
     }
 
@@ -317,7 +329,7 @@ impl KeyType {
                 out.put(decimal_text(*n, *scale).as_bytes());
             }
             (_, KeyValue::Number(n)) => out.put(itoa::Buffer::new().format(*n).as_bytes()),
-            (KeyType::DateTime { fsp }, KeyValue::Time(t)) => {
+            (KeyType::DateTime { fsp } | KeyType::Timestamp { fsp }, KeyValue::Time(t)) => {
                 out.put(t.text(*fsp).as_bytes());
             }
             (_, KeyValue::Time(t)) => out.put(t.date_text().as_bytes()),
@@ -352,7 +364,7 @@ impl KeyType {
 
     /// Returns the widest type whose values hash and compare like this type's. Columns with the same widest
     /// type route equal values to the same partition.
-    pub(crate) fn widest(&self) -> KeyType {
+    pub fn widest(&self) -> KeyType {
         match self {
             KeyType::Integer { .. } => KeyType::Integer {
                 min: i64::MIN.into(),

@@ -2,11 +2,13 @@
 
 use crate::definition::TableDefinition;
 use crate::deserialization::StoredCatalog;
+use crate::foreign_key_rule::ForeignKeyRule;
 use crate::global_index::Uniqueness;
 use crate::group::{Sharding, TableGroup};
 use crate::job::{Job, JobId};
 use crate::key::KeyType;
 use crate::reshard::Reshard;
+use crate::routine::Routines;
 use crate::shard::Shard;
 use crate::silence::Silence;
 use crate::table_options::TableOptions;
@@ -199,6 +201,13 @@ pub struct Catalog {
     /// Sharding rules that apply when their table is created.
     #[serde(serialize_with = "pairs")]
     pub rules: BTreeMap<TableName, PendingRule>,
+    /// Declarations for foreign keys that are not part of a sharding rule. An empty table name stands for
+    /// the default of a database. They outlive their table and database.
+    #[serde(serialize_with = "pairs", skip_serializing_if = "BTreeMap::is_empty")]
+    pub foreign_key_rules: BTreeMap<TableName, Vec<ForeignKeyRule>>,
+    /// The stored routines whose calls are routed or checked.
+    #[serde(serialize_with = "values", skip_serializing_if = "no_routines")]
+    pub routines: Arc<Routines>,
     /// Unfinished DDL and import jobs.
     pub jobs: BTreeMap<JobId, Job>,
     /// New shards that are still receiving the reference tables. Statements do not use them yet.
@@ -244,6 +253,10 @@ pub struct Catalog {
     /// Zones that are out of service for primaries, acknowledgements and reads.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub evacuated_zones: BTreeSet<String>,
+}
+
+fn no_routines(routines: &Arc<Routines>) -> bool {
+    routines.is_empty()
 }
 
 fn no_globals(globals: &Arc<BTreeMap<String, String>>) -> bool {

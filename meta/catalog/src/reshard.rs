@@ -13,10 +13,12 @@ pub use shard_removal::{claims_on, named_locks};
 use crate::command::Rejected;
 use crate::day_window::DayWindow;
 use crate::external_server::Translation;
+use crate::foreign_key_rule::ForeignKeyChanges;
 use crate::job::JobId;
 use crate::model::{AutoIncrement, Catalog, GroupId, Placement, ShardId, Table, TableName};
 use crate::record::{PlacementRecord, TableRecord};
 use crate::shard::Shard;
+use crate::table_options::TableOptions;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -38,6 +40,15 @@ pub struct TableMove {
     /// Set if the table moves from or to an external server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub translation: Option<Arc<Translation>>,
+    /// The options of the new sharding rule. The cutover adapts the global indexes itself.
+    #[serde(default, skip_serializing_if = "TableOptions::is_default")]
+    pub options: Arc<TableOptions>,
+    /// The options of the old sharding rule, for a rollback.
+    #[serde(default, skip_serializing_if = "TableOptions::is_default")]
+    pub options_before: Arc<TableOptions>,
+    /// The foreign keys that become colocated or not enforced at the cutover.
+    #[serde(default, skip_serializing_if = "ForeignKeyChanges::is_empty")]
+    pub foreign_keys: ForeignKeyChanges,
 }
 
 impl TableMove {
@@ -58,13 +69,38 @@ impl TableMove {
             s.group = GroupId(0);
         }
         TableMove {
-            name: table.name.clone(),
-            before: TableRecord::from(table).placement,
             after,
             auto_increment,
+            ..TableMove::in_place(table)
+        }
+    }
+
+    /// Builds the entry of a table that stays as it is, but whose statements are buffered during the cutover.
+    pub fn in_place(table: &Table) -> TableMove {
+        let placement = TableRecord::from(table).placement;
+        let options = Arc::new(TableOptions {
+            global_indexes: Vec::new(),
+            index_error: None,
+            ..TableOptions::clone(&table.options)
+        });
+        TableMove {
+            name: table.name.clone(),
+            before: placement.clone(),
+            after: placement,
+            auto_increment: table.auto_increment.clone(),
             auto_increment_before: table.auto_increment.clone(),
             translation: None,
+            options: options.clone(),
+            options_before: options,
+            foreign_keys: ForeignKeyChanges::default(),
         }
+    }
+
+    /// Returns true if the cutover changes the table's placement or the options of its sharding rule.
+    pub fn changes_rule(&self) -> bool {
+        self.before != self.after
+            || self.options != self.options_before
+            || !self.foreign_keys.is_empty()
     }
 
     /// Returns true if the move involves every shard, so that a shard added during it would be incomplete.
@@ -101,7 +137,7 @@ pub struct NewReshard {
 impl NewReshard {
     /// Returns true if the job adds or removes shards instead of moving tables. Such a job cannot be rolled
     /// back.
-    fn changes_shards(&self) -> bool {
+    pub(crate) fn changes_shards(&self) -> bool {
         !self.joins.is_empty() || !self.leaves.is_empty()
     }
 }
@@ -394,9 +430,16 @@ impl Catalog {
         } else {
             moved.auto_increment_before.clone()
         };
+        let options = if after { &moved.options } else { &moved.options_before };
+        record.options = Arc::new(TableOptions {
+            global_indexes: known.options.global_indexes.clone(),
+            is_detached: known.options.is_detached,
+            ..TableOptions::clone(options)
+        });
         if let Some(translation) = &moved.translation {
             record.definition = translation.definition(after).clone();
         }
+        moved.foreign_keys.apply(known, &mut record, after);
         self.put_record(record)
     }
 
@@ -442,14 +485,7 @@ impl Catalog {
         if let Some(why) = tables.iter().find_map(|t| join_obstacle(t)) {
             return Err(Rejected::Invalid(why));
         }
-        let moved = |t: &Arc<Table>| TableMove {
-            name: t.name.clone(),
-            before: PlacementRecord::Reference,
-            after: PlacementRecord::Reference,
-            auto_increment: t.auto_increment.clone(),
-            auto_increment_before: t.auto_increment.clone(),
-            translation: None,
-        };
+        let moved = |t: &Arc<Table>| TableMove::in_place(t);
         self.start_reshard(&NewReshard {
             text: format!("reference tables for the new shard {}", shard.name),
             tables: tables.iter().chain(&views).map(moved).collect(),

@@ -10,6 +10,7 @@ use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
 use crate::replication::ProvisionProgress;
 use crate::reshard::ReshardProgress;
+use crate::sequence::{SequenceClaim, SequenceGrant, SequenceHolders};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -44,7 +45,16 @@ pub struct Proposal {
 pub enum Change {
     /// Applies a command to the catalog.
     Catalog(Command),
-    /// Leases a block of AUTO_INCREMENT values.
+    /// Registers a proxy as a user of a table's sequence, and leases AUTO_INCREMENT values to it.
+    ClaimSequence(SequenceClaim),
+    /// Returns the AUTO_INCREMENT values that a proxy has not used when it shuts down.
+    ReturnIds {
+        /// The proxy's incarnation.
+        incarnation: u64,
+        /// The rest of its last block of each table.
+        unused: Vec<(TableId, Range<u64>)>,
+    },
+    /// Leases a block of AUTO_INCREMENT values to the only proxy of an embedded service.
     LeaseIds {
         /// Table id.
         table: TableId,
@@ -142,6 +152,9 @@ pub enum ChangeResult {
     /// The leased AUTO_INCREMENT values.
     #[schema(value_type = Object)]
     Ids(Range<u64>),
+    /// The result of claiming a sequence.
+    #[schema(value_type = Object)]
+    Sequence(Box<SequenceGrant>),
     /// A proxy without a peer port was registered under this incarnation. It has no proxy number.
     Incarnation(u64),
     /// A proxy with a peer port was registered.
@@ -178,6 +191,9 @@ pub struct State {
     pub catalog: Catalog,
     /// The next AUTO_INCREMENT value by table id.
     pub sequences: BTreeMap<u64, u64>,
+    /// The proxies that hold and use the sequences.
+    #[serde(default, skip_serializing_if = "SequenceHolders::is_empty")]
+    pub holders: SequenceHolders,
     /// The last incarnation that was assigned.
     pub last_incarnation: u64,
     /// The incarnations that have not been fenced.
@@ -251,14 +267,16 @@ impl State {
                 at_least,
                 count,
             } => {
-                let next = self.sequences.entry(table.0).or_insert(1);
-                let start = (*next).max(*at_least);
-                *next = start.saturating_add(*count);
-                return Ok(ChangeResult::Ids(start..*next));
+                return Ok(ChangeResult::Ids(self.lease_ids(*table, *at_least, *count)));
             }
-            Change::RaiseSequence { table, next } => {
-                self.raise_sequence(*table, *next)?;
+            Change::ClaimSequence(claim) => {
+                return Ok(ChangeResult::Sequence(self.claim_sequence(claim)?.into()));
             }
+            Change::ReturnIds {
+                incarnation,
+                unused,
+            } => self.return_ids(*incarnation, unused)?,
+            Change::RaiseSequence { table, next } => self.raise_sequence(*table, *next)?,
             Change::Import(state) => {
                 if self.catalog.epoch > 0 || !self.sequences.is_empty() {
                     let why = "a catalog already exists; a state can only be imported into an empty \
@@ -330,6 +348,7 @@ impl State {
             )));
         }
         self.sequences.insert(table.0, next);
+        self.holders.raise(table, next);
         Ok(())
     }
 
@@ -345,7 +364,9 @@ impl Change {
     fn audit_text(&self) -> Option<String> {
         let text = match self {
             Change::Catalog(c) => c.audit_text()?,
-            Change::LeaseIds { .. } => return None,
+            Change::LeaseIds { .. } | Change::ClaimSequence(_) | Change::ReturnIds { .. } => {
+                return None;
+            }
             Change::RaiseSequence { table, next } => {
                 format!("set the next id of table {} to {next}", table.0)
             }

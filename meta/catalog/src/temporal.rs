@@ -1,4 +1,13 @@
-//! DATE and DATETIME sharding key values. Accepts only formats that all servers parse the same way.
+//! Date and time values of sharding keys. Accepts only formats that all servers parse the same way.
+
+/// The microseconds in a second.
+pub const SECOND_MICROS: i64 = 1_000_000;
+/// The microseconds in a day.
+pub const DAY_MICROS: i64 = 86_400 * SECOND_MICROS;
+/// The days in 400 years, after which the calendar repeats.
+const ERA_DAYS: i64 = 146_097;
+/// The days from 0000-03-01 to 1970-01-01. Years that start in March end with their leap day.
+const EPOCH_DAYS: i64 = 719_468;
 
 /// A date and time without a time zone. Sorts chronologically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -62,6 +71,40 @@ impl DateTime {
         Self::new(date, (short(hour)?, short(minute)?, short(second)?), micros)
     }
 
+    /// Returns the microseconds since 1970-01-01 00:00:00.
+    pub fn epoch_micros(self) -> i64 {
+        let (y, m, d) = self.date;
+        let (year, month) = (i64::from(y) - i64::from(m < 3), (i64::from(m) + 9) % 12);
+        let day_of_year = (153 * month + 2) / 5 + i64::from(d) - 1;
+        let days = year * 365 + year / 4 - year / 100 + year / 400 + day_of_year;
+        (days - EPOCH_DAYS) * DAY_MICROS + self.micros as i64
+    }
+
+    /// The inverse of [`Self::epoch_micros`]. Returns `None` outside the years 1000 to 9999.
+    pub fn from_epoch_micros(micros: i64) -> Option<Self> {
+        let days = micros.div_euclid(DAY_MICROS) + EPOCH_DAYS;
+        let (era, day) = (days.div_euclid(ERA_DAYS), days.rem_euclid(ERA_DAYS));
+        let year = (day - day / 1460 + day / 36_524 - day / (ERA_DAYS - 1)) / 365;
+        let day = day - (365 * year + year / 4 - year / 100);
+        let month = (5 * day + 2) / 153;
+        let (d, m) = (day - (153 * month + 2) / 5 + 1, (month + 2) % 12 + 1);
+        let y = u16::try_from(era * 400 + year + i64::from(m < 3)).ok()?;
+        let midnight = Self::new((y, m as u8, d as u8), (0, 0, 0), 0)?;
+        let micros = micros.rem_euclid(DAY_MICROS) as u64;
+        Some(Self { micros, ..midnight })
+    }
+
+    /// Adds months as a server does: a day that the new month lacks becomes its last day.
+    pub fn plus_months(self, months: i64) -> Option<Self> {
+        let (y, m, d) = self.date;
+        let months = months.checked_add(i64::from(y) * 12 + i64::from(m) - 1)?;
+        let y = u16::try_from(months.div_euclid(12)).ok()?;
+        let m = months.rem_euclid(12) as u8 + 1;
+        let mut days = (d.min(28)..=d).rev();
+        let Self { date, .. } = days.find_map(|d| Self::new((y, m, d), (0, 0, 0), 0))?;
+        Some(Self { date, ..self })
+    }
+
     /// Formats the date part.
     pub(crate) fn date_text(self) -> String {
         let (y, m, d) = self.date;
@@ -108,6 +151,21 @@ fn short(text: &str) -> Option<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn epoch_conversion_and_month_arithmetic_follow_the_calendar() {
+        let at = |text| DateTime::parse(text).unwrap();
+        let last = at("2038-01-19 03:14:07");
+        assert_eq!(last.epoch_micros(), i64::from(i32::MAX) * SECOND_MICROS);
+        for day in -40_000..60_000 {
+            let micros = day * DAY_MICROS + 5;
+            let time = DateTime::from_epoch_micros(micros).unwrap();
+            assert_eq!(time.epoch_micros(), micros);
+        }
+        assert_eq!(DateTime::from_epoch_micros(i64::MAX), None);
+        assert_eq!(at("2024-03-31").plus_months(-1), Some(at("2024-02-29")));
+        assert_eq!(at("2024-12-05").plus_months(13), Some(at("2026-01-05")));
+    }
 
     #[test]
     fn only_valid_complete_dates_are_parsed() {

@@ -22,6 +22,7 @@ use std::future::Future;
 use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::watch;
 use utoipa::ToSchema;
 
@@ -43,6 +44,17 @@ pub enum MetaError {
     /// The token is missing or wrong.
     #[error("the metadata service refused the token of this node")]
     Unauthorized,
+}
+
+/// What a proxy's heartbeats say about its claims on sequences.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Heartbeats {
+    /// The proxy's incarnation; 0 while it is not registered.
+    pub incarnation: u64,
+    /// When the last confirmed heartbeat was sent, and the generation of the sequence holders in its reply.
+    pub confirmed: Option<(Instant, u64)>,
+    /// When a heartbeat last failed, if none has been confirmed since.
+    pub failed_at: Option<Instant>,
 }
 
 /// A boxed `'static` future.
@@ -74,6 +86,11 @@ pub trait MetaService: Send + Sync {
 
     /// Returns the registered proxies and the age of their last heartbeat.
     fn proxies(&self) -> BoxFuture<Result<Vec<ProxyView>, MetaError>>;
+
+    /// Returns the state of this proxy's heartbeats; `None` for an embedded node, which has one proxy.
+    fn heartbeats(&self) -> Option<Heartbeats> {
+        None
+    }
 
     /// Applies a command to the catalog. On return, [`MetaService::watch`] includes the change.
     fn propose(

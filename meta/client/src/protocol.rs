@@ -37,6 +37,9 @@ pub enum RenewReply {
         /// True if the proxy must drain its clients.
         #[serde(default)]
         draining: bool,
+        /// The current generation of the sequence holders; `None` if no majority confirmed it.
+        #[serde(default)]
+        generation: Option<u64>,
     },
     /// The incarnation is fenced, and the proxy must register again.
     Fenced,

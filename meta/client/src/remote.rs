@@ -5,7 +5,7 @@ use crate::cache;
 use crate::http::{Http, HttpError};
 use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
-use crate::{BoxFuture, ClusterView, MemberChange, MetaError, MetaService, ProxyView};
+use crate::{BoxFuture, ClusterView, Heartbeats, MemberChange, MetaError, MetaService, ProxyView};
 use catalog::{Catalog, Change, ChangeResult, Fence, PeerPort, Registration, State};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
@@ -32,6 +32,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of one lease renewal.
 const RENEW_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// A renewal that took longer may have failed only because this process was suspended.
+const RENEW_SUSPENDED: Duration = Duration::from_millis(2_900);
 /// How long a proxy that shuts down waits to deregister.
 const DEREGISTER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// An epoch that no catalog has. Polling with it returns the whole catalog.
@@ -82,6 +84,7 @@ struct Inner {
     runtime: tokio::runtime::Handle,
     registered: Mutex<Registered>,
     lease_until: Mutex<Option<Instant>>,
+    heartbeats: Mutex<Heartbeats>,
     /// The catalog epoch that all workers have reached.
     reached: AtomicU64,
     draining: AtomicBool,
@@ -109,6 +112,7 @@ impl RemoteMeta {
             runtime: tokio::runtime::Handle::current(),
             registered: Mutex::default(),
             lease_until: Mutex::new(None),
+            heartbeats: Mutex::default(),
             reached: AtomicU64::new(0),
             draining: AtomicBool::new(false),
             cached: AtomicBool::new(false),
@@ -393,7 +397,16 @@ impl RemoteMeta {
             let post =
                 |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIMEOUT).await };
             match self.call(RENEW_TIMEOUT, post).await {
-                Ok(RenewReply::Leased { lease_ms, draining }) => {
+                Ok(RenewReply::Leased {
+                    lease_ms,
+                    draining,
+                    generation,
+                }) => {
+                    if generation.is_none() {
+                        // The node may be cut off from the majority.
+                        self.0.preferred.fetch_add(1, Ordering::Relaxed);
+                    }
+                    self.record_heartbeat(sent, generation);
                     supervisor::succeeded();
                     self.0.draining.store(draining, Ordering::Release);
                     let until = Some(sent + Duration::from_millis(lease_ms));
@@ -410,8 +423,21 @@ impl RemoteMeta {
                     );
                     self.registration().incarnation = 0;
                 }
-                Err(error) => tracing::debug!(%error, "cannot renew the lease"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot renew the lease");
+                    self.record_heartbeat(sent, None);
+                }
             }
+        }
+    }
+
+    fn record_heartbeat(&self, sent: Instant, generation: Option<u64>) {
+        let known = self.0.heartbeats.lock();
+        let mut known = known.unwrap_or_else(PoisonError::into_inner);
+        if let Some(generation) = generation {
+            (known.confirmed, known.failed_at) = (Some((sent, generation)), None);
+        } else if sent.elapsed() < RENEW_SUSPENDED || known.failed_at.is_some() {
+            known.failed_at = Some(Instant::now());
         }
     }
 
@@ -496,6 +522,13 @@ impl MetaService for RemoteMeta {
         self.spawn_request(move |r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move { r.send(&who, change, expected_epoch).await })
         })
+    }
+
+    fn heartbeats(&self) -> Option<Heartbeats> {
+        let known = self.0.heartbeats.lock();
+        let mut known = *known.unwrap_or_else(PoisonError::into_inner);
+        known.incarnation = self.incarnation();
+        Some(known)
     }
 
     fn state(&self) -> BoxFuture<Result<State, MetaError>> {

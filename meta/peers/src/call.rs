@@ -5,6 +5,7 @@ mod commits;
 mod counters;
 mod deadlock;
 pub mod epochs;
+pub mod ids;
 mod key_moves;
 mod kill;
 mod log;
@@ -12,7 +13,7 @@ mod sessions;
 mod statistics;
 
 pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
-pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES};
+pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES, UNORDERED_IDS};
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
@@ -21,6 +22,7 @@ pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest};
 
 use epochs::{EpochLag, EpochRequest};
+use ids::{BorrowIds, BorrowedIds, ExcludeIds, IdExclusion, IdRefusal};
 use serde::{Deserialize, Serialize};
 use stats::{DigestReport, LoadSecond, PartitionKey, PartitionLoad, SlowStatement};
 use std::time::Duration;
@@ -61,6 +63,10 @@ pub enum PeerCall {
     KeyMoveEnded(KeyMoveEnded),
     /// List in-flight commits that move rows.
     KeyMoves(KeyMovesRequest),
+    /// Generate AUTO_INCREMENT values.
+    BorrowIds(BorrowIds),
+    /// Exclude AUTO_INCREMENT values from being generated.
+    ExcludeIds(ExcludeIds),
     /// Read digest statistics.
     Digests(DigestsRequest),
     /// List slow statements.
@@ -100,6 +106,10 @@ pub enum PeerReply {
     KeyMoveEnded(()),
     /// To [`PeerCall::KeyMoves`].
     KeyMoves(Vec<KeyMove>),
+    /// To [`PeerCall::BorrowIds`].
+    BorrowIds(Result<BorrowedIds, IdRefusal>),
+    /// To [`PeerCall::ExcludeIds`]: `None` if the proxy is shutting down.
+    ExcludeIds(Option<IdExclusion>),
     /// To [`PeerCall::Digests`].
     Digests(DigestReport),
     /// To [`PeerCall::Slow`].
@@ -184,6 +194,7 @@ rpc!(ReleaseCommits(ReleaseCommits) -> (), idempotent: true);
 rpc!(KeyMove(KeyMove) -> (), idempotent: true);
 rpc!(KeyMoveEnded(KeyMoveEnded) -> (), idempotent: true);
 rpc!(KeyMoves(KeyMovesRequest) -> Vec<KeyMove>, idempotent: true);
+rpc!(ExcludeIds(ExcludeIds) -> Option<IdExclusion>, idempotent: true);
 rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
 rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);
 rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);

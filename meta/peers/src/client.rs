@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Maximum idle connections per peer.
-const IDLE_MAX: usize = 2;
+/// Maximum idle connections per peer. Each busy table borrows its ids over one of them.
+const IDLE_MAX: usize = 16;
 /// Idle timeout; shorter than the peer's.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 

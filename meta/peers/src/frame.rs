@@ -37,8 +37,9 @@ pub(crate) async fn write<S: AsyncWrite + Unpin>(stream: &mut S, body: &[u8]) ->
     let limit = u32::MAX as usize;
     let bytes = body.len();
     let head = u32::try_from(bytes).map_err(|_| io::Error::other(TooLong { bytes, limit }))?;
-    stream.write_all(&head.to_be_bytes()).await?;
-    stream.write_all(body).await?;
+    // One write is one TLS record and one system call.
+    let frame = [&head.to_be_bytes()[..], body].concat();
+    stream.write_all(&frame).await?;
     stream.flush().await
 }
 

@@ -1,4 +1,4 @@
-//! Calls to all proxies, or to one proxy by its number.
+//! Calls to all proxies, or to one proxy by its number or incarnation.
 
 use crate::call::{PeerCall, PeerReply, Rpc};
 use crate::client::{Outgoing, OutgoingCall};
@@ -82,7 +82,7 @@ pub(crate) struct Inner {
     pub(crate) config: PeersConfig,
     pub(crate) identity: Identity,
     pub(crate) me: LocalPeer,
-    pub(crate) roster: Roster,
+    pub(crate) roster: Arc<Roster>,
     listener: Mutex<Option<TcpListener>>,
     pub(crate) handler: OnceLock<Arc<dyn CallHandler>>,
     pub(crate) incoming_permits: Semaphore,
@@ -104,7 +104,7 @@ impl Peers {
         // The callee may have to fetch the list itself within the call timeout.
         let reading = config.call_timeout() / 2;
         let inner = Inner {
-            roster: Roster::new(listing, reading),
+            roster: Arc::new(Roster::new(listing, reading)),
             listener: Mutex::new(listener),
             handler: OnceLock::new(),
             incoming_permits: Semaphore::new(config.calls_max),
@@ -166,6 +166,17 @@ impl Peers {
         let inner = self.0.clone();
         let replies = self.on_runtime(async move { inner.call_by_number(number, rpc).await });
         replies.await.unwrap_or_else(|| self.shutting_down())
+    }
+
+    /// Calls one incarnation, without reading the proxy list if it is in the cached one. Returns `None` if it
+    /// is not registered.
+    pub async fn call<A: Rpc>(&self, incarnation: u64, rpc: A) -> Option<PeerOutcome<A::Reply>> {
+        let inner = self.0.clone();
+        let outcome = self.on_runtime(async move {
+            let proxy = inner.roster.find(incarnation).await?;
+            Some(inner.call_one(proxy, rpc).await)
+        });
+        outcome.await.flatten()
     }
 
     fn shutting_down<T>(&self) -> PeerReplies<T> {

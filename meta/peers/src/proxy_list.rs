@@ -59,10 +59,34 @@ impl Roster {
         self.as_of(Instant::now()).await
     }
 
+    /// Finds an incarnation in the cached list, or else in a fresh one. Its address never changes.
+    pub(crate) async fn find(&self, incarnation: u64) -> Option<ProxyView> {
+        let find = |all: &[ProxyView]| all.iter().find(|p| p.incarnation == incarnation).cloned();
+        let cached = find(&self.cache().proxies);
+        match cached {
+            Some(proxy) => Some(proxy),
+            None => find(&self.now().await.proxies),
+        }
+    }
+
     /// Returns a list at most `AGE_MAX` old, for authenticating a caller.
     pub(crate) async fn recent(&self) -> ProxySnapshot {
         let now = Instant::now();
         self.as_of(now.checked_sub(AGE_MAX).unwrap_or(now)).await
+    }
+
+    /// Like [`Roster::recent`], but while the service is failing it is retried in the background. Calls for
+    /// ids are on the path of statements, which must not wait for every retry.
+    pub(crate) async fn for_caller(self: &Arc<Self>) -> ProxySnapshot {
+        let failed = self.cache().failed.as_ref().map(|(at, _)| at.elapsed());
+        let Some(failed) = failed.filter(|ago| *ago < RETRY_DELAY * 2 + self.time) else {
+            return self.recent().await;
+        };
+        if failed >= RETRY_DELAY && self.reading.try_lock().is_ok() {
+            let roster = self.clone();
+            tokio::spawn(async move { roster.now().await });
+        }
+        self.cache().listed(Instant::now())
     }
 
     /// Returns a fresh list for a caller missing from the cached one. Rate-limited, so that unknown callers

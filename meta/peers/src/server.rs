@@ -24,7 +24,7 @@ use tokio_rustls::server::TlsStream;
 const HANDSHAKES_MAX: usize = 64;
 /// Timeout for the handshake and authentication.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(2);
-/// Maximum authenticated connections; each peer pools two.
+/// Maximum authenticated connections; each peer pools a few.
 const CONNECTIONS_MAX: usize = 4_096;
 /// Idle connections are closed after this time.
 const IDLE_TIME: Duration = Duration::from_secs(60);
@@ -130,7 +130,7 @@ async fn is_registered(inner: &Inner, from: u64, key: &str) -> bool {
         let same = |p: &ProxyView| p.peer.as_ref().is_some_and(|peer| peer.key == key);
         l.proxies.iter().any(|p| p.incarnation == from && same(p))
     };
-    is(&inner.roster.recent().await) || is(&inner.roster.for_unknown().await)
+    is(&inner.roster.for_caller().await) || is(&inner.roster.for_unknown().await)
 }
 
 async fn serve_requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str) -> io::Result<()> {

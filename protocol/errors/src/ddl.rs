@@ -68,10 +68,26 @@ area! {
          parameters; create the table, then use INSERT ... SELECT";
 
     /// InnoDB checks a foreign key on the local server only, so parent and child rows must be on the same
-    /// shard.
-    CrossShardForeignKey { table: String, other: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "The foreign key of {table} to {other} would cross shards: both tables must have the same sharding \
-         rule and the foreign key must include the sharding key, or {other} must be a reference table";
+    /// shard. COLOCATED adds the sharding key to the foreign key; NOT ENFORCED keeps it only in the catalog.
+    CrossShardForeignKey { table: String, other: String, colocated: String, not_enforced: String } =
+        ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The foreign key of {table} to {other} would cross shards; run one of these statements, then retry: \
+         {colocated}; {not_enforced};";
+
+    /// The foreign key would cross shards, and adding the sharding key to it would not help. Change the
+    /// sharding rules, make the parent a reference table, or declare that the key is not enforced.
+    ForeignKeyNotColocated { table: String, other: String, why: &'static str, not_enforced: String } =
+        ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The foreign key of {table} to {other} would cross shards, and cannot be COLOCATED: {why}. To keep \
+         it unchecked, run this statement, then retry: {not_enforced};";
+
+    /// No shard has a foreign key that is not enforced, so the proxy validates its name and columns.
+    InvalidForeignKey { key: String, table: String, why: String } = ER_NOT_SUPPORTED_YET, Mistake, No:
+        "Invalid foreign key {key} of {table}: {why}";
+
+    /// A foreign key that is not enforced depends on its columns as any other does.
+    ColumnInForeignKey { column: String, key: String, table: String } = ER_NOT_SUPPORTED_YET, Mistake, No:
+        "Cannot drop column {column}: the foreign key {key} of {table} needs it; drop the foreign key first";
 
     /// A cascading action runs inside one server. If it changed the sharding key, the row would stay on its
     /// old shard, and queries by the new key would not find it.
@@ -112,10 +128,24 @@ area! {
         "ALTER TABLE {table}: every shard would number its rows from 1; create a new table with the \
          AUTO_INCREMENT column, fill it with INSERT ... SELECT, and swap the tables with RENAME TABLE";
 
-    /// Each shard enforces a unique key on its own rows only.
-    UniqueWithoutKey { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: the unique key does not contain the sharding key column {column}, so \
-         uniqueness cannot be enforced across shards; add the column to the key";
+    /// A note, not an error. A write of the key's values also changes an index entry, usually on another
+    /// shard, and so becomes a distributed transaction.
+    GlobalIndexCost { key: String, table: String, columns: String } = ER_UNKNOWN_ERROR, Mistake, No:
+        "Unique key {key} of {table} lacks the sharding key and has a global index, which makes writes of \
+         its values slower. If the application guarantees uniqueness, add TRUST UNIQUE ({columns}) to the \
+         sharding rule";
+
+    /// The table would have a unique key that neither its shards nor a global index can enforce. The table is
+    /// unchanged.
+    UnsupportedUniqueKey { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table}: {why}";
+
+    /// Duplicates on different shards, and some keys that cannot have a global index, are only found after
+    /// the shards have applied the statement. If it cannot be reverted without losing data, the proxy drops
+    /// the keys that it cannot enforce.
+    UniqueKeyDropped { why: String, table: String, keys: String } = ER_DUP_ENTRY, Mistake, No:
+        "{why}. Unique key {keys} of {table} was dropped, and the statement's other changes remain; remove \
+         the cause, then add the key again";
 
     /// A sharding rule in a table comment takes effect only in CREATE TABLE.
     RuleComment { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -191,8 +221,24 @@ area! {
 
     /// A stored program runs inside one shard's server and would read or modify only part of the table.
     CrossShardRoutine { routine: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "{routine} uses a table that has rows on other shards, but a routine, trigger or event can access \
+        "{routine} uses a table that has rows on other shards, but a trigger, event or package can access \
          only the shard it runs on; run its statements from the client";
+
+    /// A procedure or function runs inside one shard's server. It may use sharded tables if all its
+    /// statements stay on the sharding key that an argument gives. The check is repeated for each call,
+    /// because sharding rules, unique keys and privileges can change.
+    UnroutableRoutine { routine: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot run the {routine} on one shard: it {why}";
+
+    /// Views, triggers, events and packages run inside one server, where the proxy cannot route their calls.
+    RoutineDependents { routine: String, objects: NameList } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The {routine} cannot be installed on all shards because of {objects}; change or drop them first";
+
+    /// The routine is being created, replaced or dropped, or such a statement was interrupted. The shards may
+    /// have different versions of it.
+    RoutineChanging { routine: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
+        "The {routine} is being changed; retry the statement, or drop and create the routine if this \
+         error persists";
 
     /// A trigger runs inside one server. A trigger on a sharded table can compute columns of its own row,
     /// reject the row with SIGNAL, read reference tables, and access rows with the same sharding key in the
@@ -219,8 +265,8 @@ area! {
     /// The text of a dynamic statement is unknown until it runs. If it used a sharded table, it would see
     /// only one shard's rows.
     DynamicSqlInRoutine = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "PREPARE and EXECUTE are not supported in a routine, trigger or event, because the proxy cannot \
-         check which tables they use; run the statements from the client";
+        "PREPARE and EXECUTE are not supported in a function, trigger, event or compound statement, because \
+         the proxy cannot check which tables they use; run the statements from the client";
 
     /// A stored program runs on a pooled connection and under an account that belong to the proxy and that
     /// other sessions also use.

@@ -58,26 +58,31 @@ area! {
         "DEFAULT for column {column} of {table} cannot be combined with computed values under \
          NO_AUTO_VALUE_ON_ZERO; specify NULL to generate an ID, or 0";
 
-    /// No shard can check the IDs on other shards. They are unique because they all come from one sequence,
-    /// as did the IDs of rows that you restore. ON DUPLICATE KEY UPDATE, IGNORE and REPLACE with plain values
-    /// can specify the ID of an existing row that has the same sharding key.
-    ExplicitId { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Cannot insert an explicit value into column {column} of {table}, which is unique across shards \
-         only because the proxies generate its values; omit the column or specify NULL. To restore rows \
-         with their IDs, use a proxy with proxy.explicit_ids = true";
+    /// The column is unique without the sharding key, so the proxy writes a row with an explicit ID first,
+    /// and rolls it back if another shard has that ID.
+    ExplicitId { column: String, table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot check an explicit value of column {column} of {table} on the other shards, because {why}; \
+         omit the column, or declare it with TRUST UNIQUE";
 
-    /// No shard can check the IDs on other shards, so changing the ID of an existing row could create a
-    /// duplicate.
+    /// The proxy could not find the row again to check its new ID on the other shards.
     DuplicateIdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ON DUPLICATE KEY UPDATE cannot change column {column} of {table}, which is unique across shards \
-         only because the proxies generate its values; only {column} = LAST_INSERT_ID({column}) is allowed";
+        "ON DUPLICATE KEY UPDATE cannot compute a new value for column {column} of {table}, which is unique \
+         across shards; assign VALUES({column}) or LAST_INSERT_ID({column}), or use UPDATE";
 
     /// The next AUTO_INCREMENT value does not fit the column's data type.
     IdsExhausted { max: u64 } = ER_AUTOINC_READ_FAILED, Mistake, No:
         "Failed to read auto-increment value from storage engine: the column has reached its maximum value \
          {max}; change it to a larger type";
 
-    /// Proxies reserve blocks of IDs from the metadata service, and this proxy could not get a new block.
+    /// Before an explicit ID is accepted, every proxy that has used the table's sequence must confirm that it
+    /// will not generate the ID, and that no running statement was given it. A proxy that has crashed is
+    /// waited for until it is restarted or fenced (`fence_after_ms`, `shardctl proxy fence`).
+    IdUnconfirmed { table: String, why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
+        "Cannot confirm that the explicit AUTO_INCREMENT value is unique in {table}: {why}; retry the \
+         statement";
+
+    /// The proxy got no IDs from the holder of the table's sequence or from the metadata service, and its
+    /// reserved block is used up.
     IdsUnavailable { why: String } = ER_AUTOINC_READ_FAILED, Unavailable, Later:
         "Cannot generate an AUTO_INCREMENT value: {why}";
 

@@ -100,11 +100,18 @@ obstacles! {
     /// Each column can appear only once in a sharding key.
     DuplicateColumn { column: String }: "column {column} appears twice in the sharding key";
 
-    /// Unless a unique key includes the sharding key, duplicate values could be stored on different shards.
-    UniqueKey { key: String, columns: String, missing: String }:
-        "unique key {key} ({columns}) does not contain the sharding key column {missing}, so uniqueness \
-         cannot be enforced across shards; add the column to the key, make the index non-unique, or shard \
-         by another column";
+    /// A unique key without the sharding key needs a global index. The proxy writes the index entries, so it
+    /// must be able to copy the key's whole values, and to see every change of them.
+    UnindexableKey { key: String, columns: String, why: String }:
+        "unique key {key} lacks the sharding key and cannot have a global index, because {why}; add the \
+         sharding key to it, or, if the application guarantees uniqueness, add TRUST UNIQUE ({columns}) to \
+         the sharding rule";
+
+    /// A key with the AUTO_INCREMENT column has no global index, because it relies on ids that have always
+    /// been unique across shards.
+    UnverifiedIds { key: String, column: String }:
+        "unique key {key} relies on AUTO_INCREMENT column {column}, whose existing values may repeat across \
+         shards; add the key while the column is not AUTO_INCREMENT, and make it AUTO_INCREMENT afterwards";
 
     /// The server computes a generated column after the proxy has already chosen the shard.
     Generated { column: String }:
@@ -123,7 +130,7 @@ obstacles! {
     /// A stored floating-point or similar value may differ from the literal in a statement.
     InexactType { column: String, data_type: String }:
         "{column} is of type {data_type}, which cannot be compared exactly; a sharding key column must be \
-         an integer, DECIMAL, DATE, DATETIME, CHAR, VARCHAR, BINARY, VARBINARY or UUID";
+         an integer, DECIMAL, DATE, DATETIME, TIMESTAMP, CHAR, VARCHAR, BINARY, VARBINARY or UUID";
 
     /// Server versions sort UUIDs differently, and not in the order of their text form.
     UnorderedType { column: String }:

@@ -92,6 +92,19 @@ area! {
         "{object} exists only on shard {shard}, but this statement runs on the shards that store its rows; \
          fetch the value in a separate statement, such as SELECT ... INTO @value";
 
+    /// A call runs on the shard of its sharding key argument, so the proxy must know the exact value that the
+    /// parameter receives.
+    RoutineArgument { routine: String, parameter: String, why: &'static str }
+        = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot route the {routine} by its argument {parameter}: {why}; pass a literal, a parameter or a \
+         user variable that fits the sharding key";
+
+    /// The routine uses sharded tables. It can be called by CALL, by another routine, and by a SELECT or DO
+    /// that runs entirely on the shard of its argument.
+    RoutineNotLocal { routine: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The {routine} must run on the shard of its argument, which this statement does not guarantee; \
+         call it in a separate CALL or SELECT ... INTO @value";
+
     /// The proxy forwards this type of statement without parsing it, so all its tables must be on one shard.
     RequiresSingleShard { what: &'static str, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Cannot run {what} on {table}, which is stored on multiple shards; use SELECT, INSERT, UPDATE or \

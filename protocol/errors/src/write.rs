@@ -83,15 +83,16 @@ area! {
         "Cannot handle duplicates of a unique key of {table} across shards, because {why}; use INSERT or \
          UPDATE instead";
 
+    /// Another transaction inserted the same key value on another shard while this statement ran. This
+    /// transaction was rolled back.
+    DuplicateRace { table: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "Another transaction inserted the same unique key value into {table}; try restarting transaction";
+
     /// A column of a unique key that lacks the sharding key can only be changed by a statement whose effect
     /// the proxy can determine.
     GlobalKeyUpdated { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This statement may change a key of {table} that is unique across shards, and cannot be checked; \
          update the rows with a single-table UPDATE by their primary key";
-
-    /// No shard can check the IDs on other shards, so changing an ID could create a duplicate.
-    IdUpdated { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "UPDATE of {column} in {table} is not supported";
 
     /// The proxy copies TIMESTAMP values between shards as local times in the session's time zone, in which
     /// this time is ambiguous.

@@ -5,6 +5,7 @@ pub(crate) mod force;
 pub(crate) mod in_doubt;
 pub(crate) mod revert;
 pub(crate) mod sharding_key;
+mod unique_keys;
 pub(crate) mod validation;
 
 use super::job::catalog_refresh::child_tables;
@@ -13,10 +14,10 @@ use super::table::create::TargetPlacement;
 use super::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
-use catalog::job::Effect;
+use catalog::job::{DdlPhase, Effect};
 use catalog::{Table, TableName};
 use errors::DdlError;
-use router::plan::ddl::alter::{check_alter, check_unique};
+use router::plan::ddl::alter::check_alter;
 use router::plan::ddl::steps::JobStep;
 use sql::ddl::AlterAction;
 use sql::{ObjectName, Token};
@@ -29,6 +30,10 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
+        if self.resumes_index_build(&name, run) {
+            // The catalog has the new definition, which the statement need not fit.
+            return self.run_alter_job(&name, &entry, actions, run).await;
+        }
         check_alter(
             &self.worker.catalog(),
             &entry,
@@ -39,9 +44,6 @@ impl DdlExecutor<'_> {
         let mut renamed = None;
         for action in actions {
             match action {
-                AlterAction::ForeignKey(key) => {
-                    self.check_foreign_key(&name, &entry.placement, key)?
-                }
                 AlterAction::MakeAutoIncrement { column, .. } => {
                     self.check_add_auto_increment(&entry, column).await?;
                     self.check_ids_not_truncated(&entry, column, actions, run)
@@ -97,10 +99,8 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
-        if unique {
-            check_unique(&entry, columns)?;
-        }
-        self.run_alter_job(&name, &entry, &[], run).await
+        let key = unique.then(|| AlterAction::UniqueKey(columns.to_vec()));
+        self.run_alter_job(&name, &entry, key.as_slice(), run).await
     }
 
     async fn run_alter_job(
@@ -119,44 +119,71 @@ impl DdlExecutor<'_> {
                 objects.push(self.table(other)?.0);
             }
         }
+        if !self.resumes_index_build(name, run) {
+            Box::pin(self.check_unique_keys(entry, actions, run)).await?;
+        }
         let mut job = self.start_job(&sql, objects, &shards).await?;
-        if let Err(stop) = self.resolve_in_doubt(&mut job, name, actions).await {
-            self.abandon_unless_begun(&job).await?;
-            return Err(stop);
+        match self.phase_of(&job) {
+            DdlPhase::Applying => self.apply_alter(&mut job, entry, actions, (&sql, run)).await?,
+            phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await?,
         }
-        self.validate_on_shards(&mut job, entry, actions, run)
-            .await?;
-        let is_no_wait = |t: &Token| router::statement_flags::is_word(run.text, *t, b"NOWAIT");
-        let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
-        self.probe_metadata_locks(&mut job, name, may_wait).await?;
-        let before = self.definitions_before(&job, name, actions, run).await;
-        if let Err(stop) = self.run_job(&mut job, &sql).await {
-            return Err(self
-                .revert_alter(&mut job, name, &before)
-                .await?
-                .unwrap_or(stop));
-        }
-        let now = self.finish_and_refresh(&job, entry).await?;
         // A column that their foreign keys reference may have been renamed.
         let children = child_tables(&self.worker.catalog(), std::slice::from_ref(name));
         self.refresh_definitions(&children).await;
-        self.raise_auto_increment(&now, run).await
+        let now = self.find(name);
+        self.raise_auto_increment(now.as_deref().unwrap_or(entry), run).await
     }
 
-    /// Finishes the job of an altered table, and stores the table's new definition in the catalog.
+    /// Runs `sql` on the shards that have not applied it, and finishes the job.
+    async fn apply_alter(
+        &mut self,
+        job: &mut ActiveJob,
+        entry: &Table,
+        actions: &[AlterAction],
+        (sql, run): (&str, Run<'_>),
+    ) -> Result<(), ExecError> {
+        let name = &entry.name;
+        if let Err(stop) = self.resolve_in_doubt(job, name, actions).await {
+            self.abandon_unless_begun(job).await?;
+            return Err(stop);
+        }
+        self.validate_on_shards(job, entry, actions, run).await?;
+        let is_no_wait = |t: &Token| router::statement_flags::is_word(run.text, *t, b"NOWAIT");
+        let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
+        self.probe_metadata_locks(job, name, may_wait).await?;
+        let change = self.alteration(actions, run);
+        Box::pin(self.drop_indexes(job, name, |index| change.outdates(entry, &index.columns))).await?;
+        let before = self.definitions_before(job, name, actions, run).await;
+        if let Err(stop) = self.run_job(job, sql).await {
+            return Err(self.revert_alter(job, name, &before).await?.unwrap_or(stop));
+        }
+        let known = self.find(name).ok_or(DdlError::JobCancelled)?;
+        Box::pin(self.finish_alter(job, (&known, &before), change)).await
+    }
+
+    /// Finishes a job that has changed a table's triggers, and stores the new definition in the catalog.
     pub(super) async fn finish_and_refresh(
         &mut self,
         job: &ActiveJob,
         entry: &Table,
-    ) -> Result<Table, ExecError> {
+    ) -> Result<(), ExecError> {
+        // An index job may have changed the entry before this job started.
+        let known = self.find(&entry.name);
+        let now = self.altered_entry(known.as_deref().unwrap_or(entry)).await?;
+        self.finish_job(job, Effect::put_table(&now)).await
+    }
+
+    /// Builds the catalog entry for the definition that a table now has on its shards.
+    async fn altered_entry(&mut self, entry: &Table) -> Result<Table, ExecError> {
         let shard = self.shards_of(entry)[0];
         let target = TargetPlacement::Fixed(entry.placement.clone());
         let read = self.table_entry(&entry.name, target, shard, Some(entry));
-        let now = Table {
+        let mut now = Table {
             id: entry.id,
+            options: entry.options.clone(),
             ..read.await?
         };
-        self.finish_job(job, Effect::put_table(&now)).await?;
-        Ok(now)
+        self.record_foreign_keys(&mut now);
+        Ok(self.worker.catalog().without_outdated_options(now))
     }
 }

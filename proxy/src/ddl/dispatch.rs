@@ -122,6 +122,7 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     let mut executor = DdlExecutor::of(s);
     executor.has_query = has_query;
     executor.run(ddl, run).await?;
+    executor.warn_of_broken_routines(run);
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod definer;
 pub(crate) mod dependents;
+pub(crate) mod routed_routine;
 pub(crate) mod routine;
 pub(crate) mod routine_broadcast;
 pub(crate) mod trigger;

@@ -1,6 +1,7 @@
-//! Cross-shard DML strategies: staged writes, lookups by id, generated ids and INSERT ... RETURNING.
+//! Cross-shard DML strategies: staged writes, global keys, lookups, generated ids and INSERT ... RETURNING.
 
 pub(crate) mod auto_increment;
+pub(crate) mod global_keys;
 pub(crate) mod insert_returning;
 pub(crate) mod last_insert_id;
 pub(crate) mod lookup;

@@ -8,8 +8,10 @@ use crate::process_state::Shared;
 use crate::registry::Kill as KillKind;
 use meta_client::BoxFuture;
 use peers::call::epochs::EpochLag;
+use peers::call::ids::IdRefusal;
 use peers::call::{
     Counters, FAILING_TASK, KillOutcome, KillRequest, POOL_STATES, SessionView, SessionsRequest,
+    UNORDERED_IDS,
 };
 use peers::{CallHandler, PeerCall, PeerReply, SessionScope};
 use shard::PoolCounts;
@@ -68,26 +70,40 @@ impl CallHandler for RpcHandler {
                 }
                 (PeerCall::Partitions(_), Some(s)) => PeerReply::Partitions(s.partitions().await),
                 (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
-                // The proxy has shut down, so it has no sessions.
-                (PeerCall::Sessions(_), None) => PeerReply::Sessions(Vec::new()),
-                (PeerCall::Kill(_), None) => PeerReply::Kill(KillOutcome::Unknown),
-                (PeerCall::Counters(_), None) => PeerReply::Counters(Counters::default()),
-                (PeerCall::Epoch(_), None) => PeerReply::Epoch(EpochLag::default()),
-                (PeerCall::Contenders(_), None) => PeerReply::Contenders(Vec::new()),
-                (PeerCall::AbortVictim(_), None) => PeerReply::AbortVictim(false),
-                (PeerCall::Commits(_), None) => PeerReply::Commits(Vec::new()),
-                (PeerCall::HoldCommits(_), None) => PeerReply::HoldCommits(true),
-                (PeerCall::ReleaseCommits(_), None) => PeerReply::ReleaseCommits(()),
-                (PeerCall::KeyMove(_), None) => PeerReply::KeyMove(()),
-                (PeerCall::KeyMoveEnded(_), None) => PeerReply::KeyMoveEnded(()),
-                (PeerCall::KeyMoves(_), None) => PeerReply::KeyMoves(Vec::new()),
-                (PeerCall::Digests(_), None) => PeerReply::Digests(Default::default()),
-                (PeerCall::Slow(_), None) => PeerReply::Slow(Vec::new()),
-                (PeerCall::Load(_), None) => PeerReply::Load(Vec::new()),
-                (PeerCall::Partitions(_), None) => PeerReply::Partitions(Vec::new()),
-                (PeerCall::Log(_), None) => PeerReply::Log(Ok(String::new())),
+                (PeerCall::BorrowIds(call), Some(s)) => {
+                    PeerReply::BorrowIds(s.ids.lend(call).await)
+                }
+                (PeerCall::ExcludeIds(call), Some(s)) => {
+                    PeerReply::ExcludeIds(s.ids.exclude(&call, None))
+                }
+                (call, None) => reply_after_shutdown(&call),
             }
         })
+    }
+}
+
+/// Replies for a proxy that has shut down, and so has no sessions.
+fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
+    match call {
+        PeerCall::Sessions(_) => PeerReply::Sessions(Vec::new()),
+        PeerCall::Kill(_) => PeerReply::Kill(KillOutcome::Unknown),
+        PeerCall::Counters(_) => PeerReply::Counters(Counters::default()),
+        PeerCall::Epoch(_) => PeerReply::Epoch(EpochLag::default()),
+        PeerCall::Contenders(_) => PeerReply::Contenders(Vec::new()),
+        PeerCall::AbortVictim(_) => PeerReply::AbortVictim(false),
+        PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
+        PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
+        PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(()),
+        PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
+        PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),
+        PeerCall::KeyMoves(_) => PeerReply::KeyMoves(Vec::new()),
+        PeerCall::Digests(_) => PeerReply::Digests(Default::default()),
+        PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
+        PeerCall::Load(_) => PeerReply::Load(Vec::new()),
+        PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
+        PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
+        PeerCall::BorrowIds(_) => PeerReply::BorrowIds(Err(IdRefusal::NotHolder)),
+        PeerCall::ExcludeIds(_) => PeerReply::ExcludeIds(None),
     }
 }
 
@@ -150,6 +166,8 @@ impl Shared {
             .into_iter()
             .filter(|(_, task)| task.is_failing());
         let failing = failing.map(|(name, task)| (format!("{FAILING_TASK}{name}"), task.restarts));
+        let unordered = self.ids.unordered_tables().into_iter();
+        let unordered = unordered.map(|table| (format!("{UNORDERED_IDS}{table}"), 1));
         let (prepared, prepared_oldest_ms) = self.recovery.in_doubt();
         Counters {
             uptime_s: self.registry.now_ms() / 1_000,
@@ -162,6 +180,7 @@ impl Shared {
                 .map(|(name, _, n)| (name.to_string(), n))
                 .chain(rules)
                 .chain(failing)
+                .chain(unordered)
                 .chain(summed(pools))
                 .collect(),
         }

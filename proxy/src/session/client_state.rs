@@ -8,6 +8,7 @@ use super::exec_error::ExecError;
 use super::outcome::LastStatement;
 use super::prepared_statements::Statements;
 use super::settings::SessionSettings;
+use crate::auto_increment::SessionIds;
 use crate::cached_plan::CachedPlan;
 use crate::registry::SessionInfo;
 use crate::statistics::recorder::RunningStatement;
@@ -76,6 +77,8 @@ pub(crate) struct ClientState {
     pub ddl: DdlState,
     /// The value of NOW() for the running statement, computed on first use.
     pub statement_time: OnceCell<Option<String>>,
+    /// The AUTO_INCREMENT values of the running statement.
+    pub ids: SessionIds,
     /// Multi-statement queries are allowed.
     pub multi_statements: bool,
     /// The session's counters for SHOW STATUS.
@@ -180,6 +183,7 @@ impl ClientState {
             strings: self.settings.strings,
             params,
             text_keys,
+            context: Default::default(),
         }
     }
 }

@@ -112,7 +112,7 @@ impl From<IdError> for ExecError {
     fn from(e: IdError) -> Self {
         let e = match e {
             IdError::Full(max) => InsertError::IdsExhausted { max },
-            IdError::Meta(e) => InsertError::IdsUnavailable { why: e.to_string() },
+            IdError::Unavailable(why) => InsertError::IdsUnavailable { why },
         };
         e.into()
     }

@@ -2,11 +2,12 @@
 
 use crate::worker::Worker;
 use errors::SettingError;
-use router::args::StringEncoding;
+use router::args::time_zone::SessionZone;
+use router::args::{StringEncoding, ValueContext};
 use shard::Settings;
 use sql::{LexMode, NonAscii};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wire::session_state::Tracking;
 
 /// The settings of a session. They are interned per worker, so equal settings can be compared by pointer.
@@ -22,6 +23,8 @@ pub(crate) struct SessionSettings {
     pub zero_is_value: bool,
     /// The character set of the client's strings.
     pub strings: StringEncoding,
+    /// time_zone, if the session has set it.
+    zone: Option<SessionZone>,
     /// autocommit=1.
     pub autocommit: bool,
     /// sql_select_limit, if the session has set it.
@@ -42,6 +45,7 @@ impl SessionSettings {
             mode,
             zero_is_value,
             strings: StringEncoding::Utf8mb4,
+            zone: None,
             autocommit: true,
             select_limit: None,
             wait_timeout: None,
@@ -52,6 +56,28 @@ impl SessionSettings {
     /// Returns true if strings are utf8mb4 or utf8mb3.
     pub(crate) fn is_utf8(&self) -> bool {
         self.strings != StringEncoding::Other
+    }
+
+    /// Returns what determines the meaning of a statement's values. The clock is read only if `reads_clock`.
+    pub(crate) fn value_context(&self, worker: &Worker, reads_clock: bool) -> ValueContext {
+        ValueContext {
+            zone: self.zone.unwrap_or_else(|| worker.default_zone.get()),
+            mariadb: Some(worker.flavor.get().mariadb),
+            now_s: reads_clock.then(|| self.now_s()).flatten(),
+        }
+    }
+
+    /// Returns the session's `timestamp`, or else the current time, in Unix seconds.
+    fn now_s(&self) -> Option<i64> {
+        let set = match self.all.get("timestamp") {
+            Some(text) => text.parse::<f64>().ok()?,
+            None => 0.0,
+        };
+        if set > 0.0 {
+            return Some(set as i64);
+        }
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).ok()?;
+        now.as_secs().try_into().ok()
     }
 
     /// Replaces the settings and recomputes the derived values.
@@ -71,6 +97,7 @@ impl SessionSettings {
         }
         let charset = settings.client_charset().to_ascii_lowercase();
         self.mode.non_ascii = NonAscii::of(&charset);
+        self.zone = settings.get("time_zone").map(SessionZone::parse);
         self.autocommit = settings.get("autocommit").is_none_or(is_on);
         let limit = settings.get("sql_select_limit");
         let limit = limit.and_then(|l| l.trim_matches('\'').parse().ok());

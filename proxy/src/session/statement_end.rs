@@ -32,6 +32,7 @@ impl Session {
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.statement_time.take();
+        self.client.ids.end_statement();
         // An aborted statement may have left this set.
         self.branches.move_watch = None;
         self.branches.end_claims();

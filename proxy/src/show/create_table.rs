@@ -6,6 +6,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::{ExecResult, Session};
 use catalog::{ShardId, Table};
+use schema::foreign_key_text::with_unenforced_keys;
 use schema::rule_clause::shard_by_clause;
 
 /// Returns true if the proxy can modify the result. Results in a character set other than UTF-8, and results
@@ -37,6 +38,9 @@ pub(crate) async fn run(
     if let Some(definition) = definition.filter(|d| schema::show_create::is_permanent_table(d))
         && let Some(clause) = shard_by_clause(run.catalog, table)
     {
+        if let Some(whole) = with_unenforced_keys(definition, table) {
+            *definition = whole;
+        }
         definition.push(' ');
         definition.push_str(&clause);
     }

@@ -25,6 +25,7 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
         planned.plan = Plan::Refuse(refusal);
     }
     let mut cx = run.route_context(s);
+    cx.args.context = s.client.settings.value_context(&s.worker, true);
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);

@@ -18,7 +18,7 @@ pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, ExecErro
         "Auto_increment",
     ];
     let mut set = ResultSet::with_text_columns(&names);
-    for t in catalog.tables.values() {
+    for t in catalog.visible_tables() {
         if !s.client.can_see_database(catalog, &t.name.database)? {
             continue;
         }

@@ -1,10 +1,11 @@
 //! Sharding key advice for EXPLAIN SHARD: replans the statement with hypothetical sharding keys to find a
 //! cheaper plan.
 
-use catalog::{Catalog, Function, GroupId, Placement, Sharding, Table, TableName};
+use catalog::{Catalog, Placement, Table, TableName};
 use router::plan::PlanContext;
-use router::{Operator, Plan, PlannedStatement, RouteContext};
-use schema::key::{check_unique_keys, sharding_key};
+use router::{Plan, PlannedStatement, RouteContext};
+use schema::global_index::check_indexed_keys;
+use schema::hypothetical::{PlanCost, sharded_by};
 use sql::Lexed;
 use sql::ident::{name_of, quote_name, quote_qualified};
 use std::sync::Arc;
@@ -12,25 +13,11 @@ use std::sync::Arc;
 /// The maximum number of alternative plans to try.
 const CANDIDATES_MAX: usize = 50;
 
-/// The cost class of a plan, from cheapest to most expensive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum PlanCost {
-    OneShard,
-    Scatter,
-    Gather,
-}
-
-impl PlanCost {
-    fn of(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Option<PlanCost> {
-        let Plan::Query(f) = &planned.plan else {
-            return None;
-        };
-        Some(match f.route(cx).ok()? {
-            Operator::One(_) | Operator::Any => PlanCost::OneShard,
-            Operator::Gather(_) | Operator::Stage(_) => PlanCost::Gather,
-            _ => PlanCost::Scatter,
-        })
-    }
+fn plan_cost(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Option<PlanCost> {
+    let Plan::Query(query) = &planned.plan else {
+        return None;
+    };
+    Some(PlanCost::of(&query.route(cx).ok()?))
 }
 
 /// A table as it would be if sharded by `column`.
@@ -46,7 +33,7 @@ pub(super) fn advice(
     (text, lexed): (&[u8], &Lexed),
     cx: &RouteContext<'_>,
 ) -> Option<String> {
-    let current = PlanCost::of(planned, cx)?;
+    let current = plan_cost(planned, cx)?;
     if current == PlanCost::OneShard {
         return None;
     }
@@ -74,7 +61,7 @@ pub(super) fn advice(
                 catalog: &catalog,
                 ..*cx
             };
-            PlanCost::of(&PlannedStatement::of(ctx, text, lexed), &cx)
+            plan_cost(&PlannedStatement::of(ctx, text, lexed), &cx)
         };
         let real = candidates.iter().map(|t| &t.name);
         let real = real.filter_map(|n| Some((n, ctx.catalog.tables.get(n)?)));
@@ -132,28 +119,13 @@ fn candidate_keys(
         .collect();
     let columns = table.definition.columns.iter().map(|c| &c.name);
     let named = columns.filter(|c| names.iter().any(|n| n.eq_ignore_ascii_case(c)));
-    let shards: Vec<_> = catalog.open_shards().collect();
     let by = |column: &String| {
-        let key = sharding_key(&table.definition, std::slice::from_ref(column)).ok()?;
-        let ids = table.auto_increment.as_ref().map(|a| a.column.as_str());
-        check_unique_keys(&table.definition, &key, ids).ok()?;
-        let sharding = Sharding::new(key, Function::even_hash(&shards), GroupId(0)).ok()?;
-        let is_same = |s: &Sharding| s.key == sharding.key && s.is_placed_like(&sharding);
-        if table.sharding().is_some_and(is_same) {
+        let (now, table) = (table.sharding(), sharded_by(catalog, table, column)?);
+        let mut both = now.into_iter().zip(table.sharding());
+        if both.any(|(now, then)| now.key == then.key && now.is_placed_like(then)) {
             return None;
         }
-        // Tables with the same placement belong to one table group.
-        let mut groups = catalog.tables.values().filter_map(|t| t.sharding());
-        let alike = groups.find(|s| s.is_placed_like(&sharding));
-        let sharding = match alike {
-            Some(s) => Sharding::in_group(sharding.key, s.group.clone()).ok()?,
-            None => sharding,
-        };
-        let placement = Placement::Sharded(Box::new(sharding));
-        let table = Table {
-            placement,
-            ..Table::clone(table)
-        };
+        check_indexed_keys(catalog, &table).ok()?;
         Some(Candidate {
             name: name.clone(),
             column: column.clone(),

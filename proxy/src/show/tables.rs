@@ -5,8 +5,9 @@ use crate::exec::backend::leased;
 use crate::exec::system::table_sizes;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
+use catalog::global_index::is_index_table;
 use catalog::{ShardId, TableName};
-use errors::ReadError;
+use errors::{Cause, ReadError};
 use router::ListPlan;
 use router::table_sizes::SIZE_COLUMNS;
 use std::collections::BTreeMap;
@@ -16,16 +17,21 @@ use wire::resultset::ResultSet;
 /// Merges the lists in name order. Objects that the default shard lacks are taken from the other shards.
 pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecResult {
     let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
-    if list.sizes_of.is_some()
-        && list.others.is_empty()
-        && (has_params || !s.client.settings.is_utf8())
-    {
-        // Merging needs UTF-8 text. For a dump, one shard's estimates are better than a refusal.
+    // Merging needs UTF-8 text. For a dump, one shard's own result is better than a refusal.
+    let may_forward = list.others.is_empty() && (list.sizes_of.is_some() || list.has_index_tables);
+    let is_readable = s.client.settings.is_utf8() || list.has_index_tables && run.text.is_ascii();
+    if may_forward && (has_params || !is_readable) {
         return leased::run(s, list.default_shard, None, run).await;
     }
     let text = String::from_utf8_lossy(run.text).into_owned();
-    let mut set = query_listing(s, list.default_shard, &text).await?;
-    let name_at = usize::from(set.columns.first().is_some_and(|c| c.name == "Database"));
+    let is_not_utf8 = |cause: &Cause| matches!(cause, Cause::Read(ReadError::ListingNotUtf8));
+    let mut set = match query_listing(s, list.default_shard, &text).await {
+        Err(ExecError::Error(e)) if may_forward && is_not_utf8(e.cause()) => {
+            return leased::run(s, list.default_shard, None, run).await;
+        }
+        listed => listed?,
+    };
+    let name_at = name_column(&set);
     if list.others.is_empty() {
         return filter_and_send(s, list, set, run).await;
     }
@@ -47,6 +53,11 @@ pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecR
     filter_and_send(s, list, set, run).await
 }
 
+/// The position of the column with the object's name.
+fn name_column(set: &ResultSet) -> usize {
+    usize::from(set.columns.first().is_some_and(|c| c.name == "Database"))
+}
+
 async fn filter_and_send(
     s: &mut Session,
     list: &ListPlan,
@@ -58,11 +69,12 @@ async fn filter_and_send(
             // In UTF-16 and UTF-32 results, ASCII characters are padded with zero bytes.
             is_undo_trigger(&name.replace('\0', ""))
         } else {
-            list.unfilled.contains(name)
+            list.unfilled.contains(name) || is_index_table(&name.replace('\0', ""))
         }
     };
+    let name_at = name_column(&set);
     set.rows
-        .retain(|row| !row.iter().take(1).flatten().any(is_hidden));
+        .retain(|row| !row.get(name_at).and_then(Option::as_ref).is_some_and(is_hidden));
     if let Some(database) = &list.sizes_of {
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));

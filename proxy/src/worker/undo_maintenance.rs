@@ -55,6 +55,7 @@ impl Worker {
                 let parents = table.definition.foreign_keys.iter().map(|key| &key.table);
                 let others = parents.chain(related(catalog, &table.name));
                 affected.extend(others.chain([&table.name]).cloned());
+                affected.extend(table.index_tables());
             }
         }
         self.prepare_undo_logs(Some(&affected)).await;

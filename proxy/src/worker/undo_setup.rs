@@ -2,13 +2,15 @@
 
 use super::Worker;
 use super::undo_table_cache::UndoTable;
-use catalog::{Catalog, Job, JobKind, Placement, ShardId, TableName};
+use catalog::{Catalog, Job, Placement, ShardId, TableName};
+use errors::AvailabilityError;
 use router::IdentifierSet;
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::connect;
 use txn::undo::policy::{cascade_children, is_set_up_ahead};
+use txn::undo::provisional_deletes::{RowPresence, row_presence};
 use txn::undo::retention::trust_period;
 use txn::undo::setup::{
     UndoSetup, enable_undo_log, enable_undo_log_or_yield, is_undo_log_ready, row_bytes,
@@ -119,6 +121,34 @@ impl Worker {
         Ok(!matches!(setup, UndoSetup::Busy(_)))
     }
 
+    /// Searches a shard for rows that an undo may restore; see [`row_presence`].
+    pub(crate) async fn row_presence(
+        &self,
+        (shard, table): (ShardId, &TableName),
+        condition: &str,
+        reads_table: bool,
+    ) -> Result<RowPresence, ShardError> {
+        let reader = self.undo_tables.readers.borrow_mut().entry(shard).or_default().clone();
+        let mut reader = reader.lock().await;
+        let catalog = self.catalog();
+        if let Some((epoch, mut conn)) = reader.take()
+            && epoch == catalog.epoch
+            && !conn.is_stale()
+            // The server may have just closed the idle connection.
+            && let Ok(presence) = row_presence(&mut conn, table, condition, reads_table).await
+        {
+            *reader = Some((epoch, conn));
+            return Ok(presence);
+        }
+        let shards = self.shared.shards();
+        let handle = shards.get(catalog.shard_name(shard));
+        let handle = handle.ok_or(AvailabilityError::Disconnected)?;
+        let mut conn = connect(handle.privileged_login()).await?;
+        let presence = row_presence(&mut conn, table, condition, reads_table).await?;
+        *reader = Some((catalog.epoch, conn));
+        Ok(presence)
+    }
+
     /// Returns the estimated size of a row image of the table, in bytes.
     pub(crate) fn image_bytes(&self, shard: ShardId, table: &TableName) -> u64 {
         let found = self.undo_tables.find(shard, table);
@@ -127,7 +157,7 @@ impl Worker {
 }
 
 fn is_being_changed(catalog: &Catalog, table: &TableName) -> bool {
-    let changes = |j: &Job| matches!(j.kind, JobKind::Ddl(_)) && j.works_on(table);
+    let changes = |j: &Job| j.changes_definitions() && j.works_on(table);
     catalog.jobs.values().any(changes)
 }
 

@@ -1,6 +1,7 @@
 //! A worker's cache of the tables that have undo logging enabled on each shard.
 
 use catalog::{ShardId, TableName};
+use shard::ServerConn;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -16,6 +17,9 @@ pub(super) struct UndoTable {
     pub(super) row_bytes: u64,
 }
 
+/// A connection of the management account, with the catalog epoch at which it was opened.
+pub(super) type UndoReader = Option<(u64, ServerConn)>;
+
 /// The tables found ready under one catalog epoch. DDL disables undo logging before it runs and starts a new
 /// epoch, which invalidates this cache.
 #[derive(Default)]
@@ -24,6 +28,8 @@ pub(crate) struct UndoTableCache {
     pub(super) ready: RefCell<HashMap<TableName, Vec<UndoTable>>>,
     /// Held by the session that fills the cache for a shard, so that the others use its result.
     pub(super) filling: RefCell<HashMap<ShardId, Rc<Mutex<()>>>>,
+    /// For each shard, the connection that searches its undo logs.
+    pub(super) readers: RefCell<HashMap<ShardId, Rc<Mutex<UndoReader>>>>,
 }
 
 impl UndoTableCache {

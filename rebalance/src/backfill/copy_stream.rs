@@ -63,8 +63,7 @@ pub(crate) struct SharedState {
     /// Percentage of the time that each stream may spend on backfill.
     pub work_percent: Cell<u8>,
     pub stream_limiter: StreamLimiter,
-    /// Held for each step on a table whose rows can change shards while keeping their primary key, so that
-    /// two streams cannot write conflicting versions of a row.
+    /// Held for each step on a table that [`MovingTable::needs_serial_steps`].
     pub relocation_lock: tokio::sync::Mutex<()>,
 }
 
@@ -389,7 +388,7 @@ impl CopyStream {
     async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
         let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
         let table = &shared.tables[n];
-        let _guard = if table.can_relocate {
+        let _guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
         } else {
             None
@@ -491,7 +490,7 @@ impl CopyStream {
         };
         let shared = self.shared.clone();
         let (table, checkpoint, source) = (&shared.tables[n], shared.checkpoint, self.source);
-        let _guard = if table.can_relocate {
+        let _guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
         } else {
             None

@@ -10,6 +10,7 @@ use crate::model::table_names::{Layout, MOVE_DATABASE};
 use crate::server::connections::{Role, Servers};
 use crate::server::primaries::Primaries;
 use catalog::{SameName, ShardId};
+use schema::foreign_key_text::with_indexes;
 use shard::{BinlogPosition, ResumePoint, ServerConn};
 use sql::Flavor;
 use sql::ident::quote_name;
@@ -94,6 +95,8 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             ),
             None => check_constraints::for_shadow_table(&create, table, flavor),
         };
+        // The cutover has no time to build the indexes of colocated keys.
+        let create = with_indexes(&create, &table.parent_keys, &table.colocated_keys).unwrap_or(create);
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;
             if conn.is_external {

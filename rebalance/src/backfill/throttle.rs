@@ -56,6 +56,17 @@ impl Throttle {
         shared: &SharedState,
         streams: usize,
     ) {
+        self.refresh(limits).await;
+        let rests = Self::pause_reason(limits).is_some();
+        shared.is_paused.set(rests || self.busy.is_some());
+        let rate = limits.rows_per_second.div_ceil(streams.max(1) as u64);
+        shared.rows_per_second.set(rate);
+        shared.work_percent.set(limits.work_percent_max);
+        shared.stream_limiter.max.set(limits.streams_max);
+    }
+
+    /// Updates [`Self::busy`], unless the servers were probed recently.
+    pub(crate) async fn refresh(&mut self, limits: &ReshardLimits) {
         if self
             .probed_at
             .is_none_or(|at| at.elapsed() >= PROBE_INTERVAL)
@@ -63,12 +74,6 @@ impl Throttle {
             self.busy = self.probe(limits).await;
             self.probed_at = Some(Instant::now());
         }
-        let rests = Self::pause_reason(limits).is_some();
-        shared.is_paused.set(rests || self.busy.is_some());
-        let rate = limits.rows_per_second.div_ceil(streams.max(1) as u64);
-        shared.rows_per_second.set(rate);
-        shared.work_percent.set(limits.work_percent_max);
-        shared.stream_limiter.max.set(limits.streams_max);
     }
 
     /// Closes the probe connections when there is nothing left to copy.

@@ -34,6 +34,19 @@ pub(crate) async fn wait_for_epoch(
     reached.map_err(|e| ReshardError::new(e.to_string()))
 }
 
+/// Waits for the running calls of these routines, which may have been planned before the catalog had them.
+pub(crate) async fn wait_for_calls(
+    (servers, peers): (&Servers, &Peers),
+    routines: Vec<TableName>,
+) -> Result<(), ReshardError> {
+    const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+    if routines.is_empty() {
+        return Ok(());
+    }
+    let epoch = servers.meta.watch().borrow().epoch;
+    wait_for_epoch((servers, peers), routines, epoch, Instant::now() + TIMEOUT).await
+}
+
 /// Waits until no session has a table claim, which lets its statements run despite the buffering. Server
 /// locks do not reveal claims: a statement can name a table without locking it.
 pub(crate) async fn wait_for_claims(

@@ -109,9 +109,18 @@ impl RenameHook {
                 incoming(plan, shard, conn.is_external).collect()
             }
         };
+        for child in plan.staying.iter().filter(|child| child.shard == shard) {
+            let mut keys = child.target.clone();
+            match self {
+                RenameHook::BeforeAway => keys.retain(|key| child.serving.contains(key)),
+                RenameHook::AfterAway | RenameHook::BeforeIn => continue,
+                RenameHook::AfterIn => {}
+            }
+            foreign_keys::sync(conn, &child.name, &keys).await?;
+        }
         let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.shadow)).collect();
         for table in &tables {
-            let (name, keys) = (&table.name, &table.foreign_keys);
+            let (name, keys) = (&table.name, &table.target_keys);
             match self {
                 RenameHook::BeforeAway => {
                     if foreign_keys::has_name_conflict(table, &plan.tables) {
@@ -155,7 +164,7 @@ fn incoming(
 }
 
 pub(crate) fn has_foreign_keys(plan: &CopyPlan) -> bool {
-    plan.tables.iter().any(|t| !t.foreign_keys.is_empty())
+    !plan.staying.is_empty() || plan.tables.iter().any(MovingTable::has_foreign_keys)
 }
 
 impl<'r> Cutover<'r> {

@@ -26,6 +26,9 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
     if has_foreign_keys(plan) {
         conn.run(foreign_keys::SETTINGS).await?;
     }
+    for child in plan.staying.iter().filter(|child| child.shard == shard) {
+        foreign_keys::drop_regained(&mut conn, child).await?;
+    }
     let (mut renames, mut back) = (Vec::new(), Vec::new());
     for table in &plan.tables {
         let there = ExistingNames {
@@ -77,6 +80,9 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         if !table.triggers.is_empty() {
             triggers::restore(&mut conn, &table.name, &table.triggers).await?;
         }
+    }
+    for child in plan.staying.iter().filter(|child| child.shard == shard) {
+        foreign_keys::restore(&mut conn, &child.name, &child.serving).await?;
     }
     if !servers.replicas(shard).is_empty() {
         // An interrupted revert may have left names that no replica has yet; a failover would undo them.

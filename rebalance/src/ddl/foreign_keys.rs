@@ -4,11 +4,13 @@
 
 use crate::ReshardError;
 use crate::model::copy_plan::CopyPlan;
+use crate::model::foreign_key_rules::StayingChild;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::{MOVE_DATABASE, quoted};
 use crate::server::connections::Servers;
-use catalog::definition::{Action, ForeignKey};
+use catalog::definition::ForeignKey;
 use catalog::{SameName, TableName};
+use schema::foreign_key_text::constraint;
 use schema::read::{ForeignKeyReference, own_foreign_keys, references};
 use shard::ServerConn;
 use sql::ident::quote_name;
@@ -34,7 +36,8 @@ pub(crate) async fn sync(
     let gone = there.iter().filter(is_gone);
     let gone = gone.map(|name| format!("DROP FOREIGN KEY {}", quote_name(name)));
     let new = wanted.iter().filter(|k| !there.contains(&k.name));
-    let changes: Vec<_> = gone.chain(new.map(add_clause)).collect();
+    let new = new.map(|key| format!("ADD {}", constraint(key, None)));
+    let changes: Vec<_> = gone.chain(new).collect();
     if !changes.is_empty() {
         // The binlog reader recognizes the job's own statements by this database name.
         let (table, changes) = (quoted(name), changes.join(", "));
@@ -50,11 +53,23 @@ pub(crate) async fn drop_all(
     table: &MovingTable,
     copy: &TableName,
 ) -> Result<(), ReshardError> {
-    if table.foreign_keys.is_empty() {
-        Ok(())
-    } else {
+    if table.has_foreign_keys() {
         sync(conn, copy, &[]).await
+    } else {
+        Ok(())
     }
+}
+
+/// Drops the keys that an aborted rollback has added to a table: they would follow their parent when it is
+/// renamed back.
+pub(crate) async fn drop_regained(
+    conn: &mut ServerConn,
+    child: &StayingChild,
+) -> Result<(), ReshardError> {
+    if child.target.len() > child.serving.len() {
+        sync(conn, &child.name, &child.serving).await?;
+    }
+    Ok(())
 }
 
 /// Adds foreign keys to a table that is about to be renamed in. `copies` lists the tables renamed with it, as
@@ -122,37 +137,50 @@ pub(crate) async fn inbound_foreign_keys(
             .iter()
             .any(|t| !t.keeps_source && t.name == *name)
     };
+    let is_dropped = |r: &ForeignKeyReference| {
+        let mut staying = plan.staying.iter().filter(|child| child.name == r.child);
+        staying.any(|child| {
+            let has = |keys: &[ForeignKey]| keys.iter().any(|key| key.name == r.key);
+            has(&child.serving) && !has(&child.target)
+        })
+    };
     let mut found = Vec::new();
     for shard in plan.affected_shards() {
         let all = references(&mut servers.connect(shard).await?).await?;
         for ForeignKeyReference { key, child, parent } in
-            all.iter().filter(|r| moves(&r.parent) && !moves(&r.child))
+            all.iter().filter(|r| moves(&r.parent) && !moves(&r.child) && !is_dropped(r))
         {
             found.push(format!(
                 "the foreign key {key} of {child} refers to {parent}, and {child} does not move with it: \
-                 drop it first"
+                 move both tables, declare the key NOT ENFORCED, or drop it first"
             ));
         }
     }
     Ok(found)
 }
 
-fn add_clause(key: &ForeignKey) -> String {
-    let columns = |all: &[String]| {
-        let all: Vec<_> = all.iter().map(|c| quote_name(c)).collect();
-        all.join(", ")
-    };
-    let mut sql = format!(
-        "ADD CONSTRAINT {} FOREIGN KEY ({}) REFERENCES {} ({})",
-        quote_name(&key.name),
-        columns(&key.columns),
-        quoted(&key.table),
-        columns(&key.referred)
-    );
-    for (when, what) in [("DELETE", key.on_delete), ("UPDATE", key.on_update)] {
-        if what != Action::Restrict {
-            sql += &format!(" ON {when} {what}");
+/// Describes the keys that are to become colocated, but have rows whose parent has another sharding key.
+pub(crate) async fn violated_colocated_keys(
+    servers: &Servers,
+    plan: &CopyPlan,
+) -> Result<Vec<String>, ReshardError> {
+    let mut found = Vec::new();
+    for table in &plan.tables {
+        let checks = table.colocated_keys.iter();
+        for (key, shard) in checks.flat_map(|key| table.sources.iter().map(move |s| (key, *s))) {
+            let mut conn = servers.connect(shard).await?;
+            let orphans = conn.has_orphans((&table.name, &key.columns), (&key.table, &key.referred));
+            if orphans.await? {
+                found.push(format!(
+                    "the foreign key {} of {} cannot be colocated, because some rows have no row in {} with \
+                     the same ({}): correct them, or declare the key NOT ENFORCED",
+                    key.name,
+                    table.name,
+                    key.table,
+                    key.referred.join(", ")
+                ));
+            }
         }
     }
-    sql
+    Ok(found)
 }

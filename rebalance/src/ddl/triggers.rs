@@ -92,14 +92,16 @@ pub(crate) async fn drop_all(
     }
 }
 
-/// Describes a trigger that cannot be recreated at the table's destination.
-pub(crate) fn obstacle(name: &TableName, triggers: &[Trigger]) -> Option<String> {
-    let stays = triggers.iter().find(|t| !t.is_row_local())?;
-    Some(format!(
-        "{name} has the trigger {}, which does more than compute or validate columns of its row and cannot \
-         move with the table: drop it first",
-        stays.name
-    ))
+/// Describes the triggers that cannot be recreated at the table's destination.
+pub(crate) fn obstacles(name: &TableName, triggers: &[Trigger]) -> Vec<String> {
+    let describe = |stays: &Trigger| {
+        format!(
+            "{name} has the trigger {}, which does more than compute or validate columns of its row and \
+             cannot move with the table: drop it first",
+            stays.name
+        )
+    };
+    triggers.iter().filter(|t| !t.is_row_local()).map(describe).collect()
 }
 
 /// Describes a trigger of another table that needs this table to stay on its server.

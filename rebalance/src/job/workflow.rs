@@ -17,6 +17,8 @@ use crate::cutover::{blockers, external_rename};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::Layout;
+use crate::cutover::drain::wait_for_calls;
+use crate::ddl::routines;
 use crate::preflight::job_checks::server_obstacles;
 use crate::progress::STAGE_READY;
 use crate::server::connections::Role;
@@ -313,7 +315,11 @@ impl<'c> Workflow<'c> {
             return Ok(None);
         };
         let found = server_obstacles(&cx.servers, (&catalog, &self.plan), &reshard).await?;
-        Ok(found.first().map(ReshardError::new))
+        if let Some(first) = found.first() {
+            return Ok(Some(ReshardError::new(first)));
+        }
+        let routines = routines::install(&cx.servers, &reshard.spec.tables).await?;
+        Ok(wait_for_calls((&cx.servers, &cx.peers), routines).await.err())
     }
 
     /// Attempts a cutover; returns false if it was aborted and nothing has changed.

@@ -1,7 +1,9 @@
 //! The copy plan of a job: its moving tables and the shards involved, in the current direction.
 
 use crate::model::affected_shards::shards_with;
-use crate::model::foreign_key_rules::{check_foreign_keys, register_cascades};
+use crate::model::foreign_key_rules::{
+    StayingChild, check_foreign_keys, register_cascades, staying_children,
+};
 use crate::model::moving_table::{MovingTable, moving_table};
 use crate::model::table_names::{Layout, quoted};
 use catalog::reshard::TableMove;
@@ -15,6 +17,8 @@ pub(crate) struct CopyPlan {
     /// The layout that currently serves.
     pub serving: Layout,
     pub tables: Vec<MovingTable>,
+    /// The tables that only lose or regain foreign keys.
+    pub staying: Vec<StayingChild>,
     /// By shard, the tables whose statements are buffered during cutover, including referenced tables that do
     /// not move.
     pub buffered: BTreeMap<ShardId, Vec<TableName>>,
@@ -33,6 +37,7 @@ impl CopyPlan {
             return Ok(CopyPlan {
                 serving,
                 tables: Vec::new(),
+                staying: Vec::new(),
                 buffered: BTreeMap::new(),
             });
         }
@@ -52,8 +57,11 @@ impl CopyPlan {
         }
         register_cascades(catalog, &mut tables)?;
         check_foreign_keys(catalog, &tables)?;
+        let all = (&reshard.spec.tables[..], &tables[..]);
+        let staying = staying_children(catalog, all, serving == Layout::New);
         Ok(CopyPlan {
             serving,
+            staying,
             tables,
             buffered,
         })
@@ -82,11 +90,12 @@ impl CopyPlan {
         self.shards(|t| &t.sources)
     }
 
-    /// Returns every shard that holds, supplies or receives a moving table.
+    /// Returns every shard that holds, supplies or receives a moving table, or whose foreign keys change.
     pub(crate) fn affected_shards(&self) -> Vec<ShardId> {
         let mut all = self.shards(|t| &t.holders);
         all.extend(self.sources());
         all.extend(self.shards(|t| &t.targets));
+        all.extend(self.staying.iter().map(|child| child.shard));
         all.sort_unstable();
         all.dedup();
         all

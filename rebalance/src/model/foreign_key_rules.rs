@@ -1,55 +1,104 @@
 //! Validates the foreign keys among a job's tables, and records the cascades that catch-up must track.
 
+use crate::model::affected_shards::shards_with;
 use crate::model::cascade::Cascade;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
 use catalog::definition::{Action, ForeignKey};
-use catalog::{Catalog, Placement, SameName, TableName};
+use catalog::reshard::TableMove;
+use catalog::{Catalog, Placement, SameName, ShardId, TableName};
 use std::mem::discriminant;
 
-/// Records each cascading foreign key at its parent table. Fails if catch-up could not track a cascade.
+/// A table that stays in place on a shard, but has other foreign keys after the cutover.
+#[derive(Debug, Clone)]
+pub(crate) struct StayingChild {
+    pub shard: ShardId,
+    pub name: TableName,
+    /// The keys before the cutover.
+    pub serving: Vec<ForeignKey>,
+    /// The keys after the cutover.
+    pub target: Vec<ForeignKey>,
+}
+
+/// Lists the tables whose foreign keys change on shards where they are not renamed.
+pub(crate) fn staying_children(
+    catalog: &Catalog,
+    (moves, moving): (&[TableMove], &[MovingTable]),
+    is_rollback: bool,
+) -> Vec<StayingChild> {
+    let mut out = Vec::new();
+    for moved in moves.iter().filter(|m| !m.foreign_keys.converted.is_empty()) {
+        let Some(table) = catalog.tables.get(&moved.name) else {
+            continue;
+        };
+        let serving = &table.definition.foreign_keys;
+        let mut shards = shards_with(&table.placement, &catalog.shard_ids());
+        shards.retain(|s| !moving.iter().any(|t| t.id == table.id && t.holders.contains(s)));
+        out.extend(shards.into_iter().map(|shard| StayingChild {
+            shard,
+            name: moved.name.clone(),
+            serving: serving.clone(),
+            target: moved.foreign_keys.enforced(serving, !is_rollback),
+        }));
+    }
+    out
+}
+
+/// Records each cascading foreign key at its parent table. Fails with all cascades that catch-up could not
+/// track.
 pub(crate) fn register_cascades(
     catalog: &Catalog,
     tables: &mut [MovingTable],
 ) -> Result<(), String> {
+    let mut refusals = Vec::new();
     for n in 0..tables.len() {
         let keys = tables[n].foreign_keys.clone();
         for key in keys.iter().filter(|k| k.changes_rows()) {
-            let refused = |why: String| {
-                let (name, key) = (&tables[n].name, &key.name);
-                format!(
-                    "the foreign key {key} of {name} has a referential action that changes rows, {why}: \
-                     make it RESTRICT, or drop it first"
-                )
-            };
-            let actions = [key.on_delete, key.on_update];
-            if actions.contains(&Action::SetDefault) {
-                return Err(refused("and SET DEFAULT cannot be tracked".to_string()));
+            match cascade(catalog, tables, n, key) {
+                Ok((parent, cascade)) => tables[parent].cascades.push(cascade),
+                Err(why) => refusals.push(format!(
+                    "the foreign key {} of {} has a referential action that changes rows, {why}: make it \
+                     RESTRICT, or drop it first",
+                    key.name, tables[n].name
+                )),
             }
-            let parent = tables
-                .iter()
-                .position(|t| t.name == key.table && !t.keeps_source);
-            let parent = parent.filter(|p| move_together(catalog, &tables[*p], &tables[n]));
-            let Some(parent) = parent else {
-                let why = format!("and {} does not move in the same way", key.table);
-                return Err(refused(why));
-            };
-            if let Some(next) = chained_cascade(tables, &tables[n].name, key) {
-                return Err(refused(format!(
-                    "and the change cascades further through {next}"
-                )));
-            }
-            let its = catalog.tables.get(&key.table);
-            let its = its.ok_or_else(|| format!("there is no table {}", key.table))?;
-            let references = PrimaryKey::of_references(&its.definition, key).map_err(refused)?;
-            tables[parent].cascades.push(Cascade {
-                table: n,
-                references,
-                sets_null: actions.contains(&Action::SetNull),
-            });
         }
     }
-    Ok(())
+    if refusals.is_empty() {
+        Ok(())
+    } else {
+        Err(refusals.join("; "))
+    }
+}
+
+/// Returns the cascade of a key of the table at `child` with the position of its parent, or why it cannot be
+/// tracked.
+fn cascade(
+    catalog: &Catalog,
+    tables: &[MovingTable],
+    child: usize,
+    key: &ForeignKey,
+) -> Result<(usize, Cascade), String> {
+    let actions = [key.on_delete, key.on_update];
+    if actions.contains(&Action::SetDefault) {
+        return Err("and SET DEFAULT cannot be tracked".to_string());
+    }
+    let parent = tables
+        .iter()
+        .position(|t| t.name == key.table && !t.keeps_source);
+    let parent = parent.filter(|p| move_together(catalog, &tables[*p], &tables[child]));
+    let Some((parent, its)) = parent.zip(catalog.tables.get(&key.table)) else {
+        return Err(format!("and {} does not move in the same way", key.table));
+    };
+    if let Some(next) = chained_cascade(tables, &tables[child].name, key) {
+        return Err(format!("and the change cascades further through {next}"));
+    }
+    let cascade = Cascade {
+        table: child,
+        references: PrimaryKey::of_references(&its.definition, key)?,
+        sets_null: actions.contains(&Action::SetNull),
+    };
+    Ok((parent, cascade))
 }
 
 /// True if parent and child rows are read from the same shard, both before cutover and in the rollback

@@ -46,6 +46,12 @@ pub(crate) struct MovingTable {
     pub keeps_source: bool,
     /// The foreign keys, which only the serving table has.
     pub foreign_keys: Vec<ForeignKey>,
+    /// The foreign keys that the shadow table gets when it is renamed in.
+    pub target_keys: Vec<ForeignKey>,
+    /// The keys among `target_keys` that become colocated.
+    pub colocated_keys: Vec<ForeignKey>,
+    /// The unique keys that only the shadow table has, because colocated keys reference them.
+    pub parent_keys: Vec<UniqueKey>,
     /// The triggers, which only the serving table has.
     pub triggers: Vec<Trigger>,
     /// The foreign keys through which changes to this table cascade to others.
@@ -150,6 +156,11 @@ pub(crate) fn moving_table(
         cross_engine,
         sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
         foreign_keys: definition.foreign_keys.clone(),
+        target_keys: moved.foreign_keys.enforced(&definition.foreign_keys, !is_rollback),
+        colocated_keys: (moved.foreign_keys.converted.iter())
+            .filter_map(|c| c.after.clone().filter(|_| !is_rollback))
+            .collect(),
+        parent_keys: moved.foreign_keys.parent_keys.iter().filter(|_| !is_rollback).cloned().collect(),
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),
         can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
@@ -168,10 +179,21 @@ pub(crate) fn moving_table(
 }
 
 impl MovingTable {
+    /// True if the table has foreign keys on the shards in either layout.
+    pub(crate) fn has_foreign_keys(&self) -> bool {
+        !self.foreign_keys.is_empty() || !self.target_keys.is_empty()
+    }
+
     /// True if two serving rows may collide in a unique key of the shadow table, where one replaces the
     /// other.
     pub(crate) fn may_collide(&self) -> bool {
         self.has_loose_key || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
+    }
+
+    /// True if the steps of two streams must not overlap: a stale row could replace a newer one that has its
+    /// primary key, or that has taken over its value of another unique key.
+    pub(crate) fn needs_serial_steps(&self) -> bool {
+        self.can_relocate || self.has_loose_key
     }
 
     /// Returns the message for a row whose mismatch prevents the cutover.
@@ -180,7 +202,13 @@ impl MovingTable {
             "the serving and shadow tables of {} differ in the row {row}",
             self.name
         );
-        if self.stored_generated.is_empty() {
+        if self.stored_generated.is_empty() && self.needs_serial_steps() {
+            format!(
+                "{text}; if two shards have the same value of a unique key, `shardctl index verify {}` \
+                 lists it: change one of the rows",
+                self.name
+            )
+        } else if self.stored_generated.is_empty() {
             text
         } else {
             format!(

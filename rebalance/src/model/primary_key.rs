@@ -222,6 +222,23 @@ impl PrimaryKey {
         parts.map(PrimaryKey)
     }
 
+    /// Returns the columns of any unique key, for reading it in chunks. Not all of them can be decoded from
+    /// the binlog.
+    pub(crate) fn of_columns(columns: &[&Column]) -> Result<PrimaryKey, String> {
+        let part = |(index, column): (usize, &&Column)| {
+            let kind = match column.base_type() {
+                "time" => Some(PartKind::Temporal),
+                "bit" | "set" => Some(PartKind::Enum(usize::MAX)),
+                _ => PartKind::of(column),
+            };
+            let name = quote_name(&column.name);
+            let kind = kind.ok_or_else(|| format!("{name} has the type {}", column.data_type))?;
+            Ok(KeyPart { name, index, kind })
+        };
+        let parts: Result<Vec<_>, String> = columns.iter().enumerate().map(part).collect();
+        parts.map(PrimaryKey)
+    }
+
     /// Returns the columns of a child table's foreign key, with the positions and types of the columns of
     /// `table` that they reference.
     pub(crate) fn of_references(

@@ -17,7 +17,7 @@ use wire::resultset::RowFormat;
 
 /// Places rows, with a cache of collation weights for string keys.
 #[derive(Default)]
-pub(crate) struct RowPlacer(TextKeyCache);
+pub(crate) struct RowPlacer(pub TextKeyCache);
 
 /// The target shards of a row.
 pub(crate) enum Destination {

@@ -2,12 +2,13 @@
 //! anything changes.
 
 use crate::ReshardError;
-use crate::ddl::foreign_keys::inbound_foreign_keys;
+use crate::ddl::foreign_keys::{inbound_foreign_keys, violated_colocated_keys};
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
-use crate::ddl::{check_constraints, cross_engine, triggers};
+use crate::ddl::{check_constraints, cross_engine, routines, triggers};
 use crate::model::affected_shards::affected_shards;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
+use crate::model::primary_key::PrimaryKey;
 use crate::preflight::local_objects::find_local_objects;
 use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
@@ -16,7 +17,7 @@ use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
-use schema::foreign_key::{cross_shard_message, stays_on_one_shard};
+use schema::foreign_key::{KeyLocality, locality, refusal};
 use schema::side_effects;
 use schema::size::table_size;
 use schema::temp_table::LOSSY_CHARSETS;
@@ -90,10 +91,15 @@ pub async fn run_preflight(
         Ok(plan) => plan,
         Err(why) => {
             out.obstacles.push(why);
-            // Report the servers' problems in the same run.
+            // Report the problems of the other tables and of the servers in the same run.
+            let moving = asked.tables.iter().filter(|moved| moved.before != moved.after);
+            let moving = moving.filter_map(|moved| catalog.tables.get(&moved.name));
+            out.obstacles.extend(moving.filter(|t| !t.is_view()).flat_map(|t| definition_obstacles(t)));
             for shard in catalog.shard_ids() {
                 check_server((&servers, shard), &asked.tables, &mut out).await?;
             }
+            let found = dependent_objects(&servers, &catalog, &asked.tables).await;
+            out.obstacles.extend(found.unwrap_or_else(|e| vec![e.to_string()]));
             return Ok(out);
         }
     };
@@ -122,7 +128,7 @@ pub async fn run_preflight(
 
 /// Checks that the pause suffices: foreign keys are moved table by table while statements are buffered.
 fn too_many_foreign_keys(plan: &CopyPlan, asked: &NewReshard) -> Option<String> {
-    let with_keys = plan.tables.iter().filter(|t| !t.foreign_keys.is_empty());
+    let with_keys = plan.tables.iter().filter(|t| t.has_foreign_keys());
     let needed_ms = FOREIGN_KEYS_MS * with_keys.count() as u32;
     (needed_ms > asked.limits.pause_ms_max / 2).then(|| {
         let enough_ms = 2 * needed_ms;
@@ -140,63 +146,51 @@ pub(crate) async fn server_obstacles(
     reshard: &Reshard,
 ) -> Result<Vec<String>, ReshardError> {
     let mut found = inbound_foreign_keys(servers, plan).await?;
+    found.extend(violated_colocated_keys(servers, plan).await?);
     found.extend(cross_engine::find_obstacles(servers, catalog, plan).await?);
-    let older = catalog.jobs.keys().find(|id| **id < servers.job);
+    let changes = catalog.jobs.values().filter(|job| !job.is_index_job());
+    let older = changes.map(|job| job.id).find(|id| *id < servers.job);
     found.extend(older.map(|JobId(id)| {
         format!("an earlier schema change is not finished: see job {id} in SHOW DDL JOBS")
     }));
-    for moved in &reshard.spec.tables {
-        found.extend(dependent_routine(servers, catalog, moved).await?);
-        found.extend(unknown_view(servers, catalog, moved).await?);
+    found.extend(dependent_objects(servers, catalog, &reshard.spec.tables).await?);
+    Ok(found)
+}
+
+/// Finds the stored programs and views that would stop working at the cutover.
+async fn dependent_objects(
+    servers: &Servers,
+    catalog: &Catalog,
+    moves: &[TableMove],
+) -> Result<Vec<String>, ReshardError> {
+    let mut found = routines::find_obstacles(servers, catalog, moves).await?;
+    for moved in moves {
+        found.extend(unknown_views(servers, catalog, moved).await?);
     }
     Ok(found)
 }
 
-/// Finds stored code on an unsharded table's server that uses the table: after the move it would find no
-/// table, or only some of the rows. Views are checked separately.
-async fn dependent_routine(
+/// Finds the views that predate their server's joining the cluster and are not in the catalog: they would
+/// keep reading the data that is left behind.
+async fn unknown_views(
     servers: &Servers,
     catalog: &Catalog,
     moved: &TableMove,
-) -> Result<Option<String>, ReshardError> {
-    let table = catalog.tables.get(&moved.name);
-    let Some(Placement::Single(shard)) = table.map(|t| &t.placement) else {
-        return Ok(None);
-    };
-    let mut conn = servers.connect(*shard).await?;
-    let found = blocking_dependents(
-        &mut conn,
-        &moved.name,
-        TableDistribution::Replicated,
-        &SearchScope::Server,
-    )
-    .await?;
-    Ok(found.first().map(|first| {
-        let (name, shard) = (&moved.name, &conn.shard);
-        format!("the {first} uses {name} on {shard}: drop it first")
-    }))
-}
-
-/// Finds a view that predates its server's joining the cluster and is not in the catalog: it would keep
-/// reading the data that is left behind.
-async fn unknown_view(
-    servers: &Servers,
-    catalog: &Catalog,
-    moved: &TableMove,
-) -> Result<Option<String>, ReshardError> {
+) -> Result<Vec<String>, ReshardError> {
     let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) else {
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let shards = match &table.placement {
         Placement::Single(shard) | Placement::View(shard) => vec![*shard],
         Placement::Sharded(sharding) => sharding.shards().to_vec(),
         // A reference table is the same on every shard, and so is a view of it.
-        Placement::Reference => return Ok(None),
+        Placement::Reference => return Ok(Vec::new()),
     };
     let is_known = |object: &str| {
         let name = object.strip_prefix("view ").and_then(|v| v.split_once('.'));
         name.is_none_or(|(database, view)| catalog.table(database, view).is_some())
     };
+    let mut out = Vec::new();
     for shard in shards {
         let mut conn = servers.connect(shard).await?;
         let found = blocking_dependents(
@@ -206,15 +200,15 @@ async fn unknown_view(
             &SearchScope::Server,
         )
         .await?;
-        if let Some(view) = found.iter().find(|object| !is_known(object)) {
+        for view in found.iter().filter(|object| !is_known(object)) {
             let (name, shard) = (&moved.name, &conn.shard);
-            return Ok(Some(format!(
+            out.push(format!(
                 "the {view} on {shard} reads {name} but is not in the catalog: drop it, and create it again \
                  through the proxy"
-            )));
+            ));
         }
     }
-    Ok(None)
+    Ok(out)
 }
 
 async fn estimate(
@@ -347,17 +341,29 @@ fn check_definition(
     if table.is_view() || placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }
-    out.extend(triggers::obstacle(name, &d.triggers));
+    out.extend(triggers::obstacles(name, &d.triggers));
     out.extend(triggers::used_by(catalog, name).filter(|_| moved.before != moved.after));
-    let changes = placed.as_ref().ok();
-    let changes = changes.and_then(|p| side_effects::check(later, name, p, d).err());
-    out.extend(changes.map(|why| format!("{name}: {why}")));
-    for k in &d.foreign_keys {
-        let stays = |p| stays_on_one_shard(later, name, p, k);
-        if placed.as_ref().is_ok_and(|p| !stays(p)) {
-            out.push(cross_shard_message(name, &k.table));
+    if let Some(after) = later.tables.get(name) {
+        let checked = side_effects::check(later, name, &after.placement, &after.definition);
+        out.extend(checked.err().map(|why| format!("{name}: {why}")));
+        for key in &after.definition.foreign_keys {
+            let found = locality(later, after, key);
+            out.extend((found != KeyLocality::Local).then(|| refusal(name, key, &found).to_string()));
         }
     }
+    out.extend(column_obstacles(table));
+    out
+}
+
+/// Returns the reasons why no job can move a table, as far as its definition shows them.
+pub fn definition_obstacles(table: &Table) -> Vec<String> {
+    let (name, d) = (&table.name, &table.definition);
+    let key = PrimaryKey::of(d).err().map(|why| format!("{name}: {why}"));
+    key.into_iter().chain(column_obstacles(table)).collect()
+}
+
+fn column_obstacles(table: &Table) -> Vec<String> {
+    let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
     let lossy = |c: &&catalog::definition::Column| {
         let charset = c.collation.split('_').next().unwrap_or_default();
         LOSSY_CHARSETS.contains(&charset)

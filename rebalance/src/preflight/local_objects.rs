@@ -2,6 +2,7 @@
 
 use crate::ReshardError;
 use crate::server::connections::Servers;
+use catalog::routine::RoutineId;
 use catalog::{Catalog, ShardId};
 use shard::ServerConn;
 use sql::ident::quote_string;
@@ -43,7 +44,11 @@ pub(crate) async fn find_local_objects(
             && catalog.table(database, name).is_some();
         let is_there =
             is_function && there.contains(&(kind.clone(), database.clone(), name.clone()));
-        is_table || is_there
+        let mut routines = catalog.routines.keys();
+        let is_installed = routines.any(|id| {
+            id.kind.keyword().eq_ignore_ascii_case(kind) && *id == RoutineId::new(id.kind, database, name)
+        });
+        is_table || is_there || is_installed
     };
     let alone: Vec<_> = here.iter().filter(|o| !is_known(o)).collect();
     if alone.is_empty() {

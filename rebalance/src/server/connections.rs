@@ -29,6 +29,12 @@ const SETTINGS: [&str; 3] = [
      innodb_lock_wait_timeout = 5, wait_timeout = 28800",
 ];
 
+/// No job has this id.
+const NO_JOB: JobId = JobId(0);
+/// Further settings without a job: such connections may hold row locks on one shard and wait on another.
+const NO_JOB_SETTINGS: &str = "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 5, \
+     sql_select_limit = 18446744073709551615, sql_big_selects = 1, sql_safe_updates = 0";
+
 /// The purpose of a job's connection. A shard has at most one connection per job and role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -94,6 +100,16 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
+    /// Opens connections for work outside of a resharding job.
+    pub(crate) fn without_job(meta: Arc<dyn MetaService>, shards: Arc<ShardDirectory>) -> Self {
+        Self {
+            shards,
+            meta,
+            job: NO_JOB,
+            driver: 0,
+        }
+    }
+
     /// Returns the name of a shard.
     pub(crate) fn name(&self, shard: ShardId) -> String {
         self.meta.watch().borrow().shard_name(shard).to_string()
@@ -163,6 +179,10 @@ impl Servers {
         role: Role,
     ) -> Result<ServerConn, ReshardError> {
         let mut conn = self.connect(shard).await?;
+        if self.job == NO_JOB {
+            conn.run(NO_JOB_SETTINGS).await?;
+            return Ok(conn);
+        }
         let get = format!("SELECT GET_LOCK({}, 0)", role.lock(self.job));
         if conn.run(&get).await?.number() != Some(1) {
             self.kill_others(&mut conn, &[role]).await?;

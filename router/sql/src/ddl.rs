@@ -7,8 +7,10 @@ use crate::shard_by::{ClauseError, Rule, parse_rule};
 use std::ops::Range;
 
 mod alter;
+mod constraints;
 mod trigger;
 pub use alter::{AlterAction, ForeignKeyClause, ReferenceAction};
+pub use constraints::{AddedForeignKey, ConstraintClauses, DeclaredIndex};
 pub use trigger::{TriggerHead, trigger};
 
 /// A DDL statement.

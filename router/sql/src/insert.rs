@@ -3,6 +3,7 @@
 //! Positions are token indexes, so that a cached plan serves every statement with the same digest.
 
 use crate::cursor::Cursor;
+use crate::decode_call::{DecodeCall, DecodeCallSite};
 use crate::ident::ObjectName;
 use crate::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
@@ -66,6 +67,8 @@ pub struct Value {
     pub tokens: Range<u32>,
     /// The kind of value.
     pub kind: ValueKind,
+    /// Set if the value is an expression that consists of one [`DecodeCall`].
+    pub decode_call: Option<DecodeCallSite>,
 }
 
 /// A row of VALUES.
@@ -306,11 +309,18 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
         }
         c.next();
     }
-    let at = c.at(start);
+    let mut at = c.at(start);
     let kind = value_kind(&at, c.index - start, first_param)?;
+    let decodes = kind == ValueKind::Expression
+        && DecodeCall::parse(&mut at, first_param).is_some()
+        && at.index == c.index;
     Some(Value {
         tokens: start as u32..c.index as u32,
         kind,
+        decode_call: decodes.then_some(DecodeCallSite {
+            token: start as u32,
+            params_before: first_param,
+        }),
     })
 }
 

@@ -8,6 +8,7 @@
 pub mod account;
 pub mod cursor;
 pub mod ddl;
+pub mod decode_call;
 pub mod diagnostics;
 pub mod digest;
 pub mod hint;

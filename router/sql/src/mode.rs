@@ -15,6 +15,9 @@ pub struct LexMode {
     pub oracle_grammar: bool,
     /// Strict mode is off: a value that does not fit its column is adjusted instead of rejected.
     pub non_strict: bool,
+    /// TIME_ROUND_FRACTIONAL on MariaDB, which otherwise truncates fractional seconds, or
+    /// TIME_TRUNCATE_FRACTIONAL on MySQL, which otherwise rounds them. Plans do not depend on it.
+    pub inverts_time_rounding: bool,
     /// How the statement's character set affects identifiers and whitespace.
     pub non_ascii: NonAscii,
 }
@@ -66,6 +69,9 @@ impl LexMode {
                 "NO_BACKSLASH_ESCAPES" => mode.no_backslash_escapes = true,
                 "PIPES_AS_CONCAT" => mode.pipes_as_concat = true,
                 "IGNORE_SPACE" => mode.ignore_space = true,
+                "TIME_ROUND_FRACTIONAL" | "TIME_TRUNCATE_FRACTIONAL" => {
+                    mode.inverts_time_rounding = true
+                }
                 "STRICT_TRANS_TABLES" | "STRICT_ALL_TABLES" | "TRADITIONAL" => {
                     mode.non_strict = false
                 }
@@ -92,7 +98,7 @@ impl LexMode {
         parts.any(|p| p.trim().eq_ignore_ascii_case("MSSQL"))
     }
 
-    /// Packs all settings into one byte, for cache keys.
+    /// Packs the settings that affect plans into one byte, for cache keys.
     pub fn bits(self) -> u8 {
         u8::from(self.ansi_quotes)
             | u8::from(self.no_backslash_escapes) << 1

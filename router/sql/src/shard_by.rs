@@ -3,7 +3,8 @@
 mod display;
 mod options;
 
-pub use options::RuleOptions;
+pub use display::name as plain_name;
+pub use options::{ForeignKeyMode, ForeignKeyOption, RuleOptions};
 
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;
@@ -103,6 +104,25 @@ pub enum RuleStatement {
     Drop {
         /// The table.
         table: ObjectName,
+    },
+    /// CREATE SHARDING RULE FOR table FOREIGN KEY ..., which leaves the table's placement as it is.
+    DeclareForeignKeys {
+        /// The child table, which may exist.
+        table: ObjectName,
+        /// The declarations.
+        keys: Vec<ForeignKeyOption>,
+    },
+    /// CREATE SHARDING RULE FOR DATABASE database FOREIGN KEYS ...
+    CreateForDatabase {
+        /// The database, which need not exist.
+        database: String,
+        /// The default for its foreign keys.
+        mode: ForeignKeyMode,
+    },
+    /// DROP SHARDING RULE FOR DATABASE database
+    DropForDatabase {
+        /// The database.
+        database: String,
     },
     /// ALTER TABLE table RESHARD BY rule, which moves the table's rows.
     Reshard {
@@ -355,6 +375,21 @@ fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     })())
 }
 
+/// Parses the rest of CREATE or DROP SHARDING RULE FOR DATABASE.
+fn database_rule(mut c: Cursor<'_>, create: bool) -> Result<RuleStatement, ClauseError> {
+    let name = c.name();
+    let database = expect_some(&c, name, "the database")?;
+    if !create {
+        return expect_end(c, RuleStatement::DropForDatabase { database });
+    }
+    let matched = c.eat_all(&["FOREIGN", "KEYS"]);
+    require(&c, matched, "FOREIGN KEYS")?;
+    let mode = ForeignKeyMode::parse(&mut c, ForeignKeyMode::ColocatedOrNotEnforced);
+    let expected = "COLOCATED, NOT ENFORCED, or COLOCATED OR NOT ENFORCED";
+    let mode = expect_some(&c, mode, expected)?;
+    expect_end(c, RuleStatement::CreateForDatabase { database, mode })
+}
+
 /// Parses CREATE or DROP SHARDING RULE, ALTER TABLE ... RESHARD and CANCEL DDL JOB; returns `None` for other
 /// statements.
 pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
@@ -375,11 +410,21 @@ pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement,
     Some((|| {
         let matched = c.eat("FOR");
         require(&c, matched, "FOR and the table")?;
+        if c.eat("DATABASE") {
+            return database_rule(c, create);
+        }
         let table = c.object_name();
         let table = expect_some(&c, table, "the table")?;
         if !create {
             require(&c, c.at_end(), "nothing may follow the table")?;
             return Ok(RuleStatement::Drop { table });
+        }
+        let mut keys = Vec::new();
+        while let Some(key) = ForeignKeyOption::parse(&mut c)? {
+            keys.push(key);
+        }
+        if !keys.is_empty() {
+            return expect_end(c, RuleStatement::DeclareForeignKeys { table, keys });
         }
         Ok(RuleStatement::Create {
             table,
@@ -442,6 +487,7 @@ mod tests {
             "LIST (r, n) (PARTITION a VALUES IN (('é', -1), (NULL, 2.50)) ON s1, PARTITION o DEFAULT ON s2)",
             "REFERENCE",
             "SINGLE ON s1",
+            "REFERENCE FOREIGN KEY (a, b) NOT ENFORCED WITHOUT CASCADE FOREIGN KEY (c) COLOCATED",
         ] {
             assert_eq!(rule(text).unwrap().to_string(), text);
         }

@@ -14,6 +14,8 @@ pub enum Show {
     Instances,
     /// SHOW SHARDED TABLES
     ShardedTables,
+    /// `SHOW GLOBAL INDEXES [FROM db]`
+    GlobalIndexes(Option<String>),
     /// SHOW PROXY SESSIONS
     ProxySessions,
     /// SHOW PROXY STATUS
@@ -110,6 +112,13 @@ fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     let full = c.eat_all(&["FULL", "PROCESSLIST"]);
     if full || c.eat("PROCESSLIST") {
         return Some(Ok(Show::ProcessList { full }));
+    }
+    if c.eat_all(&["GLOBAL", "INDEXES"]) {
+        if c.eat_one(&["FROM", "IN"]).is_none() {
+            return Some(Ok(Show::GlobalIndexes(None)));
+        }
+        let show = c.name().map(|name| Show::GlobalIndexes(Some(name)));
+        return Some(expect_some(c, show, "a database name"));
     }
     if c.eat("GRANTS") {
         return Some(grants_of(c).map(|of| Show::Grants { of }));

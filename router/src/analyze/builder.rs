@@ -120,6 +120,7 @@ impl<'a> Builder<'a> {
     ) {
         if let Some(e) = e {
             let reader = ConstraintExtractor {
+                text: self.text,
                 tokens: self.tokens,
                 scope: Scope {
                     joined,

@@ -3,6 +3,7 @@
 
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::key_constraints::{Domain, KeyColumnRef, KeyConstraints, POINTS_MAX};
+use crate::analyze::key_expression::{clock_value, decode_call};
 use crate::analyze::scope::Scope;
 use crate::args::ValueSource;
 use smallvec::SmallVec;
@@ -12,6 +13,8 @@ use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
 /// Extracts key constraints from the conditions of one block.
 pub(super) struct ConstraintExtractor<'s, 'a> {
+    /// The statement's text.
+    pub text: &'s [u8],
     /// The statement's tokens.
     pub tokens: &'s [Token],
     /// The scope in which column names are resolved.
@@ -129,7 +132,7 @@ impl ConstraintExtractor<'_, '_> {
         out.and_all(KeyConstraints {
             edges: Vec::new(),
             columns: Default::default(),
-            tuples: all.tuples,
+            ..all
         });
     }
 
@@ -179,6 +182,9 @@ impl ConstraintExtractor<'_, '_> {
         };
         let Some(v) = self.source(right) else { return };
         match op {
+            BinaryOperator::Eq if matches!(v, ValueSource::Clock(_)) => {
+                out.and(c, Domain::Between(Some(v), Some(v)));
+            }
             BinaryOperator::Eq => out.and(c, Domain::Points(vec![v])),
             BinaryOperator::Spaceship if v != ValueSource::Null => {
                 out.and(c, Domain::Points(vec![v]));
@@ -214,6 +220,7 @@ impl ConstraintExtractor<'_, '_> {
     /// the key.
     fn in_tuples(&self, columns: &[Expr], list: &[Expr], side: Side<'_>, out: &mut KeyConstraints) {
         let refs: Vec<_> = columns.iter().map(|c| self.column(c, side)).collect();
+        out.has_row_list = true;
         let mut rows = Vec::new();
         for item in list {
             let Expr::Tuple(values) = item else { return };
@@ -250,6 +257,8 @@ impl ConstraintExtractor<'_, '_> {
 
     fn source(&self, e: &Expr) -> Option<ValueSource> {
         source(self.tokens, e)
+            .or_else(|| decode_call(self.text, self.tokens, e).map(ValueSource::Decoded))
+            .or_else(|| clock_value(self.tokens, e, source).map(ValueSource::Clock))
     }
 }
 

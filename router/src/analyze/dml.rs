@@ -82,16 +82,7 @@ pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
 /// Validates an UPDATE and records obstacles to running it on several shards.
 pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
     for assignment in u.assignments.iter().filter(|a| !changes_nothing(a, u)) {
-        let column = assigned(assignment).ok_or(WriteError::TupleAssignment)?;
-        for i in a.sharded() {
-            let Some(table) = a.instances[i].table() else {
-                continue;
-            };
-            if table.sequence_key().is_some_and(|id| id.is_name(&column)) {
-                let table = table.name.to_string();
-                return Err(WriteError::IdUpdated { column, table }.into());
-            }
-        }
+        assigned(assignment).ok_or(WriteError::TupleAssignment)?;
     }
     let joined = !u.table.joins.is_empty() || u.from.is_some();
     record_dml_obstacles(

@@ -96,8 +96,23 @@ struct TableFilter {
     tables: Option<Vec<ValueSource>>,
     /// The table lists routines or events, which are stored on their database's default shard.
     routines: bool,
-    /// The table may be TABLES, which reports table sizes.
-    has_sizes: bool,
+    /// The name of the table; `None` if it may be any.
+    name: Option<&'static str>,
+}
+
+/// The objects that a statement may select from one information_schema table; `None` means all.
+#[derive(Debug, Clone)]
+pub(crate) struct NameFilter {
+    pub databases: Option<Vec<String>>,
+    pub tables: Option<Vec<String>>,
+}
+
+impl NameFilter {
+    /// True if the statement may select rows about the table.
+    pub(crate) fn admits(&self, name: &TableName) -> bool {
+        is_among(&name.database, self.databases.as_deref())
+            && is_among(&name.table, self.tables.as_deref())
+    }
 }
 
 impl SchemaLookup {
@@ -173,29 +188,19 @@ impl SchemaLookup {
             .ok_or_else(|| split_error("the statement's other tables", "the objects it looks up"))
     }
 
-    /// The sharded tables whose sizes the query may report.
-    pub(crate) fn tables_with_sizes(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
-        let mut out = Vec::new();
-        let shows = |p: &&TableFilter| {
-            p.has_sizes && crate::table_sizes::may_be_shown(args.text, args.tokens)
+    /// Combines the filters of all references to the information_schema table `name`; `None` if there are
+    /// no such references.
+    pub(crate) fn filter_on(&self, name: &str, args: &Args<'_>) -> Option<NameFilter> {
+        let reads = |p: &&TableFilter| !p.routines && p.name.is_none_or(|own| own == name);
+        let parts = Vec::from_iter(self.parts.iter().filter(reads));
+        let names = |of: fn(&TableFilter) -> Option<&[ValueSource]>| {
+            let lists = parts.iter().map(|p| self.texts(of(p)?, args));
+            Some(lists.collect::<Option<Vec<_>>>()?.concat())
         };
-        for table_filter in self.parts.iter().filter(shows) {
-            let databases = table_filter
-                .databases
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
-            let tables = table_filter
-                .tables
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
-            let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
-            let asked = sharded.map(|t| &t.name).filter(|name| {
-                is_among(&name.database, databases.as_deref())
-                    && is_among(&name.table, tables.as_deref())
-            });
-            out.extend(asked.cloned());
-        }
-        out
+        (!parts.is_empty()).then(|| NameFilter {
+            databases: names(|p| p.databases.as_deref()),
+            tables: names(|p| p.tables.as_deref()),
+        })
     }
 
     /// The values as object names; `None` if any is not a plain ASCII string.
@@ -217,7 +222,7 @@ impl SchemaLookup {
                     .filter(|t| t.kind == TokenKind::Str)?;
                 sql::literal::unescape(args.text.get(t.range())?, args.mode)?.into_owned()
             }
-            ValueSource::Null => return None,
+            ValueSource::Null | ValueSource::Decoded(_) | ValueSource::Clock(_) => return None,
         };
         // The server's collation ignores accents and trailing spaces.
         let text = String::from_utf8(bytes).ok().filter(|t| t.is_ascii())?;
@@ -230,7 +235,6 @@ fn everything() -> Vec<TableFilter> {
     [false, true]
         .map(|routines| TableFilter {
             routines,
-            has_sizes: !routines,
             ..TableFilter::default()
         })
         .to_vec()
@@ -254,7 +258,7 @@ fn table_filter(a: &Analysis<'_>, i: TableInstanceId) -> Option<TableFilter> {
         databases: databases.find_map(points),
         tables: if is_about_tables { points(0) } else { None },
         routines: !is_about_tables,
-        has_sizes: o.name == "TABLES",
+        name: Some(o.name),
     })
 }
 

@@ -29,6 +29,9 @@ pub struct KeyConstraints {
     pub tuples: BTreeMap<TableInstanceId, Vec<SmallVec<[ValueSource; 2]>>>,
     /// Directed equalities: a constraint on the first column also holds for the second.
     pub edges: Vec<(KeyColumnRef, KeyColumnRef)>,
+    /// Some values come from a list of rows, `(a, b) IN (...)`, in which MariaDB compares an integer with a
+    /// string as doubles.
+    pub has_row_list: bool,
 }
 
 impl KeyConstraints {
@@ -55,6 +58,7 @@ impl KeyConstraints {
             self.tuples.entry(i).or_insert(t);
         }
         self.edges.extend(other.edges);
+        self.has_row_list |= other.has_row_list;
     }
 
     /// The disjunction of two constraint sets: the union of the whole keys that each specifies.
@@ -63,7 +67,10 @@ impl KeyConstraints {
         other: &KeyConstraints,
         widths: impl Fn(TableInstanceId) -> usize,
     ) -> KeyConstraints {
-        let mut out = KeyConstraints::default();
+        let mut out = KeyConstraints {
+            has_row_list: self.has_row_list || other.has_row_list,
+            ..Default::default()
+        };
         for i in self.instances() {
             let n = widths(i);
             if let (Some(mut a), Some(b)) = (self.points(i, n), other.points(i, n))

@@ -86,7 +86,7 @@ impl<'a> Analysis<'a> {
                     ItemKind::Value(value) => all.extend(self.compared(value)?),
                     _ => {
                         for i in &block.instances {
-                            all.extend(self.columns_of(*i)?);
+                            all.extend(self.table_columns(*i)?);
                         }
                     }
                 }
@@ -95,7 +95,7 @@ impl<'a> Analysis<'a> {
         Some(all)
     }
 
-    fn columns_of(&self, i: TableInstanceId) -> Option<&[Column]> {
+    fn table_columns(&self, i: TableInstanceId) -> Option<&[Column]> {
         Some(&self.instances[i].table()?.definition.columns)
     }
 

@@ -10,9 +10,11 @@ mod type_check;
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, FromItem, Join, JoinKind};
+use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::ValueSource;
 use sql::TokenRange;
+use sqlparser::ast::Expr;
 use type_check::TypeChecker;
 
 pub use type_check::ComparedKind;
@@ -51,6 +53,49 @@ impl<'a> Analysis<'a> {
         all.filter_map(|p| self.pushdown_predicate(i, p)).collect()
     }
 
+    /// The first ORDER BY item of the statement that is the relevance of a full-text search in one table,
+    /// with that table's instance.
+    pub(crate) fn relevance_order(&self) -> Option<(TableInstanceId, PushdownPredicate)> {
+        let block = self.block_of(0).filter(|_| self.is_exactly_analyzed())?;
+        let mut items = self.queries[0].order_by.iter().map(|item| &item.value);
+        let (search, words) = items.find_map(|item| match item.expr {
+            Expr::MatchAgainst { match_value, .. } => Some((item, match_value)),
+            _ => None,
+        })?;
+        let Binding::Instance(i) = search.columns.first()?.binding else {
+            return None;
+        };
+        if block.is_distinct() || !block.group_by.is_empty() || self.is_on_nullable_side(i) {
+            return None;
+        }
+        let words = source(self.tokens, &Expr::Value(words.clone()))?;
+        let predicate = PushdownPredicate {
+            tokens: search.tokens?,
+            columns: self.columns_of(i, search)?,
+            values: Some(vec![(words, ComparedKind::Text)]),
+            is_row_local: false,
+            timestamps: Vec::new(),
+        };
+        Some((i, predicate))
+    }
+
+    /// The token ranges and names of an expression's columns; `None` unless all belong to instance `i`.
+    fn columns_of(
+        &self,
+        i: TableInstanceId,
+        expression: &AnalyzedExpr<'_>,
+    ) -> Option<Vec<(TokenRange, String)>> {
+        let mut columns = Vec::new();
+        for column in expression.columns.iter().filter(|c| !self.is_unit(c)) {
+            if column.binding != Binding::Instance(i) {
+                return None;
+            }
+            columns.push((column.tokens?, column.name.last()?.value.clone()));
+        }
+        columns.sort_by_key(|(range, _)| range.start);
+        Some(columns)
+    }
+
     pub(super) fn filter_conditions(&self, i: TableInstanceId) -> FilterConditions<'_, 'a> {
         let block = &self.blocks[self.instances[i].block];
         let mut joins = Vec::new();
@@ -85,15 +130,8 @@ impl<'a> Analysis<'a> {
         if !is_self_contained {
             return None;
         }
-        let mut columns = Vec::new();
-        for column in expression.columns.iter().filter(|c| !self.is_unit(c)) {
-            if column.binding != Binding::Instance(i) {
-                return None;
-            }
-            columns.push((column.tokens?, column.name.last()?.value.clone()));
-        }
+        let columns = self.columns_of(i, expression)?;
         let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
-        columns.sort_by_key(|(range, _)| range.start);
         let mut kinds = TypeChecker::new(&table.definition, self.tokens);
         let values = kinds.predicate(expression.expr).map(|()| kinds.values);
         let is_row_local = self.is_row_local(expression, table);

@@ -1,7 +1,7 @@
 //! Caches the collation weights of non-ASCII sharding keys under folding collations, as reported by servers.
 //!
 //! Routing never queries a server. It records cache misses; the executor fetches their weights and routes
-//! again.
+//! again. The offsets of named time zones are cached in the same way; see `time_zone`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};

@@ -61,6 +61,16 @@ impl GlobalKeys {
         format!("SELECT 1 {} LIMIT 1 {lock} NOWAIT", self.rows_source(key, values))
     }
 
+    /// A locking read of the tracked columns of the rows that have any of these values of these keys.
+    pub fn find_rows_by_any(&self, values: &[(&TrackedKey, KeyTuple)]) -> String {
+        let each = values.iter().map(|(key, value)| {
+            let (list, source) = (self.select_list(""), self.rows_source(key, &[value]));
+            format!("(SELECT {list} {source} LIMIT 1 FOR UPDATE)")
+        });
+        let all = Vec::from_iter(each).join(" UNION ALL ");
+        if values.len() > 1 { format!("{all} {NO_LIMIT}") } else { all }
+    }
+
     /// Deletes the row with this value of `key`.
     pub fn delete_row(&self, key: &TrackedKey, value: &KeyTuple) -> String {
         let (table, condition) = (self.table.name.quoted(), self.row_condition(key, &[value]));
@@ -115,7 +125,8 @@ impl GlobalKeys {
         }
     }
 
-    fn insert_entries(&self, (key, index): (&TrackedKey, &Table), entries: &[Entry<'_>]) -> String {
+    /// Inserts entries; fails if one exists.
+    pub fn insert_entries(&self, (key, index): (&TrackedKey, &Table), entries: &[Entry<'_>]) -> String {
         let row = |(value, owner): &Entry<'_>| {
             let literals = Vec::from_iter(self.literals(key, value)).join(", ");
             format!("({literals}, {})", hex_literal("_binary", owner.stored()))

@@ -106,13 +106,6 @@ impl Planner<'_> {
                 let check = |table| alter::check_alter(catalog, table, actions, (text, tokens));
                 self.table(table).map_or(Ok(()), check)
             }
-            Ddl::CreateIndex {
-                table,
-                unique: true,
-                columns,
-            } => self
-                .table(table)
-                .map_or(Ok(()), |t| alter::check_unique(t, columns)),
             Ddl::RenameTable { pairs, if_exists } => {
                 let named = |(from, to): &_| Some((self.full_name(from)?, self.full_name(to)?));
                 Renames::of(

@@ -1,7 +1,8 @@
 //! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
 use crate::Refusal;
-use crate::plan::dml::insert::{InsertPlan, PartSql};
+use crate::global_keys::{Enforcement, GlobalKeys};
+use crate::plan::dml::insert::{InsertKeys, InsertPlan, PartSql};
 use crate::plan::dml::staged_write::StagedEffect;
 use crate::plan::select::gather::fetch::TableFetch;
 use crate::plan::select::gather::{GatherRoute, GatherTableRoute};
@@ -103,12 +104,24 @@ fn listing(list: &ListPlan, catalog: &Catalog, out: &mut Lines) {
 }
 
 fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
+    if let Some(staged) = p.staged_for_keys(&cx.args) {
+        return query(staged, cx, out);
+    }
     put(out, "kind", "insert");
     tables(cx.catalog, std::slice::from_ref(&p.table.name), out);
     let ids = match p.row_ids(&cx.args, false) {
         Err(r) => return put_error(out, &r),
         Ok(ids) => ids,
     };
+    match p.global_values(&cx.args, &ids) {
+        Err(r) => return put_error(out, &r),
+        Ok(InsertKeys::Local) => {}
+        Ok(InsertKeys::Known(global, _)) => global_keys(&global.keys, ids.explicit_max.is_some(), out),
+        Ok(InsertKeys::Staged(staged)) => {
+            out.clear();
+            return query(staged, cx, out);
+        }
+    }
     let id = p.table.auto_increment.as_ref().zip(p.table.sharding());
     if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
         // Ids are generated at execution, and they may determine the shards.
@@ -131,14 +144,6 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
             "the same rows are inserted on every shard and counted once",
         );
     }
-    for rows in &route.existing {
-        let shard = cx.catalog.shard_name(rows.shard);
-        put(
-            out,
-            &format!("must exist on {shard}"),
-            rows.locking.as_str(),
-        );
-    }
     for part in &route.parts {
         let shard = cx.catalog.shard_name(part.shard);
         put(
@@ -159,6 +164,18 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     }
 }
 
+/// Appends a line for each key that the proxy enforces.
+fn global_keys(keys: &GlobalKeys, with_ids: bool, out: &mut Lines) {
+    for key in keys.global() {
+        let how = match key.enforcement {
+            Enforcement::Sequence if !with_ids => continue,
+            _ if key.has_all_entries() => "global index",
+            _ => "new values are searched for on the other shards",
+        };
+        put(out, "unique key", format!("{}: {how}", key.name));
+    }
+}
+
 fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     let operator = f.route(cx);
     if let Err(r) = &operator {
@@ -176,7 +193,8 @@ fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::One(shard) => ("single shard", std::slice::from_ref(shard)),
             Operator::Any => ("any shard", &[][..]),
             Operator::Scatter(shards) => ("scatter", &shards[..]),
-            Operator::Write(shards) => ("write", &shards[..]),
+            Operator::Track(shards) if shards.len() == 1 => ("single shard", &shards[..]),
+            Operator::Write(shards) | Operator::Track(shards) => ("write", &shards[..]),
             Operator::Replicate(shards) => ("replicate", &shards[..]),
             Operator::LockAllShards(shards) => ("lock all shards", &shards[..]),
             Operator::LockByKeys(route) => ("lock by primary key", &route.shards[..]),
@@ -184,6 +202,7 @@ fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
             Operator::Merge(route) => ("merge", &route.shards[..]),
             Operator::Partial(route) => ("partial aggregation", &route.shards[..]),
             Operator::Resolve(both) => ("scalar subquery", &both.0.shards[..]),
+            Operator::Lookup(both) if both.0.entry.is_some() => ("global index lookup", &[][..]),
             Operator::Lookup(both) => ("lookup by id", &both.0.shards[..]),
             Operator::Gather(_) => ("gather", &[][..]),
             Operator::Stage(_) => ("staged write", &[][..]),
@@ -204,6 +223,11 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
     match operator {
         Operator::Scatter(_) => put(out, "merge", "concatenate the shards' rows"),
         Operator::Write(_) => put(out, "effect", "each shard writes its own rows, atomically"),
+        Operator::Track(_) => {
+            if let Some(change) = f.tracked_change() {
+                global_keys(&change.keys, !change.deletes, out);
+            }
+        }
         Operator::Replicate(_) => put(out, "effect", "the same write on every shard, counted once"),
         Operator::Merge(route) => merged(route, out),
         Operator::Partial(route) => aggregated(route, cx.catalog, out),
@@ -218,12 +242,15 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
             );
         }
         Operator::Lookup(both) => {
+            if let Some((shard, sql)) = &both.0.entry {
+                put(out, &format!("sql on {}", cx.catalog.shard_name(*shard)), sql.as_str());
+            }
             put(out, "sql", both.0.select.as_str());
-            put(
-                out,
-                "then",
-                "lock the rows and run the statement on their shard only",
-            );
+            let then = match both.0.locking {
+                Some(_) => "lock the rows and run the statement on their shard only",
+                None => "run the statement on the row's shard, or on all shards if there is no such row",
+            };
+            put(out, "then", then);
         }
         Operator::Gather(route) => gathered(f, route, cx.catalog, out),
         Operator::Stage(route) => {
@@ -247,7 +274,8 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
 
 /// Appends the lines that apply to every operator. `runs` is false if the statement is refused.
 fn remarks(f: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Lines) {
-    if runs && !f.sized(cx.catalog, &cx.args).is_empty() {
+    let edits = f.schema_edits(cx.catalog, &cx.args);
+    if runs && edits.iter().any(|edit| !edit.sized.is_empty()) {
         put(out, "sizes", "summed across shards for sharded tables");
     }
     if f.flags.uses_session_values() && runs {
@@ -355,6 +383,9 @@ fn gathered(f: &QueryPlan, route: &GatherRoute, catalog: &Catalog, out: &mut Lin
 
 fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -> String {
     let mut what = copied.table.columns_text().to_string();
+    if copied.relevance.is_some() {
+        what += " and relevance";
+    }
     if let Some(filter) = &fetch.filter {
         what += &format!(" where {}", String::from_utf8_lossy(&filter.text).trim());
     }

@@ -3,12 +3,14 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::information_schema::SchemaLookup;
+use crate::schema_tables::{self, SchemaTableEdit};
 use crate::args::{Args, ValueSource};
-use crate::plan::dml::staged_write::{StageRoute, StagedWrite};
+use crate::plan::dml::staged_write::{KeyTracking, StageRoute, StagedWrite, TrackedChange};
 use crate::plan::locking::key_locks::KeyLockRoute;
 use crate::plan::locking::reference_locks::DirectLockPlan;
 use crate::plan::routing::impossible_where::ImpossibleCondition;
 use crate::plan::routing::lookup::{LookupRoute, RowLookup};
+use crate::plan::routing::routine_call::RoutineTarget;
 use crate::plan::select::gather::{Gather, GatherRoute};
 use crate::plan::select::merge::{
     Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries,
@@ -41,6 +43,8 @@ pub struct KeyedTable {
     pub points: Option<Vec<SmallVec<[ValueSource; 2]>>>,
     /// Lower and upper bound of the first key column, if the conditions give any.
     pub bounds: Option<(Option<ValueSource>, Option<ValueSource>)>,
+    /// Some of `points` may come from a list of rows: `(a, b) IN (...)`.
+    pub has_row_list: bool,
 }
 
 /// The shards that a plan is routed to.
@@ -67,6 +71,8 @@ pub enum Target {
         /// Conditions that may make the result empty.
         impossible: Option<Box<ImpossibleConditions>>,
     },
+    /// The shard of the sharding key that the statement passes to a routine.
+    Routine(Box<RoutineTarget>),
     /// Always a gather: the rows are copied into temporary tables on one shard.
     Gathered,
 }
@@ -114,6 +120,8 @@ pub struct CrossShardPlan {
     pub resolve: Option<ScalarSubqueries>,
     /// How changes to the temporary tables are applied to the shards; `None` for a read.
     pub staged: Option<StagedWrite>,
+    /// Set if the statement may change a global key.
+    pub tracking: Option<KeyTracking>,
     /// How a FOR UPDATE on reference tables may run without a gather.
     pub(super) direct_locks: Option<DirectLockPlan>,
 }
@@ -131,6 +139,7 @@ impl CrossShardPlan {
             partial: None,
             resolve: None,
             staged: None,
+            tracking: None,
             direct_locks: None,
         }
     }
@@ -166,6 +175,9 @@ pub enum Operator {
     Scatter(Shards),
     /// Each shard modifies its own rows; the statement is atomic.
     Write(Shards),
+    /// Like `Write`, between two reads of the rows' global keys. If that cannot tell how they changed, the
+    /// statement is staged.
+    Track(Shards),
     /// Every shard runs the same write; affected rows are counted once.
     Replicate(Shards),
     /// Every shard locks the same rows, and the first shard returns the result.
@@ -190,6 +202,16 @@ pub enum Operator {
 }
 
 impl Operator {
+    /// This operator for a statement that may change global keys.
+    fn tracked(self) -> Self {
+        match self {
+            Self::One(shard) => Self::Track([shard][..].into()),
+            Self::Write(shards) => Self::Track(shards),
+            Self::Lookup(both) => Self::Lookup(Box::new((both.0, both.1.tracked()))),
+            other => other,
+        }
+    }
+
     /// The operator that runs if the subquery or lookup step is skipped.
     pub fn unresolved(self) -> Self {
         match self {
@@ -233,8 +255,6 @@ pub struct SessionFacts {
     pub no_gap_locks: bool,
     /// Locks outlive the statement: a transaction is open, or the statement starts one.
     pub keeps_locks: bool,
-    /// Statements may supply explicit ids, whose uniqueness no shard can verify.
-    pub explicit_ids: bool,
     /// A shard has refused the gather for this statement.
     pub gather_unavailable: bool,
 }
@@ -260,6 +280,27 @@ impl QueryPlan {
 
     /// Chooses the operator for one execution, or refuses it.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        let Some(cross_shard) = self.cross_shard.as_ref().filter(|c| c.tracking.is_some()) else {
+            return self.by_lookup(cx);
+        };
+        match cross_shard.tracking {
+            Some(KeyTracking::Direct(_)) => self.by_lookup(cx).map(Operator::tracked),
+            Some(KeyTracking::Optional) if cross_shard.gather.is_err() || cx.session.locked_tables => {
+                self.by_lookup(cx)
+            }
+            _ => self.route_by_gather(cx),
+        }
+    }
+
+    /// How to read the global keys of the statement's rows, if it runs as [`Operator::Track`].
+    pub fn tracked_change(&self) -> Option<&TrackedChange> {
+        match self.cross_shard.as_ref()?.tracking.as_ref()? {
+            KeyTracking::Direct(change) => Some(change),
+            KeyTracking::Staged | KeyTracking::Optional => None,
+        }
+    }
+
+    fn by_lookup(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let Some(lookup) = &self.lookup else {
             return self.by_target(cx);
         };
@@ -281,6 +322,7 @@ impl QueryPlan {
                 [one] => Operator::One(*one),
                 _ => Operator::Scatter(shards.clone()),
             }),
+            Target::Routine(target) => target.shard(&cx.args, &|_| None).map(Operator::One),
             Target::Schema(need) => need.shard(cx.catalog, &cx.args).map(Operator::One),
             Target::Keyed {
                 tables,
@@ -350,11 +392,11 @@ impl QueryPlan {
             && !(t.uses_session_values() || t.runs_statements || t.loads || t.may_show_sizes)
     }
 
-    /// The sharded tables whose sizes the statement may read from information_schema.
-    pub fn sized(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<TableName> {
+    /// The information_schema tables whose rows on a shard differ from what the statement must see.
+    pub fn schema_edits(&self, catalog: &Catalog, args: &Args<'_>) -> Vec<SchemaTableEdit> {
         match &self.target {
-            Target::Schema(need) if self.access == Access::Read && self.flags.may_show_sizes => {
-                need.tables_with_sizes(catalog, args)
+            Target::Schema(lookup) if self.access == Access::Read => {
+                schema_tables::edits(lookup, catalog, args)
             }
             _ => Vec::new(),
         }
@@ -430,7 +472,7 @@ impl QueryPlan {
         match (self.route(cx).map(Operator::unresolved), &self.target) {
             (Ok(Operator::One(s)), _) => Some(s),
             (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
-            (Ok(Operator::LockAllShards(list)), _) => list.first().copied(),
+            (Ok(Operator::LockAllShards(list) | Operator::Track(list)), _) => list.first().copied(),
             (Ok(Operator::LockByKeys(route)), _) => route.shards.first().copied(),
             (Ok(Operator::Gather(route)), _) => Some(route.gather_shard),
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),

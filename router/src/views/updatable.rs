@@ -103,18 +103,14 @@ impl UpdatableView {
         };
         let is_fixed = |c: &Column| {
             let key = self.table.sharding().and_then(|s| s.key_index(&c.name));
-            key.is_some()
-                || self
-                    .table
-                    .sequence_key()
-                    .is_some_and(|id| id.is_name(&c.name))
+            key.is_some() || self.table.is_globally_unique_column(&c.name)
         };
         for name in assigned {
             // The server reports columns that the view does not have.
             let why = match self.columns().find(|(own, _)| own.is_name(&name)) {
                 // With COLLATE, a server treats it as the base column itself.
                 Some((_, None)) => "it assigns a column that the view computes",
-                Some((_, Some(c))) if is_fixed(c) => "it assigns the sharding key or an id",
+                Some((_, Some(c))) if is_fixed(c) => "it assigns the sharding key or a global key",
                 _ => continue,
             };
             return Err(refusal(&self.view, why));
@@ -126,6 +122,9 @@ impl UpdatableView {
     /// table.
     pub(crate) fn as_table(&self, insert: &Insert) -> Result<Arc<Table>, Refusal> {
         let refused = |why| refusal(&self.view, why);
+        if self.table.indexed_keys().next().is_some() {
+            return Err(refused("its table has a global unique index"));
+        }
         let columns = self.columns().map(|(name, column)| {
             let column = column.filter(|c| self.name_of(&c.name).as_ref() == Some(name))?;
             Some(Column {

@@ -1,6 +1,7 @@
 //! Builds a catalog update from the definitions that a table currently has on its shards.
 
 use crate::foreign_key::{cross_shard_message, stays_on_one_shard};
+use crate::global_index::alter::unenforceable_keys;
 use crate::{difference, key, side_effects};
 use catalog::{Catalog, DefinitionUpdate, Placement, Table, TableDefinition};
 use errors::RuleObstacle;
@@ -57,7 +58,14 @@ pub fn definition_update(
         if let Some((now, _)) = pairs.find(|(a, b)| a.kind != b.kind) {
             return Err(DefinitionConflict::KeyType(now.name.clone()));
         }
-        key::check_unique_keys(definition, &s.key, table.sequence_key())?;
+        let after = catalog.without_outdated_options(Table {
+            definition: Arc::new((*definition).clone()),
+            auto_increment: key::auto_increment(definition),
+            ..table.clone()
+        });
+        if let Some((_, why)) = unenforceable_keys(catalog, table, &after).pop() {
+            return Err(why.into());
+        }
     }
     let mut keys = definition.foreign_keys.iter();
     if let Some(k) = keys.find(|k| !stays_on_one_shard(catalog, &table.name, &table.placement, k)) {
@@ -158,7 +166,7 @@ mod tests {
             columns: vec!["n".into()],
             partial: vec![],
         });
-        assert!(refused(&[("s1", &unique)]).contains("unique key u (n)"));
+        assert!(refused(&[("s1", &unique)]).contains("unique key u relies on"));
         let mut foreign = good;
         foreign.foreign_keys.push(ForeignKey {
             name: "f".into(),

@@ -2,6 +2,7 @@
 
 use crate::read::Row;
 use catalog::definition::{Column, Generated};
+use shard::commands::ddl_validation::ShownColumn;
 use sql::Flavor;
 use sql::ident::quote_string;
 
@@ -42,6 +43,23 @@ pub(crate) fn from_row(row: &Row, at: usize, defaults: DefaultFormat) -> Column 
         invisible: extra.invisible,
         auto_increment: extra.auto_increment,
         data_type,
+    }
+}
+
+/// Builds a column from a row of SHOW FULL COLUMNS, without its default and generation expression.
+pub(crate) fn from_shown(name: &str, shown: &ShownColumn) -> Column {
+    let extra = Extra::of(&shown.extra);
+    let expression = String::new();
+    Column {
+        name: name.to_string(),
+        data_type: shown.data_type.clone(),
+        collation: shown.collation.clone(),
+        nullable: shown.nullable,
+        default: None,
+        on_update: extra.on_update,
+        generated: extra.stored.map(|stored| Generated { expression, stored }),
+        invisible: extra.invisible,
+        auto_increment: extra.auto_increment,
     }
 }
 

@@ -142,16 +142,31 @@ impl TableDistribution {
     }
 }
 
-/// Lists the objects, such as `view d.v`, that prevent a table from being distributed in this way. A view may
-/// read a reference table, but nothing may modify it or lock it FOR UPDATE on only one server.
-pub async fn blocking_dependents(
+/// A view, routine, trigger, event or package on a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredObject {
+    /// The kind in lower case, such as `view` or `procedure`.
+    pub kind: String,
+    /// The database and the name.
+    pub name: TableName,
+    /// The query or body; `None` if the account may not see it.
+    pub(crate) definition: Option<String>,
+    pub(crate) mode: LexMode,
+}
+
+impl std::fmt::Display for StoredObject {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.kind, self.name)
+    }
+}
+
+/// Lists the objects whose definitions contain `text`, ignoring case, or cannot be read.
+pub(crate) async fn search(
     conn: &mut ServerConn,
-    table: &TableName,
-    distribution: TableDistribution,
+    text: &str,
     scope: &SearchScope,
-) -> Result<Vec<String>, ShardError> {
-    let flavor = Flavor::from_version(&conn.version);
-    let response = conn.run(&search_query(&table.table, scope)).await?;
+) -> Result<Vec<StoredObject>, ShardError> {
+    let response = conn.run(&search_query(text, scope)).await?;
     let (_, rows) = response.rows().map_err(|e| conn.broken(e))?;
     let mut out = Vec::new();
     for row in rows {
@@ -161,23 +176,47 @@ pub async fn blocking_dependents(
         };
         let text = |n| field(n).unwrap_or_default();
         // Undo triggers follow their table.
-        if text(0) == "trigger" && text(2).starts_with("shardwright_undo_") {
-            continue;
-        }
-        if text(0) == "view"
-            && distribution == TableDistribution::Replicated
-            && !text(3).contains(" for update")
-        {
-            continue;
-        }
-        let mode = LexMode::from_sql_mode(&text(4));
-        // An unreadable definition may reference anything.
-        let uses = field(3).is_none_or(|d| may_reference(&d, mode, flavor, &text(1), table));
-        if uses {
-            out.push(format!("{} {}.{}", text(0), text(1), text(2)));
+        if text(0) != "trigger" || !text(2).starts_with("shardwright_undo_") {
+            out.push(StoredObject {
+                kind: text(0),
+                name: TableName::new(text(1), text(2)),
+                definition: field(3),
+                mode: LexMode::from_sql_mode(&text(4)),
+            });
         }
     }
     Ok(out)
+}
+
+/// Lists the objects that are affected if a table is distributed in this way. A view may read a reference
+/// table, but nothing may modify it or lock it FOR UPDATE on only one server.
+pub async fn dependents(
+    conn: &mut ServerConn,
+    table: &TableName,
+    distribution: TableDistribution,
+    scope: &SearchScope,
+) -> Result<Vec<StoredObject>, ShardError> {
+    let flavor = Flavor::from_version(&conn.version);
+    let mut found = search(conn, &table.table, scope).await?;
+    found.retain(|object| {
+        let definition = object.definition.as_deref();
+        let only_reads = object.kind == "view" && definition.is_none_or(|d| !d.contains(" for update"));
+        // An unreadable definition may reference anything.
+        !(only_reads && distribution == TableDistribution::Replicated)
+            && definition.is_none_or(|d| may_reference(d, object.mode, flavor, &object.name.database, table))
+    });
+    Ok(found)
+}
+
+/// Like [`dependents`], with each object described as in `view d.v`.
+pub async fn blocking_dependents(
+    conn: &mut ServerConn,
+    table: &TableName,
+    distribution: TableDistribution,
+    scope: &SearchScope,
+) -> Result<Vec<String>, ShardError> {
+    let found = dependents(conn, table, distribution, scope).await?;
+    Ok(found.iter().map(ToString::to_string).collect())
 }
 
 /// Returns true if the definition of an object in `database` may reference the table. A column with the

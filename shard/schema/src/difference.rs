@@ -23,6 +23,9 @@ pub fn difference(here: &TableDefinition, there: &TableDefinition, other: &str) 
     let (a, b) = (bodies(here, there), bodies(there, here));
     out.extend(compare("body of trigger", a, b, other));
     out.extend(compare("query", query(here), query(there), other));
+    if here.non_transactional != there.non_transactional {
+        out.push(format!("the storage engine differs from that in {other}"));
+    }
     let more = out.len().saturating_sub(LISTED_MAX);
     out.truncate(LISTED_MAX);
     if more > 0 {

@@ -1,7 +1,6 @@
 //! Validates sharding keys, unique keys and AUTO_INCREMENT columns against a table definition.
 
 use crate::collation_weights::charset_of;
-use catalog::SameName;
 use catalog::column_type::TypeParts;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
@@ -9,7 +8,7 @@ use errors::RuleObstacle;
 use shard::commands::ddl_validation::ShownColumn;
 
 /// Maximum number of columns in a sharding key.
-const KEY_COLUMNS_MAX: usize = 8;
+pub(crate) const KEY_COLUMNS_MAX: usize = 8;
 /// Maximum DECIMAL precision whose scaled values fit in 128 bits.
 const DECIMAL_DIGITS_MAX: u8 = 36;
 /// Largest generated ID for a DOUBLE column: all integers up to this value are exact.
@@ -56,32 +55,6 @@ pub fn sharding_key(
         });
     }
     Ok(out)
-}
-
-/// Checks that every unique key can be enforced across shards. It must contain either the sharding key or
-/// `ids`, the column whose values are all known to come from one sequence.
-pub fn check_unique_keys(
-    table: &TableDefinition,
-    key: &[KeyColumn],
-    ids: Option<&str>,
-) -> Result<(), RuleObstacle> {
-    let auto = auto_increment(table).map(|a| a.column);
-    let id = auto.filter(|a| ids.is_some_and(|i| i.is_name(a)));
-    for unique in &table.unique_keys {
-        if id.as_ref().is_some_and(|id| unique.has(id)) {
-            continue;
-        }
-        if let Some(missing) = key.iter().find(|k| !unique.has(&k.name)) {
-            let parts: Vec<_> = unique.columns.iter().chain(&unique.partial).collect();
-            let parts: Vec<_> = parts.into_iter().map(String::as_str).collect();
-            return Err(RuleObstacle::UniqueKey {
-                key: unique.name.clone(),
-                columns: parts.join(", "),
-                missing: missing.name.clone(),
-            });
-        }
-    }
-    Ok(())
 }
 
 /// Returns the new key type of a sharding key column that is altered from `old` to `new`.
@@ -147,6 +120,9 @@ fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
         ("datetime", _) => Ok(KeyType::DateTime {
             fsp: small(t.first).unwrap_or(0),
         }),
+        ("timestamp", _) => Ok(KeyType::Timestamp {
+            fsp: small(t.first).unwrap_or(0),
+        }),
         ("varbinary", Some(len)) => Ok(KeyType::Bytes { len }),
         ("binary", Some(len)) => Ok(KeyType::Binary { len }),
         ("uuid", _) => Ok(KeyType::Uuid),
@@ -180,7 +156,7 @@ fn not_exact(c: &Column, base: &str) -> RuleObstacle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::definition::{Generated, UniqueKey};
+    use catalog::definition::Generated;
 
     fn column(name: &str, data_type: &str) -> Column {
         Column {
@@ -225,7 +201,7 @@ mod tests {
             "decimal(40,2)",
             "decimal(10,2) unsigned",
             "enum('a','b')",
-            "timestamp",
+            "time",
             "text",
         ] {
             assert!(
@@ -266,29 +242,12 @@ mod tests {
     }
 
     #[test]
-    fn unique_keys_contain_the_whole_sharding_key() {
-        let mut table = TableDefinition {
-            columns: vec![column("id", "int"), column("n", "varchar(9)")],
+    fn key_columns_are_spelled_as_in_the_table() {
+        let table = TableDefinition {
+            columns: vec![column("id", "int")],
             ..TableDefinition::default()
         };
-        let key = sharding_key(&table, &["ID".into()]).unwrap();
-        assert_eq!(key[0].name, "id", "spelled as in the table");
-        let unique = |columns: &[&str], partial: &[&str]| UniqueKey {
-            name: "u".into(),
-            columns: columns.iter().map(|c| c.to_string()).collect(),
-            partial: partial.iter().map(|c| c.to_string()).collect(),
-        };
-        for (fine, unique) in [
-            (true, unique(&["n", "Id"], &[])),
-            (true, unique(&["id"], &["n(3)"])),
-            (false, unique(&["n"], &[])),
-            (false, unique(&["n"], &["id(3)"])),
-            (false, unique(&[], &["an expression"])),
-        ] {
-            table.unique_keys = vec![unique];
-            let checked = check_unique_keys(&table, &key, None);
-            assert_eq!(checked.is_ok(), fine, "{checked:?}");
-        }
+        assert_eq!(sharding_key(&table, &["ID".into()]).unwrap()[0].name, "id");
     }
 
     #[test]

@@ -140,6 +140,7 @@ async fn tables(conn: &mut ServerConn, scope: &Scope<'_>) -> Result<TableInfos, 
         keys(conn, scope, &mut out).await?;
         foreign_keys(conn, scope, &mut out).await?;
         triggers(conn, scope, &mut out).await?;
+        engines(conn, scope, &mut out).await?;
         // A view has no keys.
         let mut all = out.values();
         if all.any(|i| i.definition.unique_keys.is_empty()) {
@@ -271,6 +272,24 @@ fn action(rule: &str) -> Action {
         "SET DEFAULT" => Action::SetDefault,
         _ => Action::Restrict,
     }
+}
+
+async fn engines(
+    conn: &mut ServerConn,
+    scope: &Scope<'_>,
+    out: &mut TableInfos,
+) -> Result<(), ShardError> {
+    // The engine of a view is NULL.
+    let sql = format!(
+        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE {} AND ENGINE <> 'InnoDB'",
+        scope.filter("TABLE_SCHEMA", "TABLE_NAME")
+    );
+    for row in rows(conn, &sql).await? {
+        if let Some(info) = out.get_mut(&row.text(0)) {
+            info.definition.non_transactional = true;
+        }
+    }
+    Ok(())
 }
 
 async fn views(

@@ -86,6 +86,12 @@ pub fn table_options(rule: &Rule, definition: &TableDefinition) -> Result<TableO
     Ok(TableOptions {
         global_indexes: Vec::new(),
         trusted_unique,
+        per_proxy_ids: rule.options.per_proxy_ids,
+        foreign_key_rules: (rule.options.foreign_keys.iter())
+            .map(|key| crate::foreign_key::declared_rule(&key.columns, key.mode))
+            .collect(),
+        unenforced_keys: Vec::new(),
+        ..TableOptions::default()
     })
 }
 

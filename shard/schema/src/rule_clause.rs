@@ -10,6 +10,14 @@ pub use sql::mode::CLAUSE_VERSION;
 /// Returns the SHARD BY clause inside a comment that servers skip; `None` if the table would get the same
 /// placement without it.
 pub fn shard_by_clause(catalog: &Catalog, table: &Table) -> Option<String> {
+    // The rule must not terminate the comment.
+    let text = rule_of(catalog, table)?.to_string();
+    let is_safe = !text.contains("*/") && !text.contains("/*");
+    is_safe.then(|| format!("/*!{CLAUSE_VERSION} SHARD BY {text} */"))
+}
+
+/// Returns the rule that gives a table its placement and options; `None` if it needs no rule.
+pub fn rule_of(catalog: &Catalog, table: &Table) -> Option<Rule> {
     if table.is_view() {
         return None;
     }
@@ -18,24 +26,23 @@ pub fn shard_by_clause(catalog: &Catalog, table: &Table) -> Option<String> {
         Placement::Reference => ShardBy::Reference,
         Placement::Single(shard) | Placement::View(shard) => {
             let default_shard = catalog.default_shard(Some(&table.name.database));
-            if default_shard == Some(*shard) {
+            let is_default = default_shard == Some(*shard);
+            if is_default && rule_options(table).foreign_keys.is_empty() {
                 return None;
             }
             ShardBy::Single {
-                shard: Some(catalog.shard_name(*shard).to_string()),
+                shard: (!is_default).then(|| catalog.shard_name(*shard).to_string()),
             }
         }
     };
-    let rule = Rule { by, with: None, options: rule_options(table) };
-    // The rule must not terminate the comment.
-    let text = rule.to_string();
-    let is_safe = !text.contains("*/") && !text.contains("/*");
-    is_safe.then(|| format!("/*!{CLAUSE_VERSION} SHARD BY {text} */"))
+    Some(Rule { by, with: None, options: rule_options(table) })
 }
 
 fn rule_options(table: &Table) -> RuleOptions {
     RuleOptions {
         trusted_unique: table.options.trusted_unique.clone(),
+        per_proxy_ids: table.options.per_proxy_ids,
+        foreign_keys: crate::foreign_key::rule_options(table),
     }
 }
 

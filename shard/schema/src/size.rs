@@ -92,6 +92,14 @@ pub async fn table_size(
     Ok(found.map(|(_, size)| size))
 }
 
+/// Reads the sizes of all tables of a database on one server.
+pub async fn database_sizes(
+    conn: &mut ServerConn,
+    database: &str,
+) -> Result<Vec<(TableName, TableSize)>, ShardError> {
+    sizes(conn, &format!("TABLE_SCHEMA = {}", quote_string(database, false))).await
+}
+
 async fn sizes(
     conn: &mut ServerConn,
     condition: &str,

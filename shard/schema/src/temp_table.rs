@@ -29,6 +29,17 @@ pub struct TempTableDefinition {
     pub keyless: Option<KeylessVariant>,
 }
 
+impl TempTableDefinition {
+    /// Adds a DOUBLE column that is loaded last, and that `SELECT *` omits.
+    pub fn add_invisible_double(&mut self, (database, table): (&str, &str), column: &str) {
+        let head = format!("{} (", quote_qualified(database, table));
+        let longer = format!("{head}{} DOUBLE INVISIBLE, ", quote_name(column));
+        self.create = self.create.replacen(&head, &longer, 1);
+        self.columns.push(column.to_string());
+        self.keyless = None;
+    }
+}
+
 /// A temporary table that stores rows in insertion order. It loads three times as fast, but can only be
 /// scanned.
 #[derive(Debug, Clone, PartialEq, Eq)]

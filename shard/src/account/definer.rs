@@ -57,6 +57,11 @@ impl Definer {
         all.filter(|(_, allowed)| !allowed.is_empty()).collect()
     }
 
+    /// Returns `user@host`, the inverse of [`Definer::read`].
+    pub fn account_name(&self) -> String {
+        format!("{}@{}", self.user, self.host())
+    }
+
     fn host(&self) -> &'static str {
         if self.from_config {
             CONFIG_USER_HOST

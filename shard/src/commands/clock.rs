@@ -27,6 +27,22 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
+    /// Returns the offset from UTC, in decimal seconds, of each local time in a time zone. Neither the zone's
+    /// name nor the times may contain quotes or backslashes.
+    pub async fn utc_offsets(
+        &mut self,
+        zone: &str,
+        times: &[Box<[u8]>],
+    ) -> Result<Vec<String>, ShardError> {
+        let offset = |time: &[u8]| {
+            let time = String::from_utf8_lossy(time);
+            format!("TIMESTAMPDIFF(SECOND, CONVERT_TZ('{time}', '{zone}', '+00:00'), '{time}')")
+        };
+        let list = Vec::from_iter(times.iter().map(|time| offset(time))).join(", ");
+        let rows = self.rows_of(&format!("SELECT {list} LIMIT 1")).await?;
+        Ok(rows.into_iter().flatten().collect())
+    }
+
     /// Returns the value of `timestamp` if it is fixed, or `DEFAULT` if two reads differ.
     pub async fn clock(&mut self) -> Result<String, ShardError> {
         let first = self.rows_of("SELECT @@timestamp LIMIT 1").await?;

@@ -7,10 +7,10 @@ use sql::ident::quote_string;
 use std::collections::BTreeSet;
 
 impl ServerConn {
-    /// Returns the column names of information_schema.TABLES, which differ between versions.
-    pub async fn columns_about_tables(&mut self) -> Result<Vec<String>, ShardError> {
-        let sql = "SHOW COLUMNS FROM information_schema.TABLES";
-        let rows = self.rows_of(sql).await?.into_iter();
+    /// Returns the column names of a table of information_schema.
+    pub async fn schema_table_columns(&mut self, table: &str) -> Result<Vec<String>, ShardError> {
+        let sql = format!("SHOW COLUMNS FROM information_schema.{table}");
+        let rows = self.rows_of(&sql).await?.into_iter();
         Ok(rows.filter_map(|row| row.into_iter().next()).collect())
     }
 

@@ -22,6 +22,7 @@ mod steps;
 pub mod testbed;
 mod tpcc;
 mod transfers;
+mod unique_values;
 mod xa_and_replicas;
 
 use crate::harness::cluster::{connect_as, error_of};

@@ -122,7 +122,7 @@ impl ProxyProcess {
         let Netns { host, loopback, .. } = *netns;
         let mut text = format!(
             "[proxy]\nlisten = \"{host}:{port}\"\n\
-             explicit_ids = true\ntls_cert = \"{at}/cert.pem\"\n\
+             tls_cert = \"{at}/cert.pem\"\n\
              tls_key = \"{at}/key.pem\"\n[meta]\n{meta}\
              [admin]\nlisten = \"{loopback}:{admin}\"\n"
         );

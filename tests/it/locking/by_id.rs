@@ -129,36 +129,6 @@ async fn lookup_takes_no_snapshot_and_a_deadlock_rolls_back_the_transaction() {
 }
 
 #[tokio::test]
-async fn upsert_with_an_explicit_id_must_match_an_existing_row_and_key() {
-    let [site, _] = sites().await;
-    let (mut c, _) = fill(&site).await;
-    run(&mut c, &["BEGIN", "UPDATE o SET v = 1 WHERE id = 8"]).await;
-    for key in 2..=6 {
-        for rows in [
-            format!("(1, {key}, 0)"),
-            format!("(1, 1, 0), (99, {key}, 0)"),
-        ] {
-            let upsert = format!("INSERT INTO o VALUES {rows} ON DUPLICATE KEY UPDATE v = 5");
-            let (code, text) = error_of(&mut c, &upsert).await;
-            assert!(
-                code == 1235 && text.contains("explicit_ids"),
-                "{upsert}: {text}"
-            );
-        }
-    }
-    assert_eq!(
-        error_of(&mut c, "INSERT INTO o VALUES (1, 1, 0)").await.0,
-        1235
-    );
-    run(&mut c, &["COMMIT"]).await;
-    let all = c
-        .query_first("SELECT COUNT(*), COUNT(v) FROM o")
-        .await
-        .unwrap();
-    assert_eq!(all, Some((8, 1)));
-}
-
-#[tokio::test]
 async fn rows_beyond_the_limit_stay_unlocked() {
     let [site, _] = sites().await;
     let (mut c, mut other) = fill(&site).await;

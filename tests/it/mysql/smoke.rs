@@ -43,6 +43,8 @@ async fn commits_reads_and_writes_match_a_single_server() {
     for (name, corpus, at_least) in [
         ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
+        ("routines", crate::schema_change::routed_routines::CORPUS, 60),
+        ("global_keys", crate::query::global_keys::CORPUS, 100),
     ] {
         let theirs = connect(servers[2].port).await;
         let mut pair = Pair::between(ours().await, theirs, name)
@@ -51,4 +53,7 @@ async fn commits_reads_and_writes_match_a_single_server() {
         pair.corpus(corpus).await;
         pair.check(at_least);
     }
+    let theirs = connect(servers[2].port).await;
+    let count = crate::harness::tier::by_tier(150, 2_000);
+    crate::query::global_keys::random::compare((7, count), "random_keys", ours().await, theirs).await;
 }

@@ -66,7 +66,7 @@ fn arguments(port: u16) -> [String; 3] {
 }
 
 /// Returns mariadb-dump's output for `tables`, or for the whole database if `tables` is empty.
-fn dump(port: u16, database: &str, tables: &[&str]) -> Vec<u8> {
+pub fn dump(port: u16, database: &str, tables: &[&str]) -> Vec<u8> {
     let mut command = Command::new("mariadb-dump");
     command.args(arguments(port)).arg("--skip-dump-date");
     if tables.is_empty() {
@@ -81,7 +81,7 @@ fn dump(port: u16, database: &str, tables: &[&str]) -> Vec<u8> {
 }
 
 /// Pipes a dump into the command-line client.
-fn restore(port: u16, database: &str, text: &[u8]) {
+pub fn restore(port: u16, database: &str, text: &[u8]) {
     let mut client = Command::new("mariadb")
         .args(arguments(port))
         .arg(database)

@@ -148,24 +148,6 @@ async fn an_id_may_be_unique_without_the_sharding_key() {
 async fn assert_possible_duplicates_refused(c: &mut Conn) {
     for (sql, part) in [
         (
-            "INSERT INTO p (id, tenant) VALUES (7, 1)",
-            "explicit_ids = true",
-        ),
-        (
-            "INSERT INTO p VALUES (-7, 1, NULL, 0)",
-            "explicit_ids = true",
-        ),
-        (
-            "INSERT INTO p SET tenant = 3, id = '9'",
-            "explicit_ids = true",
-        ),
-        (
-            "REPLACE INTO p (id, tenant) VALUES (7, 1), (NULL, 2)",
-            "explicit_ids = true",
-        ),
-        ("UPDATE p SET id = 9 WHERE tenant = 20", "UPDATE of id"),
-        ("UPDATE p x SET x.id = x.id + 1", "UPDATE of id"),
-        (
             "INSERT INTO p (tenant, name) VALUES (20, 'n20') ON DUPLICATE KEY UPDATE id = 3",
             "LAST_INSERT_ID(id)",
         ),
@@ -180,11 +162,6 @@ async fn assert_possible_duplicates_refused(c: &mut Conn) {
             "LAST_INSERT_ID(id)",
         ),
         ("ALTER TABLE p MODIFY id BIGINT NOT NULL", "AUTO_INCREMENT"),
-        ("ALTER TABLE p ADD UNIQUE KEY (v)", "sharding key"),
-        (
-            "CREATE TABLE q (id BIGINT PRIMARY KEY, tenant INT) SHARD BY HASH (tenant)",
-            "does not contain the sharding key",
-        ),
     ] {
         let (code, text) = error_of(c, sql).await;
         assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");

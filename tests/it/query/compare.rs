@@ -163,7 +163,18 @@ pub async fn see(c: &mut Conn, sql: &str, prepared: bool, params: Params, sorted
     }
     .await;
     match result {
-        Ok(seen) => seen,
+        Ok(mut seen) => {
+            if let Seen::Success { warnings, .. } = &mut seen
+                && *warnings > 0
+                && sql.to_ascii_uppercase().contains("CREATE ")
+            {
+                // Only the proxy has a reason to warn of a table that cannot be resharded.
+                let all: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+                let own = all.iter().filter(|w| w.2.contains("cannot be resharded"));
+                *warnings -= own.count() as u16;
+            }
+            seen
+        }
         Err(mysql_async::Error::Server(e)) => Seen::Error(e.code, e.state, e.message),
         Err(e) => panic!("{sql}: {e}"),
     }
@@ -532,7 +543,9 @@ async fn parameters_in_added_columns_and_fulltext_searches_agree() {
     let mut p = Pair::new("parameters").await;
     p.corpus(
         "CREATE TABLE t (id INT PRIMARY KEY, g INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
-         INSERT INTO t SELECT seq, seq MOD 5, ELT(1 + seq MOD 3, 'apple', 'pear', 'plum') FROM seq_1_to_30",
+         INSERT INTO t SELECT seq, seq MOD 5, ELT(1 + seq MOD 3, 'apple', 'pear', 'plum') FROM seq_1_to_30
+         CREATE TABLE words (id INT PRIMARY KEY, w TEXT, FULLTEXT (w))
+         INSERT INTO words SELECT seq, CONCAT(REPEAT('plum ', seq MOD 4), 'pear') FROM seq_1_to_9",
     )
     .await;
     let numbers = |list: &[i32]| list.iter().map(|n| Value::from(*n)).collect::<Vec<_>>();
@@ -550,6 +563,11 @@ async fn parameters_in_added_columns_and_fulltext_searches_agree() {
             "SELECT id, RANK() OVER (ORDER BY g) FROM t WHERE id > ? AND MATCH (b) AGAINST (? IN BOOLEAN \
              MODE) AND g < ? ORDER BY id LIMIT ? OFFSET ?",
             vec![2.into(), "pear".into(), 4.into(), 3.into(), 2.into()],
+        ),
+        (
+            "SELECT id, w FROM t JOIN words USING (id) WHERE MATCH (w) AGAINST (? IN BOOLEAN MODE) \
+             ORDER BY MATCH (w) AGAINST (?) DESC, id LIMIT ?",
+            vec!["pear".into(), "plum".into(), 4.into()],
         ),
     ] {
         let params = Params::Positional(values);

@@ -110,8 +110,6 @@ async fn unsupported_staged_writes_are_refused_before_any_change() {
             "INSERT IGNORE INTO t SELECT id, v FROM s RETURNING id",
             "RETURNING",
         ),
-        ("INSERT INTO ids SELECT id, v FROM s", "explicit_ids"),
-        ("UPDATE ids SET id = 5 ORDER BY id LIMIT 1", "UPDATE of id"),
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");

@@ -252,3 +252,66 @@ async fn changes_made_by_cascades_are_caught_up() {
     }
     cluster.stop();
 }
+
+/// Unsharded tables whose keys do not contain the future sharding keys.
+const BANK: [&str; 10] = [
+    "CREATE DATABASE b",
+    "USE b",
+    "CREATE TABLE account (id INT AUTO_INCREMENT PRIMARY KEY, owner INT NOT NULL)",
+    "CREATE TABLE card (id INT AUTO_INCREMENT PRIMARY KEY, owner INT NOT NULL, account INT NOT NULL, \
+     CONSTRAINT of_card FOREIGN KEY (account) REFERENCES account (id) ON DELETE CASCADE)",
+    "CREATE TABLE payment (id INT AUTO_INCREMENT PRIMARY KEY, account INT NOT NULL, \
+     CONSTRAINT of_payment FOREIGN KEY (account) REFERENCES account (id))",
+    "CREATE TABLE memo (id INT PRIMARY KEY, account INT, FOREIGN KEY (account) REFERENCES account (id))",
+    "INSERT INTO account SELECT seq, seq % 20 FROM seq_1_to_100",
+    "INSERT INTO card SELECT id, owner + (id = 50), id FROM account",
+    "INSERT INTO payment SELECT id, id FROM account WHERE id > 1",
+    "CREATE SHARDING RULE FOR DATABASE b FOREIGN KEYS COLOCATED OR NOT ENFORCED",
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn declared_keys_change_at_the_cutover_and_return_with_a_rollback() {
+    let cluster = Cluster::start("reshard-declared-keys", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &BANK).await;
+    let rules = [
+        ["--rule", "b.account", "HASH (owner)"],
+        ["--rule", "b.card", "HASH (owner)"],
+        ["--rule", "b.payment", "HASH (account)"],
+    ];
+    let rules = rules.concat();
+    let args = [&["reshard", "start"], &rules[..]].concat();
+    refused(&cluster, &args, "of_card of b.card cannot be colocated");
+    run(&mut c, &["UPDATE card SET owner = 10 WHERE id = 50"]).await;
+    let orphans = [
+        "INSERT INTO payment (account) VALUES (404)",
+        "INSERT INTO memo VALUES (1, 404)",
+    ];
+    let of_other_owner = "INSERT INTO card (owner, account) VALUES (3, 2)";
+    let keys = "SELECT COUNT(*) FROM information_schema.referential_constraints \
+                WHERE constraint_schema = 'b'";
+    for rolls_back in [true, false] {
+        start(&cluster, &rules);
+        assert_eq!(error_of(&mut c, of_other_owner).await.0, 1452);
+        run(&mut c, &orphans).await;
+        run(&mut c, &["DELETE FROM payment WHERE account = 404", "DELETE FROM memo"]).await;
+        run(&mut c, &["DELETE FROM account WHERE id = 1"]).await;
+        if rolls_back {
+            let job = jobs(&cluster)[0]["job"].to_string();
+            ctl_ok(&cluster, &["reshard", "rollback", &job]);
+            wait(&cluster, "the rollback", |jobs| jobs.is_empty());
+            for sql in orphans {
+                assert_eq!(error_of(&mut c, sql).await.0, 1452, "{sql}");
+            }
+            run(&mut c, &[of_other_owner, "DELETE FROM card WHERE id > 100"]).await;
+        } else {
+            finish(&cluster);
+        }
+        let cards = c.query_first("SELECT COUNT(*) FROM card").await;
+        assert_eq!(cards.unwrap(), Some(99));
+        assert_eq!(c.query_first(keys).await.unwrap(), Some(3));
+        let report = crate::operation::shardctl::ctl_at(cluster.admin, &["inspect"]).1;
+        assert!(report.contains("tables match the catalog"), "{report}");
+    }
+    cluster.stop();
+}

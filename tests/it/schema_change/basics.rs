@@ -58,7 +58,7 @@ async fn unique_index_on_a_sharding_key_prefix_is_refused() {
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(
-            code == 1235 && text.contains("sharding key column n"),
+            code == 1235 && text.contains("lacks the sharding key"),
             "{text}"
         );
     }
@@ -71,13 +71,13 @@ async fn invalid_sharding_rules_are_refused_and_create_nothing() {
     let (mut c, db) = database().await;
     let bad = [
         (
-            "CREATE TABLE x (id INT PRIMARY KEY, u INT UNIQUE) SHARD BY HASH (id)",
+            "CREATE TABLE x (id INT PRIMARY KEY, u FLOAT UNIQUE) SHARD BY HASH (id)",
             "unique key u",
         ),
         (
             // No shard could detect equal key prefixes on different shards.
             "CREATE TABLE x (n VARCHAR(9) NOT NULL, UNIQUE KEY u (n(3))) SHARD BY HASH (n)",
-            "unique key u (n(3)) does not contain",
+            "it contains n(3) instead of a whole column",
         ),
         (
             "CREATE TABLE x (id INT PRIMARY KEY) SHARD BY HASH (nope)",
@@ -138,8 +138,6 @@ async fn alter_cannot_break_the_sharding_key() {
     for sql in [
         "ALTER TABLE t DROP COLUMN id",
         "ALTER TABLE t MODIFY id TINYINT",
-        "ALTER TABLE t ADD UNIQUE (v)",
-        "CREATE UNIQUE INDEX u ON t (v)",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }

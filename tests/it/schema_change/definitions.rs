@@ -327,6 +327,16 @@ async fn table_refresh_adopts_direct_changes_when_the_shards_agree() {
         Some(3)
     );
     for shard in &mut shards {
+        let sql = "ALTER TABLE taken.t ADD UNIQUE (v)";
+        shard.query_drop(sql).await.unwrap();
+    }
+    ctl_ok(ctl_cluster(), &refresh);
+    crate::harness::wait::eventually("the adopted key has its global index", async || {
+        let index = c.query_first::<mysql_async::Row, _>("SHOW GLOBAL INDEXES FROM taken");
+        index.await.unwrap().unwrap().get::<String, _>("State").unwrap() == "public"
+    })
+    .await;
+    for shard in &mut shards {
         shard
             .query_drop("ALTER TABLE taken.t MODIFY id BIGINT")
             .await

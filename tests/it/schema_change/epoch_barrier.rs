@@ -203,7 +203,7 @@ async fn relay_to_node(node: u16, leases: watch::Sender<Leases>) -> u16 {
         tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_proxy).await });
         let mut bytes = vec![0; 1 << 16];
         while let n @ 1.. = from_proxy.read(&mut bytes).await? {
-            if String::from_utf8_lossy(&bytes[..n]).contains("LeaseIds") {
+            if String::from_utf8_lossy(&bytes[..n]).contains("ClaimSequence") {
                 leases.send_modify(|now| {
                     if *now == Leases::None {
                         *now = Leases::Blocked;

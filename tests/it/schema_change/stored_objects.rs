@@ -33,17 +33,6 @@ fn dependents_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)
             "view",
         ),
         (
-            "CREATE PROCEDURE x() INSERT INTO vt VALUES (1, 1)".into(),
-            "PROCEDURE x".into(),
-            "procedure",
-        ),
-        (
-            "CREATE FUNCTION x() RETURNS INT READS SQL DATA RETURN (SELECT COUNT(*) FROM vt)"
-                .into(),
-            "FUNCTION x".into(),
-            "function",
-        ),
-        (
             "CREATE TRIGGER x AFTER INSERT ON a FOR EACH ROW INSERT INTO vt VALUES (NEW.id, 1)"
                 .into(),
             "TRIGGER x".into(),

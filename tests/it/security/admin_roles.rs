@@ -49,6 +49,7 @@ fn admin_commands_require_their_role() {
     for (file, args, role) in [
         (viewer, &silence[..], "operator"),
         (viewer, &["proxy", "log", "debug"], "operator"),
+        (viewer, &["advise", "shop"], "operator"),
         (viewer, &setting, "admin"),
         (operator, &setting, "admin"),
     ] {

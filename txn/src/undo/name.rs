@@ -51,6 +51,16 @@ pub(super) fn undo_table(table: &TableName) -> String {
     format!("{SCHEMA}.undo_{:016x}", table_hash(table))
 }
 
+/// Returns a derived table, with the columns of `table`, of the rows that an undo may still restore. A query
+/// on it fails with ER_NO_SUCH_TABLE if the table has no undo log.
+pub fn before_images(table: &TableName) -> String {
+    format!(
+        "(SELECT k.* FROM {PROVISIONAL} AS p JOIN {} AS k ON k.undo_gid = p.gid \
+         WHERE k.undo_op IN ('delete', 'before')) AS before_images",
+        undo_table(table)
+    )
+}
+
 /// Returns the qualified name of the lock table that belongs to an undo table.
 pub(super) fn lock_table_of(undo_table: &str) -> String {
     undo_table.replacen(".undo_", ".guard_", 1)

@@ -6,7 +6,7 @@ use crate::Cluster;
 use crate::alert_state::AlertCondition;
 use admin_types::counters::CounterList;
 use meta_client::clock::now_ms;
-use peers::call::FAILING_TASK;
+use peers::call::{FAILING_TASK, UNORDERED_IDS};
 use shard::HealthStatus;
 use stats::LoadTotals;
 use std::collections::BTreeMap;
@@ -56,6 +56,7 @@ impl Evaluator {
             t.pending_ms += config.pending_period_s * 1_000;
         }
         tasks(&counters, &mut out);
+        unordered_ids(&counters, &mut out);
         let found = self.inspections.critical(cluster, config, now_ms).await;
         out.extend(found.iter().map(|f| {
             let text = format!("{}; {}", f.text, f.advice);
@@ -168,6 +169,19 @@ fn tasks(counters: &CounterList, out: &mut Vec<AlertCondition>) {
                  log"
             );
             out.push(condition("BackgroundTaskFailing", subject, true, text));
+        }
+    }
+}
+
+/// Reports the tables for which a proxy has recently generated ids that may be out of order.
+fn unordered_ids(counters: &CounterList, out: &mut Vec<AlertCondition>) {
+    for proxy in &counters.proxies {
+        let names = proxy.counts.keys();
+        for table in names.filter_map(|name| name.strip_prefix(UNORDERED_IDS)) {
+            let subject = format!("table {table} on proxy {}", proxy.proxy);
+            let text = "AUTO_INCREMENT values are unique but may be out of order, and inserts fail when the \
+                proxy has none left; check its connections to the metadata service and the other proxies";
+            out.push(condition("IdsUnordered", subject, false, text));
         }
     }
 }

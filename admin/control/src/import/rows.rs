@@ -1,13 +1,16 @@
-//! Row checks for an import: placement by the sharding rule, equality of reference table copies, and the next
-//! AUTO_INCREMENT value.
+//! Row checks for an import: placement by the sharding rule, uniqueness across shards, equality of reference
+//! table copies, and the next AUTO_INCREMENT value.
 
 use super::target::{OpenShards, TargetShard, VerifyError, quoted};
 use crate::refusal::refused;
-use catalog::{AutoIncrement, Catalog, KeyType, KeyUsage, KeyValue, Sharding, TableName};
+use crate::{Cluster, global_indexes};
+use catalog::{AutoIncrement, Catalog, KeyType, KeyUsage, KeyValue, Sharding, Table, TableName};
 use meta_client::MetaError;
+use rebalance::global_index::VerifyScope;
 use shard::ServerConn;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 async fn text_rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, VerifyError> {
     let result = conn.run(sql).await?;
@@ -51,6 +54,29 @@ pub(super) async fn check_identical(
     Ok(count)
 }
 
+/// Verifies that no two shards have the same value of a unique key.
+pub(super) async fn check_unique(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    table: &Table,
+) -> Result<(), MetaError> {
+    let (name, table) = (&table.name, Arc::new(table.clone()));
+    let reports = global_indexes::verify(cluster, (catalog, &table), VerifyScope::Full).await;
+    for report in reports.map_err(|e| refused(e.to_string()))? {
+        let key = &report.key;
+        if let Some(value) = report.duplicates.first() {
+            return Err(refused(format!(
+                "two shards have the value '{value}' of the unique key {key} of {name}: change or delete \
+                 one of the rows"
+            )));
+        }
+        if report.is_partial {
+            return Err(refused(format!("rows of {name} are locked: stop its writers, and retry")));
+        }
+    }
+    Ok(())
+}
+
 /// Verifies that every row on a shard belongs there, and returns the row count.
 pub(super) async fn check_placement(
     catalog: &Catalog,
@@ -61,6 +87,8 @@ pub(super) async fn check_placement(
 ) -> Result<u64, VerifyError> {
     let columns: Vec<_> = sharding.key.iter().map(|k| quote_name(&k.name)).collect();
     let sql = format!("SELECT {} FROM {}", columns.join(", "), quoted(name));
+    // TIMESTAMP keys are placed by their value in UTC.
+    conn.run("SET time_zone = '+00:00'").await?;
     let mut rows = 0;
     conn.scan(&sql, |row| {
         rows += 1;

@@ -11,6 +11,7 @@ use catalog::{
 };
 use meta_client::MetaError;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
+use schema::global_index::check_indexed_keys;
 use schema::{difference, key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
 use sql::shard_by::{Rule, ShardBy};
@@ -50,7 +51,7 @@ pub(crate) async fn import(
     check_names(&catalog, &request)?;
     let targets = target_shards(cluster, &catalog, &request)?;
     if request.dry_run {
-        let verified = verify(&catalog, &request, &targets).await?;
+        let verified = verify(cluster, &catalog, &request, &targets).await?;
         let answer = ChangeResult::Done {
             epoch: catalog.epoch,
         };
@@ -99,7 +100,7 @@ pub(super) async fn run_job(
         )));
     }
     let targets = target_shards(cluster, &catalog, request)?;
-    let verified = verify(&cluster.catalog(), request, &targets).await?;
+    let verified = verify(cluster, &cluster.catalog(), request, &targets).await?;
     for target in &targets {
         let done = Command::Progress {
             job,
@@ -238,6 +239,9 @@ impl VerifiedTable {
             Placement::Reference => format!("{kind}: {} rows, identical on every shard", self.rows),
             _ => format!("{kind}: rows are not verified"),
         }];
+        if self.table.has_incomplete_index() {
+            notes.push("a job builds the global indexes; see shardctl index list".to_string());
+        }
         notes.extend(self.next.map(|n| format!("the next id is {n}")));
         notes
     }
@@ -264,6 +268,7 @@ async fn read_definitions<'a>(
 }
 
 async fn verify(
+    cluster: &Cluster,
     catalog: &Catalog,
     request: &ImportParams,
     targets: &[TargetShard],
@@ -293,7 +298,7 @@ async fn verify(
         placement,
         definition: model.clone().into(),
         auto_increment: key::auto_increment(model),
-        options: Default::default(),
+        options: rule::table_options(&request.rule, model).map_err(refused)?.into(),
     };
     if let Some(spread) = TableDistribution::of(&table.placement) {
         check_no_dependents(name, spread, &mut infos).await?;
@@ -310,12 +315,12 @@ async fn verify(
             next = rows::next_id(name, &table.auto_increment, &mut infos).await?;
         }
         Placement::Sharded(s) => {
-            // Existing rows may have the same id on two shards.
-            key::check_unique_keys(model, &s.key, None).map_err(refused)?;
+            check_indexed_keys(catalog, &table).map_err(refused)?;
             check_no_foreign_keys(name, &mut infos).await?;
             for (p, _, conn) in &mut infos {
                 rows += rows::check_placement(catalog, name, s, p, conn).await?;
             }
+            rows::check_unique(cluster, catalog, &table).await?;
             next = rows::next_id(name, &table.auto_increment, &mut infos).await?;
         }
     }

@@ -1,6 +1,7 @@
-//! Adds to a job the reference tables that its tables' foreign keys point to. They do not move, but
-//! statements on them are buffered while the foreign keys change.
+//! Adds to a job the reference tables that its tables' foreign keys point to, and the base tables of its
+//! index tables. They do not move, but statements on them are buffered during the cutover.
 
+use super::global_indexes::base_tables;
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Placement, TableName};
 
@@ -27,9 +28,12 @@ pub(super) fn with_referred(catalog: &Catalog, jobs: Vec<Job>) -> Vec<Job> {
         moved.extend(
             parents.map(|t| TableMove::new(t, Placement::Reference, t.auto_increment.clone())),
         );
+        moved.extend(base_tables(catalog, &names));
         while let Some(at) = out.iter().position(|(_, other)| overlap(other, &moved)) {
             let (other, more) = out.remove(at);
             text = format!("{other}; {text}");
+            // A table that one job only buffers may move in the other.
+            moved.retain(|m| m.changes_rule() || !more.iter().any(|b| b.name == m.name && b.changes_rule()));
             let is_new = |m: &TableMove| !moved.iter().any(|b| b.name == m.name);
             let more: Vec<_> = more.into_iter().filter(is_new).collect();
             moved.extend(more);

@@ -7,12 +7,13 @@ use router::PlanContext;
 use router::views::{ViewRows, Views, sharding};
 use sql::{Flavor, LexMode};
 
-/// Adds the views that must move with the tables, or fails with the view that blocks the move. A view defined
+/// Adds the views that must move with the tables; those that block the move are `obstacles`. A view defined
 /// on only one shard stays, because it is computed from its tables wherever they are.
 pub(super) fn with_views(
     catalog: &Catalog,
     flavor: Flavor,
     mut moved: Vec<TableMove>,
+    obstacles: &mut Vec<String>,
 ) -> Result<Vec<TableMove>, String> {
     let names: Vec<TableName> = moved.iter().map(|m| m.name.clone()).collect();
     for name in Views::of(catalog).over(&names) {
@@ -23,9 +24,10 @@ pub(super) fn with_views(
             continue;
         }
         let afterwards = catalog.after_moves(&moved).map_err(|e| e.to_string())?;
-        let placement = placement(&afterwards, flavor, view)?;
-        if placement != view.placement {
-            moved.push(TableMove::new(view, placement, None));
+        match placement(&afterwards, flavor, view) {
+            Ok(placement) if placement == view.placement => {}
+            Ok(placement) => moved.push(TableMove::new(view, placement, None)),
+            Err(why) => obstacles.push(why),
         }
     }
     Ok(moved)

@@ -11,6 +11,7 @@ use crate::CliResult;
 use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, or_dash, table};
+use crate::subcommands::advise::read_rules_file;
 use admin_types::command::AdminCommand;
 use admin_types::job::JobRequest;
 use admin_types::reshard::{
@@ -21,6 +22,7 @@ use catalog::job_history::JobRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
 use start::{start, submit};
+use std::path::PathBuf;
 
 /// Arguments that select the rows to move. Exactly one is required.
 #[derive(Debug, Clone, Args)]
@@ -36,6 +38,11 @@ pub(crate) struct OperationArgs {
     /// for tables that are connected by foreign keys.
     #[arg(long, value_names = ["TABLE", "RULE"], num_args = 2)]
     rule: Option<Vec<String>>,
+    /// Apply a rules file, such as the output of `shardctl advise`, to DATABASE in one job; `-` for standard
+    /// input. Tables that are already placed as it says are skipped, and rules for tables that do not exist
+    /// yet are declared.
+    #[arg(long, value_name = "FILE", requires = "database")]
+    rules: Option<PathBuf>,
     /// Move one partition of a table group: `shop.orders p3 s2`.
     #[arg(long, value_names = ["TABLE", "PARTITION", "SHARD"], num_args = 3)]
     partition: Option<Vec<String>>,
@@ -56,6 +63,9 @@ pub(crate) struct OperationArgs {
 /// Arguments shared by `plan` and `start`: the operation and its options.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ReshardArgs {
+    /// With --rules: the database that the rules are for.
+    #[arg(conflicts_with_all = ["spread", "drain", "rule", "partition", "slots", "key"])]
+    database: Option<String>,
     #[command(flatten)]
     operation: OperationArgs,
     /// With --spread: weight RANGE and LIST partitions by statement count instead of equally.
@@ -82,8 +92,15 @@ fn parse_collation_pair(text: &str) -> Result<(String, String), String> {
 
 impl ReshardArgs {
     fn to_command(&self, auto: bool, limits: LimitChange) -> Result<AdminCommand, String> {
+        let operation = match self.database.clone().zip(self.operation.rules.as_deref()) {
+            Some((database, path)) => {
+                let text = read_rules_file(path)?;
+                ReshardOperation::RulesFile { database, text }
+            }
+            None => self.operation.parse(self.by_load, self.by_size)?,
+        };
         Ok(AdminCommand::Reshard {
-            operation: self.operation.parse(self.by_load, self.by_size)?,
+            operation,
             auto,
             limits,
             external: ExternalServerOptions {
@@ -135,7 +152,7 @@ impl OperationArgs {
                 shard: shard.clone(),
             }),
             _ => Err(
-                "specify the rows to move: --spread, --drain, --rule, --partition, --slots or --key"
+                "specify the rows to move: --spread, --drain, --rule, --rules, --partition, --slots or --key"
                     .into(),
             ),
         }
@@ -206,9 +223,15 @@ impl LimitArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Show what would move and what prevents it, without changing anything.
+    #[command(
+        after_help = "Examples:\n  shardctl reshard plan --spread\n  \
+        shardctl reshard plan shop --rules shop.sql"
+    )]
     Plan {
         #[command(flatten)]
         operation: ReshardArgs,
+        #[command(flatten)]
+        limits: LimitArgs,
     },
     /// Show the load and size of each table group by shard, and suggest how to balance them.
     Advise,
@@ -217,6 +240,7 @@ pub(crate) enum Verb {
         after_help = "Examples:\n  shardctl reshard start --spread --auto --wait\n  \
         shardctl reshard start --drain s3 s4 --auto --wait --yes\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto\n  \
+        shardctl reshard start shop --rules shop.sql --wait\n  \
         shardctl reshard start --partition shop.orders p2019 s4\n  \
         shardctl reshard start --key shop.orders 4711 s4 --auto --wait"
     )]
@@ -308,8 +332,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         ..none()
     };
     match verb {
-        Verb::Plan { operation } => {
-            let command = operation.to_command(false, none())?;
+        Verb::Plan { operation, limits } => {
+            let command = operation.to_command(false, limits.to_change(None))?;
             let options = ChangeOptions {
                 dry_run: true,
                 yes: false,

@@ -43,7 +43,10 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             if client.format == Format::Json {
                 return json(&list);
             }
-            let row = |r: &RuleView| vec![format!("{}.{}", r.database, r.table), r.clause.clone()];
+            let row = |r: &RuleView| {
+                let table = if r.table.is_empty() { "*" } else { r.table.as_str() };
+                vec![format!("{}.{table}", r.database), r.clause.clone()]
+            };
             print_table(&["table", "shard by"], list.iter().map(row).collect());
             Ok(0)
         }

@@ -1,7 +1,8 @@
 //! Validates each [`Command`] and applies it to the catalog.
 
 use super::{Command, DefinitionUpdate, Rejected};
-use crate::job::{Effect, Job, JobId, NewJob};
+use crate::foreign_key_rule::rename_columns;
+use crate::job::{DdlPhase, Effect, Job, JobId, JobKind, NewJob};
 use crate::model::*;
 use crate::record::TableRecord;
 use crate::shard::{InstanceId, InstanceState, Shard};
@@ -15,6 +16,9 @@ impl Catalog {
         let mut next = self.clone();
         next.epoch += 1;
         next.change(command)?;
+        if command.may_start_index_jobs() {
+            next.start_index_jobs();
+        }
         Ok(next)
     }
 
@@ -31,6 +35,14 @@ impl Catalog {
             Command::DisableShard { name, disabled } => self.disable_shard(name, *disabled)?,
             Command::PutRule { table, rule } => self.put_rule(table, rule)?,
             Command::DropRule { table } => self.drop_rule(table)?,
+            Command::DeclareForeignKeys { object, rules } => {
+                self.declare_foreign_keys(object, rules)?
+            }
+            Command::RenameReferencedColumns { table, renames } => {
+                self.change_keys_to(table, |key| rename_columns(&mut key.referred, renames))
+            }
+            Command::PutRoutines(routines) => self.put_routines(routines.iter().cloned()),
+            Command::DropRoutine(dropped) => self.drop_routines(|id| id == dropped),
             Command::StartJob(new) => self.start_job(new)?,
             Command::Progress {
                 job,
@@ -39,6 +51,7 @@ impl Catalog {
             } => {
                 self.job_mut(*job)?.record_progress(*shard, progress);
             }
+            Command::AdvanceJob { job, phase, effect } => self.advance_job(*job, phase, effect)?,
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
             Command::FinishProvisioning { job } => {
                 self.set_provisioning_state(*job, InstanceState::Active)?
@@ -53,6 +66,7 @@ impl Catalog {
                 self.check_job_owner(*job, *owner)?;
                 self.change(command)?;
             }
+            Command::Index(command) => self.apply_index_command(command)?,
             Command::StartReshard(new) => self.start_reshard(new)?,
             Command::Reshard { job, driver, step } => self.step_reshard(*job, *driver, step)?,
             Command::SetDefinitions { tables } => {
@@ -105,7 +119,8 @@ impl Catalog {
     }
 
     fn drop_rule(&mut self, table: &TableName) -> Result<(), Rejected> {
-        if self.rules.remove(table).is_none() {
+        let declared = self.foreign_key_rules.remove(table);
+        if self.rules.remove(table).is_none() && declared.is_none() {
             return Err(Rejected::Missing(format!("a sharding rule for {table}")));
         }
         Ok(())
@@ -228,6 +243,9 @@ impl Catalog {
     fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
         self.check_no_external_server(new)?;
         self.check_name_case(&new.objects)?;
+        // Index jobs yield to other jobs, and start again when those have ended.
+        let is_needed = |object: &TableName| new.objects.iter().any(|own| own.covers(object));
+        self.jobs.retain(|_, job| !(job.is_index_job() && job.objects.iter().any(is_needed)));
         self.check_unlocked(&new.objects)?;
         self.check_no_shard_leaving()?;
         if let Some((id, joining)) = self.reshards.iter().find(|(_, r)| !r.spec.joins.is_empty()) {
@@ -241,18 +259,37 @@ impl Catalog {
         Ok(())
     }
 
+    fn advance_job(&mut self, id: JobId, phase: &DdlPhase, effect: &Effect) -> Result<(), Rejected> {
+        if let JobKind::Ddl(job) = &mut self.job_mut(id)?.kind {
+            job.phase = phase.clone();
+        }
+        self.apply_effect(effect)
+    }
+
     fn finish_job(&mut self, id: JobId, effect: &Effect) -> Result<(), Rejected> {
         if !self.job_mut(id)?.is_complete() {
             return Err(Rejected::Unfinished(id.0));
         }
         self.jobs.remove(&id);
+        self.apply_effect(effect)
+    }
+
+    fn apply_effect(&mut self, effect: &Effect) -> Result<(), Rejected> {
         match effect {
             Effect::PutTable(table) => {
                 // The table's sharding rule is retained, and becomes pending again when the table is dropped.
                 self.put_record(TableRecord::clone(table))?;
             }
+            Effect::PutTables(tables) => {
+                for table in tables {
+                    let before = self.tables.get(&table.name).cloned();
+                    self.put_record(table.clone())?;
+                    self.detach_index_tables(before);
+                }
+            }
             Effect::DropTables(names) => names.iter().for_each(|n| {
-                self.tables_mut().remove(n);
+                let before = self.tables_mut().remove(n);
+                self.detach_index_tables(before);
             }),
             Effect::Rename(pairs) => {
                 for (from, to) in pairs {
@@ -279,6 +316,7 @@ impl Catalog {
             }
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
+                self.drop_routines(|id| id.name.database == *name);
                 self.tables_mut().retain(|t, _| t.database != *name);
                 // Sharding rules are retained, because install scripts often begin with DROP DATABASE. Grants
                 // are not: a later database of this name is a different database.
@@ -292,10 +330,11 @@ impl Catalog {
 
     /// Fails if a DDL job or a resharding job locks one of the objects or its database.
     pub fn check_unlocked(&self, objects: &[TableName]) -> Result<(), Rejected> {
-        self.check_not_resharding(objects)?;
+        let objects = self.with_index_tables(objects);
+        self.check_not_resharding(&objects)?;
         for other in self.jobs.values() {
-            let overlaps =
-                |a: &&TableName| other.objects.iter().any(|b| a.covers(b) || b.covers(a));
+            let locked = self.with_index_tables(&other.objects);
+            let overlaps = |a: &&TableName| locked.iter().any(|b| a.covers(b) || b.covers(a));
             if let Some(object) = objects.iter().find(overlaps) {
                 return Err(Rejected::busy(other, object));
             }
@@ -358,12 +397,15 @@ impl Catalog {
             auto_increment: new.auto_increment.clone(),
             ..(**known).clone()
         };
-        self.tables_mut().insert(name.clone(), Arc::new(table));
+        let table = self.without_outdated_options(table);
+        let before = self.tables_mut().insert(name.clone(), Arc::new(table));
+        self.detach_index_tables(before);
         Ok(())
     }
 
     /// Updates foreign keys that reference a renamed table, as the shards do.
     fn update_foreign_keys(&mut self, from: &TableName, to: &TableName) {
+        self.rename_in_unenforced_keys(from, to);
         let refers = |t: &Arc<Table>| {
             let mut keys = t.definition.foreign_keys.iter();
             keys.any(|k| k.table == *from)

@@ -21,6 +21,8 @@ pub enum JobType {
     Reshard,
     /// A copy of a primary's data to a replica.
     Provision,
+    /// A build of global indexes.
+    Index,
 }
 
 impl JobType {
@@ -31,6 +33,7 @@ impl JobType {
             JobType::Import => "import",
             JobType::Reshard => "reshard",
             JobType::Provision => "provision",
+            JobType::Index => "index",
         }
     }
 }
@@ -132,7 +135,7 @@ impl JobLease {
                 driver: by,
                 step: ReshardStep::TakeOver { by, instead_of },
             },
-            JobType::Ddl | JobType::Import | JobType::Provision => Command::Job {
+            JobType::Ddl | JobType::Import | JobType::Provision | JobType::Index => Command::Job {
                 job,
                 transition: JobTransition::TakeOver { by, instead_of },
             },
@@ -175,6 +178,7 @@ impl Catalog {
             job_type: match job.kind {
                 JobKind::Ddl(_) => JobType::Ddl,
                 JobKind::Import(_) => JobType::Import,
+                JobKind::Index(_) => JobType::Index,
             },
             owner: job.owner,
             state: job.state,
@@ -216,11 +220,12 @@ impl Catalog {
             return self.transition_provisioning(lease, transition);
         }
         let job = self.job_mut(id)?;
+        // Once the shards have applied a statement, resuming it repeats nothing.
+        let is_applied = matches!(&job.kind, JobKind::Ddl(ddl) if !ddl.phase.is_applying());
+        let is_automatic = job.origin.is_automatic || is_applied && job.origin.statement.is_some();
         let invalid = |why: &str| Err(Rejected::Invalid(format!("job {} {why}", id.0)));
         (job.owner, job.state) = match (transition, job.state) {
-            (JobTransition::TakeOver { by, .. }, Foreground) if job.origin.is_automatic => {
-                (by, Background)
-            }
+            (JobTransition::TakeOver { by, .. }, Foreground) if is_automatic => (by, Background),
             // The job ends if it has changed nothing yet, and otherwise waits for an operator.
             (JobTransition::TakeOver { by, .. }, Foreground) => (by, Cancelling { force: false }),
             (JobTransition::TakeOver { by, .. }, state) => (by, state),

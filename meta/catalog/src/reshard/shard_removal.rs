@@ -4,7 +4,6 @@ use super::{Goal, NewReshard, ReshardLimits, ReshardPhase, TableMove};
 use crate::JobId;
 use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId, Table, TableName};
-use crate::record::PlacementRecord;
 use crate::shard::Shard;
 
 /// Maximum number of tables listed in an error message.
@@ -49,17 +48,9 @@ impl Catalog {
         self.check_removable(shard.id)?;
         let tables = self.tables.values();
         let reference_tables = tables.filter(|t| t.placement == Placement::Reference);
-        let stays = |t: &std::sync::Arc<Table>| TableMove {
-            name: t.name.clone(),
-            before: PlacementRecord::Reference,
-            after: PlacementRecord::Reference,
-            auto_increment: t.auto_increment.clone(),
-            auto_increment_before: t.auto_increment.clone(),
-            translation: None,
-        };
         Ok(NewReshard {
             text: format!("remove shard {name} from the cluster"),
-            tables: reference_tables.map(stays).collect(),
+            tables: reference_tables.map(|t| TableMove::in_place(t)).collect(),
             joins: Vec::new(),
             leaves: vec![shard.id],
             goal: Goal::CutOver,

@@ -46,12 +46,8 @@ fn spread_spec(c: &Catalog) -> NewReshard {
             s.function = Some(Function::even_hash(&[ShardId(1), ShardId(2), ShardId(3)]));
         }
         TableMove {
-            name: t.name.clone(),
-            before,
             after,
-            auto_increment: None,
-            auto_increment_before: None,
-            translation: None,
+            ..TableMove::in_place(t)
         }
     });
     NewReshard {

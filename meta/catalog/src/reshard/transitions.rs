@@ -78,13 +78,14 @@ impl Catalog {
 
     fn apply_cutover(&mut self, tables: &[TableMove], after: bool) -> Result<(), Rejected> {
         for moved in tables {
-            if moved.before == moved.after {
+            let before = self.tables.get(&moved.name).cloned();
+            let Some(before) = before.filter(|_| moved.changes_rule()) else {
                 continue;
-            }
+            };
             self.place(moved, after)?;
-            if let Some(table) = self.tables.get(&moved.name) {
-                let (id, epoch) = (table.id, self.epoch);
-                Arc::make_mut(&mut self.moved).insert(id, epoch);
+            self.adapt_indexes(&before);
+            if moved.before != moved.after {
+                Arc::make_mut(&mut self.moved).insert(before.id, self.epoch);
             }
         }
         self.drop_empty_groups();

@@ -14,6 +14,9 @@ pub const POOL_STATES: [&str; 4] = ["leased", "pipelined", "idle", "waiting"];
 /// Name prefix of the restart counter of a background task that has panicked recently.
 pub const FAILING_TASK: &str = "failing_task_";
 
+/// Name prefix of a counter that exists while a table's recent AUTO_INCREMENT values may be out of order.
+pub const UNORDERED_IDS: &str = "unordered_ids_of_";
+
 /// Counters of a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {

@@ -109,6 +109,7 @@ impl CallHandler for Fake {
                 progress: String::new(),
                 blocks: None,
             }]),
+            PeerCall::BorrowIds(_) | PeerCall::ExcludeIds(_) => PeerReply::ExcludeIds(None),
             PeerCall::Digests(_) => PeerReply::Digests(Default::default()),
             PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
             PeerCall::Load(_) => PeerReply::Load(Vec::new()),

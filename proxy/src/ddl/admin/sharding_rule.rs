@@ -9,6 +9,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecResult, Session};
 use catalog::{Command, JobId, PendingRule, TableName};
 use errors::MetadataError;
+use schema::foreign_key::declared_rule;
 use sql::shard_by::RuleStatement;
 use wire::reply::OkPacket;
 
@@ -28,6 +29,17 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
         RuleStatement::Drop { table } => Command::DropRule {
             table: executor.full_name(table)?,
         },
+        RuleStatement::DeclareForeignKeys { table, keys } => Command::DeclareForeignKeys {
+            object: executor.full_name(table)?,
+            rules: Vec::from_iter(keys.iter().map(|k| declared_rule(&k.columns, k.mode))),
+        },
+        RuleStatement::CreateForDatabase { database, mode } => Command::DeclareForeignKeys {
+            object: TableName::new(database, ""),
+            rules: vec![declared_rule(&[], *mode)],
+        },
+        RuleStatement::DropForDatabase { database } => Command::DropRule {
+            table: TableName::new(database, ""),
+        },
         RuleStatement::Reshard { table, rule } => {
             let table = executor.full_name(table)?;
             return reshard(s, table, rule.to_string(), run).await;
@@ -40,7 +52,7 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
     control::commit_all(s).await?;
     let mut executor = DdlExecutor::of(s);
     let is_done = match &command {
-        Command::AbandonJob { job } => Box::pin(executor.cancel_create_select(*job)).await,
+        Command::AbandonJob { job } => Box::pin(executor.take_back_job(*job)).await,
         _ => false,
     };
     if !is_done {

@@ -74,26 +74,43 @@ impl DdlExecutor<'_> {
         name: &TableName,
         before: &[(ShardId, String)],
     ) -> Result<Option<ExecError>, ExecError> {
-        let Some(refusal) = job
-            .failures
-            .first()
-            .filter(|_| self.may_revert(job))
-            .cloned()
-        else {
+        let Some(refusal) = job.failures.first().cloned() else {
             return Ok(None);
         };
+        let Some(reverts) = self.plan_reverts(job, name, before).await else {
+            return Ok(None);
+        };
+        let failure = self.run_reverts(job, (name, before), reverts).await?;
+        Ok(Some(failure.unwrap_or(refusal.into())))
+    }
+
+    /// Returns the index in the job of each shard that has applied it, with the clauses that revert it there.
+    /// `None` if there is no such shard, or one cannot be reverted.
+    pub(crate) async fn plan_reverts(
+        &self,
+        job: &ActiveJob,
+        name: &TableName,
+        before: &[(ShardId, String)],
+    ) -> Option<Vec<(usize, String)>> {
+        if !self.may_revert(job) {
+            return None;
+        }
         let mut reverts = Vec::new();
         for (i, (shard, progress)) in job.shards.iter().enumerate() {
             if *progress == ShardProgress::Done {
-                match self.revert_clauses(*shard, name, before).await {
-                    Some(clauses) => reverts.push((i, clauses)),
-                    None => return Ok(None),
-                }
+                reverts.push((i, self.revert_clauses(*shard, name, before).await?));
             }
         }
-        if reverts.is_empty() {
-            return Ok(None);
-        }
+        (!reverts.is_empty()).then_some(reverts)
+    }
+
+    /// Runs planned reverts and abandons the job. If one fails, returns the "partially applied" error.
+    pub(crate) async fn run_reverts(
+        &mut self,
+        job: &mut ActiveJob,
+        (name, before): (&TableName, &[(ShardId, String)]),
+        reverts: Vec<(usize, String)>,
+    ) -> Result<Option<ExecError>, ExecError> {
         for (i, clauses) in reverts {
             let shard = job.shards[i].0;
             // If this proxy crashes now, a retry of the statement must not skip this shard.
@@ -111,7 +128,7 @@ impl DdlExecutor<'_> {
             }
         }
         self.abandon_job(job).await?;
-        Ok(Some(refusal.into()))
+        Ok(None)
     }
 
     /// Returns true if every shard responded, all failures are data errors, and no value was truncated.

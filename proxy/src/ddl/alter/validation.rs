@@ -91,7 +91,7 @@ impl DdlExecutor<'_> {
         actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
+        let is_id = table.is_globally_unique_column(column);
         let Some(&shard) = self.shards_of(table).first().filter(|_| is_id) else {
             return Ok(());
         };

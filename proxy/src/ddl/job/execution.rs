@@ -62,6 +62,9 @@ impl DdlExecutor<'_> {
         objects: Vec<TableName>,
         shards: &[ShardId],
     ) -> Result<ActiveJob, ExecError> {
+        let planned = self.planned_keys.as_ref();
+        let sent = planned.and_then(|keys| keys.client_statement(statement));
+        let statement = sent.as_deref().unwrap_or(statement);
         // A database instead copies the default collation of one shard.
         if objects.iter().any(|o| !o.table.is_empty()) {
             Box::pin(self.check_charsets(statement, shards)).await?;

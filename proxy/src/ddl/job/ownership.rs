@@ -125,6 +125,16 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
+    /// Removes what a job has created, if it is an incomplete table or only unique keys, and ends the job.
+    /// Returns false if the job still exists.
+    pub(crate) async fn take_back_job(&mut self, id: JobId) -> bool {
+        let catalog = self.worker.catalog();
+        match catalog.jobs.get(&id).filter(|job| !is_filling(job)) {
+            Some(job) => self.cancel_index_build(job, true).await.unwrap_or(false),
+            None => self.cancel_create_select(id).await,
+        }
+    }
+
     /// Makes this session the one that runs an existing job, as the incarnation `owner`.
     pub(super) async fn attach(&mut self, job: JobId, owner: u64) -> Result<(), ExecError> {
         // The job runner has taken the job over already.
@@ -160,6 +170,11 @@ pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobEr
     let force = lease.state == JobState::Cancelling { force: true };
     let changed = job.changed_shards(true);
     let mut executor = DdlExecutor::of(s);
+    match Box::pin(executor.cancel_index_build(job, force)).await {
+        Ok(true) => return Ok(()),
+        Err(error) if !force => return Err(transient(error)),
+        _ => {}
+    }
     if is_filling(job) {
         if Box::pin(executor.cancel_create_select(job.id)).await {
             return Ok(());

@@ -9,7 +9,7 @@ use crate::exec::Run;
 use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, JobId, Rejected, ShardId, TableName};
+use catalog::{Catalog, Job, JobId, JobState, Rejected, ShardId, TableName};
 use errors::MetadataError;
 use meta_client::MetaError;
 use router::plan::ddl::create_select::is_filling;
@@ -147,7 +147,9 @@ impl DdlExecutor<'_> {
         (objects, own): (&[TableName], Option<&ShardId>),
     ) {
         let catalog = self.worker.shared.meta.watch().borrow().clone();
-        let Some(job) = catalog.jobs.get(&job) else {
+        // A running index job holds no DDL lock, and ends by itself.
+        let is_building = |job: &&Job| job.is_index_job() && job.state != JobState::Paused;
+        let Some(job) = catalog.jobs.get(&job).filter(|job| !is_building(job)) else {
             self.client.ddl.conflict = Some(DdlConflict::Changed);
             return;
         };

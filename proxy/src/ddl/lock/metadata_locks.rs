@@ -55,6 +55,10 @@ impl DdlExecutor<'_> {
         let done = self.run_job(&mut job, &sql).await;
         self.table_locks.clear();
         done?;
+        if let (Effect::Nothing, [truncated]) = (&effect, &tables[..]) {
+            // Emptying its index tables would lose the entries of new rows, so they are replaced.
+            Box::pin(self.drop_indexes(&job, truncated, |_| true)).await?;
+        }
         self.finish_job(&job, effect).await
     }
 

@@ -1,10 +1,11 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
-use super::trigger;
+use super::{routed_routine, trigger};
 use crate::ddl::job::progress::{ActiveJob, is_transient};
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::transaction::control;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
@@ -18,10 +19,15 @@ use sql::ObjectName;
 use std::sync::Arc;
 use wire::reply::ErrPacket;
 
-/// Runs DDL for a stored program. It lives on its database's default shard and may use only tables there.
+/// Runs DDL for a stored program. Unless it is a routed routine or the trigger of a sharded table, it lives on
+/// its database's default shard and may use only tables there.
 pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
     if let Some(done) = trigger::run(s, name, run).await {
         return done;
+    }
+    if let Some(text) = router::routine::with_temporary_drops(run.text, &run.lexed.tokens) {
+        let planned = PlannedText::new(s, run.catalog, &text)?;
+        return Box::pin(self::run(s, name, planned.in_place_of(run))).await;
     }
     let database = name.database.as_deref().or(s.client.database.name());
     let default_shard = run.catalog.default_shard(database);
@@ -36,13 +42,12 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     // The routine would change only its own shard's copy of the reference table.
     let changes_copy = reference_tables
         .any(|t| router::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
-    match common {
-        CommonPlacement::NoTables => {}
-        CommonPlacement::OneShard(shard) if shard == default_shard && !changes_copy => {}
-        _ => {
-            let routine = name.to_string();
-            return Err(DdlError::CrossShardRoutine { routine }.into());
-        }
+    let is_local = common == CommonPlacement::NoTables
+        || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
+    let routed = routed_routine::catalog_id(s, name, is_local, run);
+    if !is_local && routed.is_none() {
+        let routine = name.to_string();
+        return Err(DdlError::CrossShardRoutine { routine }.into());
     }
     check_routine(run.text, &run.lexed.tokens)?;
     router::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
@@ -50,6 +55,9 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
     control::commit_all(s).await?;
+    if let Some(id) = routed {
+        return Box::pin(routed_routine::run(s, (name, &id), default_shard, run)).await;
+    }
     define(
         s,
         name,

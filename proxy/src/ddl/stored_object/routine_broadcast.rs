@@ -6,7 +6,9 @@ use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::ShardId;
+use catalog::routine::RoutineKind;
 use router::plan::ddl::text::SchemaObject;
+use router::routine::kind_of;
 use router::statement_flags::is_word;
 use shard::ShardError;
 use sql::ObjectName;
@@ -29,18 +31,11 @@ enum RoutineOperation {
 fn verb(run: Run<'_>) -> Option<(RoutineOperation, SchemaObject)> {
     let tokens = &run.lexed.tokens;
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
-    let kinds: [&[u8]; 6] = [
-        b"PROCEDURE",
-        b"FUNCTION",
-        b"TRIGGER",
-        b"EVENT",
-        b"SEQUENCE",
-        b"PACKAGE",
-    ];
-    let kind = (0..tokens.len()).find(|i| kinds.iter().any(|k| is(*i, k)))?;
-    let routine = [SchemaObject::Function, SchemaObject::Procedure]
-        .into_iter()
-        .find(|k| is(kind, k.word().as_bytes()))?;
+    let (routine, kind) = kind_of(run.text, tokens)?;
+    let routine = match routine {
+        RoutineKind::Function => SchemaObject::Function,
+        RoutineKind::Procedure => SchemaObject::Procedure,
+    };
     let verb = if !is(0, b"CREATE") {
         RoutineOperation::AlterOrDrop
     } else if is(1, b"OR") || is(kind + 1, b"IF") {

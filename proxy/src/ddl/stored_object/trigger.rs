@@ -9,7 +9,7 @@ use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
-use schema::{side_effects, trigger};
+use schema::{global_index, side_effects, trigger};
 use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
 use sql::ident::quote_qualified;
@@ -87,6 +87,7 @@ fn validate(
     let read = trigger::read(name, head.event.clone(), &body, with);
     let of = (&**run.catalog, &table.name);
     let checked = side_effects::check_trigger(of, &table.placement, &table.definition, &read);
+    let checked = checked.and_then(|()| global_index::check_trigger(run.catalog, table, &read));
     checked.map_err(|why| {
         let table = table.name.to_string();
         DdlError::UnsupportedTrigger { table, why }

@@ -48,6 +48,9 @@ impl DdlExecutor<'_> {
             return Err(crate::ddl::table_exists_error(&name).into());
         }
         let ViewLocation { shards, rows } = self.locate_view(&name, query, run)?;
+        if rows.is_some() {
+            Box::pin(self.adopt_routines_of_view(&name)).await?;
+        }
         let first = shards
             .first()
             .copied()

@@ -51,7 +51,7 @@ impl DdlExecutor<'_> {
             Ok(_) | Err(MetaError::Rejected(_)) => {}
             Err(e) => return Err(InsertError::IdsUnavailable { why: e.to_string() }.into()),
         }
-        Ok(self.worker.shared.ids.observe(table.id, next - 1).await?)
+        Ok(self.worker.shared.ids.discard_below(table.id, next).await?)
     }
 
     async fn auto_increment_on(

@@ -1,9 +1,11 @@
 //! CREATE TABLE: chooses the placement, validates the keys against it, and builds the catalog entry.
 
+use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::cancellation::cancellable;
+use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
@@ -13,6 +15,7 @@ use router::plan::ddl::steps::JobStep;
 use router::plan::ddl::text::SchemaObject;
 use router::table_references::{CommonPlacement, referenced_tables};
 use schema::dependents::TableDistribution;
+use schema::global_index::check_indexed_keys;
 use schema::size::table_size;
 use schema::{key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
@@ -20,7 +23,6 @@ use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
 use sql::mode::CLAUSE_VERSION;
 use sql::shard_by::{Rule, ShardBy, parse_rule};
-use sql::splice::Splices;
 use sql::{LexMode, Lexed};
 
 /// The error for a sharding rule that is not valid for the table.
@@ -75,16 +77,19 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(String, (Vec<ShardId>, TargetPlacement)), ExecError> {
         let rule = self.rule_for(t, name, run.text)?;
+        let rules = [rule.clone(), t.rule.clone(), self.pending_rule(name)?];
         let (shards, target) = self.placement_for(t, name, rule, run)?;
         if let Some(old) = self.find(name) {
             check_replaced(&old, &shards)?;
         }
-        for fk in &t.foreign_keys {
-            self.check_new_reference(name, &target, fk)?;
-        }
         let is_reference = matches!(target, TargetPlacement::Fixed(Placement::Reference));
         check_definition(run.text, &run.lexed.tokens, is_reference)?;
-        let mut splices = Splices::default();
+        let rules = Vec::from_iter(rules.into_iter().flatten());
+        let placement = match &target {
+            TargetPlacement::Fixed(placement) => Some(placement),
+            TargetPlacement::Rule(_) => None,
+        };
+        let mut splices = self.plan_new_foreign_keys(name, (placement, &rules), run).await?;
         if let Some(range) = t.clause.clone() {
             splices.replace(range, "");
         }
@@ -137,20 +142,68 @@ impl DdlExecutor<'_> {
             }
             return Err(stop);
         }
-        let entry = self.table_entry(&name, target, shards[0], None).await;
-        let table = match entry.and_then(|t| self.check_references(&t).map(|()| t)) {
+        let entry = self.new_table_entry(t, (&name, target), shards[0], run).await;
+        let mut table = match entry.and_then(|t| self.check_references(&t, true).map(|()| t)) {
             Ok(table) => table,
-            Err(stop) => {
-                // If the drop fails, the table is left behind.
-                if is_new {
-                    self.undo_job(&mut job, &drop).await;
-                }
-                self.abandon_job(&job).await?;
-                return Err(stop);
-            }
+            Err(stop) => return self.fail_create(&mut job, is_new.then_some(&*drop), stop).await,
         };
-        self.finish_job(&job, Effect::put_table(&table)).await?;
-        self.raise_auto_increment(&table, run).await
+        let index_tables = match self.create_index_tables(&job, &mut table, IndexState::Public).await {
+            Ok(created) => created,
+            Err(stop) if is_new => return self.fail_create(&mut job, Some(&drop), stop).await,
+            Err(stop) => return Err(stop),
+        };
+        self.finish_job(&job, Effect::put_indexed_table(&table, &index_tables)).await?;
+        self.note_index_costs(&table, |_| true);
+        self.warn_if_immovable(&table);
+        self.raise_auto_increment(&table, run).await?;
+        self.resolve_forward_references(&name, run).await
+    }
+
+    /// Abandons the job of a table that cannot be used, and fails with `stop`. If `drop` is missing or fails,
+    /// the table is left behind.
+    async fn fail_create(
+        &mut self,
+        job: &mut ActiveJob,
+        drop: Option<&str>,
+        stop: ExecError,
+    ) -> Result<(), ExecError> {
+        self.discard_index_tables(job).await;
+        if let Some(drop) = drop {
+            self.undo_job(job, drop).await;
+        }
+        self.abandon_job(job).await?;
+        Err(stop)
+    }
+
+    /// Builds the catalog entry of a new table, with the options of its rule or of the table after LIKE.
+    pub(crate) async fn new_table_entry(
+        &mut self,
+        t: &CreateTable,
+        (name, target): (&TableName, TargetPlacement),
+        shard: ShardId,
+        run: Run<'_>,
+    ) -> Result<Table, ExecError> {
+        let mut table = self.table_entry(name, target, shard, None).await?;
+        let options = match (self.rule_for(t, name, run.text)?, &t.like) {
+            (Some(rule), _) => rule::table_options(&rule, &table.definition),
+            (None, Some(like)) => Ok(self.table(like)?.1.options.for_copy()),
+            (None, None) => Ok(Default::default()),
+        };
+        table.options = options.map_err(|e| invalid_rule(name, e))?.into();
+        self.record_foreign_keys(&mut table);
+        check_indexed_keys(&self.worker.catalog(), &table).map_err(|e| invalid_rule(name, e))?;
+        Ok(table)
+    }
+
+    /// Warns of a sharded table that resharding would refuse, while it is still easy to change.
+    fn warn_if_immovable(&mut self, table: &Table) {
+        if table.sharding().is_none() {
+            return;
+        }
+        for why in rebalance::preflight::job_checks::definition_obstacles(table) {
+            let text = format!("The table cannot be resharded later. {why}");
+            self.notes.warn(crate::ddl::job::epoch_barrier::WARNING_CODE, text);
+        }
     }
 
     /// Removes the old table from the catalog if a failed CREATE OR REPLACE has already dropped it.
@@ -198,14 +251,15 @@ impl DdlExecutor<'_> {
         let before = t.clause.as_ref().and_then(|c| text.get(..c.start));
         let dumped = format!("/*!{CLAUSE_VERSION}");
         let is_dumped = before.is_some_and(|b| b.trim_ascii_end().ends_with(dumped.as_bytes()));
-        let catalog = self.worker.catalog();
-        let pending = catalog.rules.get(name);
-        if let Some(rule) = &t.rule
-            && !(is_dumped && pending.is_some())
-        {
-            return Ok(Some(rule.clone()));
+        match &t.rule {
+            Some(rule) if !is_dumped => Ok(Some(rule.clone())),
+            own => Ok(self.pending_rule(name)?.or_else(|| own.clone())),
         }
-        let Some(pending) = pending else {
+    }
+
+    fn pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {
+        let catalog = self.worker.catalog();
+        let Some(pending) = catalog.rules.get(name) else {
             return Ok(None);
         };
         let text = pending.clause.as_bytes();
@@ -307,15 +361,6 @@ impl DdlExecutor<'_> {
         if before.is_none() {
             let checked = side_effects::check_defaults(&placement, &info);
             checked.map_err(|e| invalid_rule(name, e))?;
-        }
-        if let Placement::Sharded(s) = &placement {
-            let auto = key::auto_increment(&info);
-            // In a new table, all AUTO_INCREMENT values will come from the cluster's sequence.
-            let ids = match before {
-                None => auto.as_ref().map(|a| &*a.column),
-                Some(before) => before.sequence_key(),
-            };
-            key::check_unique_keys(&info, &s.key, ids).map_err(|e| invalid_rule(name, e))?;
         }
         Ok(Table {
             id: TableId(0),

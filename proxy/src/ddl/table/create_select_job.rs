@@ -10,6 +10,7 @@ use crate::exec::Run;
 use crate::exec::transaction::control;
 use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, ExecResult, Session};
+use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
@@ -22,6 +23,8 @@ use txn::TransactionMode;
 pub(crate) struct PendingTable {
     job: ActiveJob,
     pub table: Table,
+    /// The tables of its global indexes.
+    index_tables: Vec<Table>,
 }
 
 impl DdlExecutor<'_> {
@@ -63,15 +66,16 @@ impl DdlExecutor<'_> {
                 return Err(table_exists_error(&name).into());
             }
             self.run_job(&mut job, &sql).await?;
-            let mut table = self.table_entry(&name, target, shards[0], None).await?;
+            let mut table = self.new_table_entry(t, (&name, target), shards[0], run).await?;
             // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
-            self.check_references(&table)?;
+            self.check_references(&table, false)?;
             self.raise_auto_increment(&table, run).await?;
-            Ok(table)
+            let index_tables = self.create_index_tables(&job, &mut table, IndexState::Public).await?;
+            Ok::<_, ExecError>((table, index_tables))
         };
         match create.await {
-            Ok(table) => Ok(PendingTable { job, table }),
+            Ok((table, index_tables)) => Ok(PendingTable { job, table, index_tables }),
             Err(stop) => {
                 self.discard_pending_table(&mut job).await;
                 Err(stop)
@@ -95,6 +99,7 @@ impl DdlExecutor<'_> {
                 }
             }
         }
+        self.discard_index_tables(job).await;
         self.abandon_job(job).await
     }
 
@@ -145,7 +150,7 @@ impl PendingTable {
         s: &mut Session,
         rows: impl AsyncFnOnce(&mut Session) -> ExecResult,
     ) -> ExecResult {
-        let (job, effect) = (self.job.id, Effect::put_table(&self.table));
+        let (job, effect) = (self.job.id, self.effect());
         s.client.ddl.filling = Some(Box::new(Command::FinishJob { job, effect }));
         let original_mode = s.client.transactions.mode;
         if s.client.transaction_mode(&s.worker) == TransactionMode::Compensating {
@@ -174,6 +179,10 @@ impl PendingTable {
         done
     }
 
+    fn effect(&self) -> Effect {
+        Effect::put_indexed_table(&self.table, &self.index_tables)
+    }
+
     async fn finish(&self, s: &mut Session) -> Result<(), ExecError> {
         // Commit even with autocommit off: the table and its rows appear together.
         control::commit_all(s).await?;
@@ -186,7 +195,7 @@ impl PendingTable {
             return Err(DdlError::JobCancelled.into());
         }
         executor
-            .finish_job(&self.job, Effect::put_table(&self.table))
+            .finish_job(&self.job, self.effect())
             .await
     }
 }

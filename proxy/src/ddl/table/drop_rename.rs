@@ -214,6 +214,12 @@ impl DdlExecutor<'_> {
             known.is_some_and(|t| !t.is_view())
         });
         let tables: Vec<_> = tables.cloned().collect();
+        // Index tables are in the database of their table.
+        if renames.iter().any(|(from, to)| from.database != to.database) {
+            for name in &tables {
+                Box::pin(self.drop_indexes(&job, name, |_| true)).await?;
+            }
+        }
         // With NOWAIT, the proxy must not wait for locks either.
         let statement = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
         if !sql::ddl::has_nowait(statement) && !tables.is_empty() {

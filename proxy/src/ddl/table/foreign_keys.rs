@@ -1,148 +1,277 @@
-//! Validates the foreign keys of new and altered tables. Parent and child rows must be on the same shard, and
-//! no referential action may change a sharding key.
+//! The foreign keys of new and altered tables. Parent and child rows must be on the same shard unless a key
+//! is declared NOT ENFORCED, and no referential action may change a sharding key.
 
-use super::create::TargetPlacement;
 use crate::ddl::DdlExecutor;
+use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::settings::is_on;
-use catalog::definition::{Action, ForeignKey};
-use catalog::{Placement, Rejected, Reshard, Table, TableName};
+use catalog::definition::ForeignKey;
+use catalog::{Command, Placement, Rejected, Reshard, Table, TableName};
 use errors::{ClientError, DdlError};
 use meta_client::MetaError;
-use schema::foreign_key::stays_on_one_shard;
+use router::Refusal;
+use schema::foreign_key::{KeyDecision, KeyLocality, decide, locality, refusal};
+use schema::foreign_key_ddl::{KeyPlan, KeyStatement};
+use schema::foreign_key_text::{add_parent_key, indexes_of, redeclare};
 use schema::side_effects;
-use sql::ddl::{ForeignKeyClause, ReferenceAction};
+use sql::cursor::Cursor;
+use sql::ddl::{AlterAction, ConstraintClauses, Ddl, DeclaredIndex, ForeignKeyClause};
+use sql::shard_by::Rule;
+use sql::splice::Splices;
+use sql::{Lexed, ObjectName};
 
-fn action(a: ReferenceAction) -> Action {
-    match a {
-        ReferenceAction::Restrict => Action::Restrict,
-        ReferenceAction::Cascade => Action::Cascade,
-        ReferenceAction::SetNull => Action::SetNull,
-        ReferenceAction::SetDefault => Action::SetDefault,
-    }
+/// The plan for the foreign keys of the statement that is running.
+pub(crate) struct PlannedKeys {
+    table: TableName,
+    plan: KeyPlan,
+    /// ALTER TABLE as the shards get it, and as the client has sent it.
+    rewritten: Option<(String, String)>,
 }
 
-fn cross_shard_error(name: &TableName, other: &TableName) -> ExecError {
-    let (table, other) = (name.to_string(), other.to_string());
-    DdlError::CrossShardForeignKey { table, other }.into()
+impl PlannedKeys {
+    /// Returns the client's statement if `sql` was derived from it. A job is identified by the former, since
+    /// the latter depends on which shards have applied it.
+    pub(crate) fn client_statement(&self, sql: &str) -> Option<String> {
+        let (rewritten, sent) = self.rewritten.as_ref()?;
+        (rewritten == sql).then(|| sent.clone())
+    }
 }
 
 impl DdlExecutor<'_> {
-    /// Checks a foreign key as far as possible before its table is created, since a shard without the parent
-    /// table would reject the CREATE TABLE.
-    pub(crate) fn check_new_reference(
+    /// Plans the keys of CREATE TABLE and prepares their parents. Returns the changes to the statement. See
+    /// [`KeyStatement::create`] for the arguments.
+    pub(crate) async fn plan_new_foreign_keys(
+        &mut self,
+        name: &TableName,
+        (placement, rules): (Option<&Placement>, &[Rule]),
+        run: Run<'_>,
+    ) -> Result<Splices, ExecError> {
+        let create = |statement: &KeyStatement<'_>| statement.create(name, placement, rules);
+        let plan = self.plan_keys(name, run, create)?;
+        self.add_parent_keys(&plan, run).await?;
+        let splices = plan.splices.clone();
+        self.planned_keys = Some(PlannedKeys {
+            table: name.clone(),
+            plan,
+            rewritten: None,
+        });
+        Ok(splices)
+    }
+
+    /// Runs ALTER TABLE with the declarations applied to its foreign keys.
+    pub(crate) async fn alter_with_foreign_keys(
+        &mut self,
+        table: &ObjectName,
+        actions: &[AlterAction],
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let (name, entry) = self.table(table)?;
+        let renames_table = actions.iter().any(|a| matches!(a, AlterAction::RenameTo(_)));
+        // During an index build, the catalog already has the statement's keys.
+        if renames_table || self.resumes_index_build(&name, run) {
+            return Box::pin(self.alter_table(table, actions, run)).await;
+        }
+        let mut plan = self.plan_keys(&name, run, |statement| statement.alter(&entry, &[]))?;
+        if !plan.splices.is_empty() {
+            let indexes = self.common_indexes(&entry).await;
+            plan = self.plan_keys(&name, run, |statement| statement.alter(&entry, &indexes))?;
+        }
+        for key in &plan.enforced {
+            self.check_actions(&entry, key)?;
+        }
+        self.add_parent_keys(&plan, run).await?;
+        let sql = plan.splices.clone().apply(run.text);
+        let [sql, sent] = [&sql[..], run.text].map(|text| String::from_utf8_lossy(text).into_owned());
+        let (is_changed, renames) = (sql != sent, plan.renames.clone());
+        self.planned_keys = Some(PlannedKeys {
+            table: name.clone(),
+            plan,
+            rewritten: Some((sql.clone(), sent)),
+        });
+        let parsed = is_changed.then(|| self.parse_alter(&sql)).transpose()?;
+        let text = sql.as_bytes();
+        let (actions, run) = match &parsed {
+            Some((lexed, actions)) => (&actions[..], Run { text, lexed, ..run }),
+            None => (actions, run),
+        };
+        Box::pin(self.alter_table(table, actions, run)).await?;
+        let catalog = self.worker.catalog();
+        if !renames.is_empty() && catalog.unenforced_keys().any(|(_, key)| key.table == name) {
+            let command = Command::RenameReferencedColumns { table: name, renames };
+            let epoch = self.propose(command).await?.epoch;
+            self.await_propagation(epoch).await;
+        }
+        Ok(())
+    }
+
+    /// Records the statement's keys that are not enforced in the new catalog entry of its table.
+    pub(crate) fn record_foreign_keys(&self, table: &mut Table) {
+        if let Some(planned) = self.planned_keys.as_ref().filter(|p| p.table == table.name) {
+            planned.plan.apply(table);
+        }
+    }
+
+    fn plan_keys(
         &self,
         name: &TableName,
-        requested: &TargetPlacement,
-        fk: &ForeignKeyClause,
-    ) -> Result<(), ExecError> {
-        match requested {
-            TargetPlacement::Fixed(placement) => self.check_foreign_key(name, placement, fk),
-            TargetPlacement::Rule(_) => {
-                let target = self.parent_table(name, fk)?;
-                match self.find(&target).map(|t| t.placement.clone()) {
-                    Some(Placement::Single(_) | Placement::View(_)) => {
-                        Err(cross_shard_error(name, &target))
-                    }
-                    None if target != *name => self.check_missing_parent(&target),
-                    _ => Ok(()),
-                }
+        run: Run<'_>,
+        plan: impl Fn(&KeyStatement<'_>) -> Result<KeyPlan, DdlError>,
+    ) -> Result<KeyPlan, ExecError> {
+        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let (catalog, clauses) = (self.worker.catalog(), ConstraintClauses::of(cursor));
+        for added in &clauses.added {
+            self.check_parent(name, &added.clause)?;
+        }
+        Ok(plan(&KeyStatement {
+            catalog: &catalog,
+            cursor,
+            clauses: &clauses,
+            database: self.client.database.name(),
+            mariadb: self.worker.flavor.get().mariadb,
+        })?)
+    }
+
+    /// Returns the indexes that a table has on all shards. An interrupted attempt may have added some.
+    async fn common_indexes(&self, table: &Table) -> Vec<DeclaredIndex> {
+        let mut common: Option<Vec<DeclaredIndex>> = None;
+        for shard in self.shards_of(table) {
+            let create = self.definition_on(shard, &table.name).await;
+            // The job reports a shard that does not respond.
+            if let Some((own, _)) = create.as_deref().and_then(indexes_of) {
+                let common = common.get_or_insert_with(|| own.clone());
+                common.retain(|index| own.contains(index));
             }
         }
+        common.unwrap_or_default()
     }
 
-    /// Checks a foreign key of a table whose placement is known, such as one that ALTER TABLE adds.
-    pub(crate) fn check_foreign_key(
-        &self,
-        name: &TableName,
-        placement: &Placement,
-        fk: &ForeignKeyClause,
-    ) -> Result<(), ExecError> {
-        let key = ForeignKey {
-            name: String::new(),
-            columns: fk.columns.clone(),
-            table: self.parent_table(name, fk)?,
-            referred: fk.referred.clone(),
-            on_update: action(fk.on_update),
-            on_delete: action(fk.on_delete),
-        };
-        if key.table != *name && self.find(&key.table).is_none() {
-            return self.check_missing_parent(&key.table);
+    async fn add_parent_keys(&mut self, plan: &KeyPlan, run: Run<'_>) -> Result<(), ExecError> {
+        for (parent, key) in &plan.parent_keys {
+            self.alter_other_table(parent, &add_parent_key(parent, key), run).await?;
         }
-        self.check_reference(name, placement, &key)
+        Ok(())
     }
 
-    fn parent_table(
-        &self,
-        name: &TableName,
-        fk: &ForeignKeyClause,
-    ) -> Result<TableName, ExecError> {
-        let database = fk.table.database.clone();
-        let target = self.full_name(&sql::ObjectName {
-            database: database.or_else(|| Some(name.database.clone())),
-            name: fk.table.name.clone(),
-        })?;
+    fn parse_alter(&self, sql: &str) -> Result<(Lexed, Vec<AlterAction>), ExecError> {
+        let (text, mode) = (sql.as_bytes(), self.client.settings.mode);
+        let lexed = Lexed::new(text, mode, self.worker.flavor.get()).map_err(Refusal::syntax)?;
+        let actions = match sql::ddl::parse(Cursor::new(text, &lexed.tokens, mode)) {
+            Some(Ok(Ddl::AlterTable { actions, .. })) => actions,
+            _ => Vec::new(),
+        };
+        Ok((lexed, actions))
+    }
+
+    /// Runs an ALTER TABLE that the client's statement entails, as a job of its own with the user's
+    /// privileges.
+    async fn alter_other_table(
+        &mut self,
+        table: &TableName,
+        sql: &str,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let (lexed, actions) = self.parse_alter(sql)?;
+        let (database, name) = (Some(table.database.clone()), table.table.clone());
+        let table = ObjectName { database, name };
+        let (origin, ok) = (self.client.ddl.origin.clone(), self.ok.clone());
+        if let Some(own) = &mut self.client.ddl.origin {
+            own.statement = Some(sql.to_string());
+        }
+        let (text, lexed) = (sql.as_bytes(), &lexed);
+        let run = Run { text, lexed, ..run };
+        let done = Box::pin(self.alter_with_foreign_keys(&table, &actions, run)).await;
+        (self.client.ddl.origin, self.ok) = (origin, ok);
+        done
+    }
+
+    /// Checks that a key's parent exists and is not being moved. It may be missing if `foreign_key_checks` is
+    /// off: dumps create tables in name order, so the key is checked when the parent is created.
+    fn check_parent(&self, name: &TableName, key: &ForeignKeyClause) -> Result<(), ExecError> {
+        let database = key.table.database.as_ref().unwrap_or(&name.database);
+        let parent = TableName::new(database, &key.table.name);
         let catalog = self.worker.catalog();
         // After the cutover, the key would still reference the retired table.
         let moves_parent = |r: &Reshard| {
             let mut tables = r.spec.tables.iter();
-            tables.any(|t| t.name == target && t.before != t.after)
+            tables.any(|t| t.name == parent && t.before != t.after)
         };
-        match catalog.reshards.iter().find(|(_, r)| moves_parent(r)) {
-            Some((id, r)) => {
-                let (object, text) = (target.to_string(), r.spec.text.clone());
-                Err(MetaError::from(Rejected::Resharding(id.0, object, text)).into())
-            }
-            None => Ok(target),
+        if let Some((id, r)) = catalog.reshards.iter().find(|(_, r)| moves_parent(r)) {
+            let (object, text) = (parent.to_string(), r.spec.text.clone());
+            return Err(MetaError::from(Rejected::Resharding(id.0, object, text)).into());
         }
-    }
-
-    /// Allows a missing parent table if `foreign_key_checks` is off. Dumps create tables in name order, so
-    /// the key is checked when the parent is created.
-    fn check_missing_parent(&self, target: &TableName) -> Result<(), ExecError> {
         let checks = self.client.settings.all.get("foreign_key_checks");
-        if checks.is_none_or(is_on) {
-            Err(ClientError::no_such_table(&target.database, &target.table).into())
-        } else {
-            Ok(())
+        if parent != *name && self.find(&parent).is_none() && checks.is_none_or(is_on) {
+            return Err(ClientError::no_such_table(&parent.database, &parent.table).into());
         }
+        Ok(())
     }
 
-    /// Checks a new table's own foreign keys, and existing foreign keys that reference its name.
-    pub(crate) fn check_references(&self, table: &Table) -> Result<(), ExecError> {
-        for key in &table.definition.foreign_keys {
-            if key.table == table.name || self.find(&key.table).is_some() {
-                self.check_reference(&table.name, &table.placement, key)?;
-            }
-        }
+    /// Checks a new table's own foreign keys, and the existing keys that reference its name. Those may cross
+    /// shards if the declarations allow it and the caller `resolves` them afterwards.
+    pub(crate) fn check_references(&self, table: &Table, resolves: bool) -> Result<(), ExecError> {
         let mut catalog = (*self.worker.catalog()).clone();
         catalog.insert_table(table.clone());
-        for other in catalog.tables.values().filter(|t| t.name != table.name) {
-            let mut keys = other.definition.foreign_keys.iter();
-            let stays = |k: &ForeignKey| {
-                k.table != table.name
-                    || stays_on_one_shard(&catalog, &other.name, &other.placement, k)
-            };
-            if !keys.all(stays) {
-                return Err(cross_shard_error(&other.name, &table.name));
+        let keys = table.definition.foreign_keys.iter();
+        for key in keys.filter(|key| catalog.tables.contains_key(&key.table)) {
+            match locality(&catalog, table, key) {
+                KeyLocality::Local => self.check_actions(table, key)?,
+                other => return Err(refusal(&table.name, key, &other).into()),
+            }
+        }
+        for child in catalog.tables.values().filter(|t| t.name != table.name) {
+            let keys = child.definition.foreign_keys.iter();
+            for key in keys.filter(|key| key.table == table.name) {
+                let found = locality(&catalog, child, key);
+                if found != KeyLocality::Local && !(resolves && decide(&catalog, child, key).is_ok()) {
+                    return Err(refusal(&child.name, key, &found).into());
+                }
             }
         }
         Ok(())
     }
 
-    fn check_reference(
-        &self,
-        name: &TableName,
-        placement: &Placement,
-        key: &ForeignKey,
+    /// Applies the declarations to the keys that were created before their parent, the new table `parent`.
+    pub(crate) async fn resolve_forward_references(
+        &mut self,
+        parent: &TableName,
+        run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let catalog = self.worker.catalog();
-        if !stays_on_one_shard(&catalog, name, placement, key) {
-            return Err(cross_shard_error(name, &key.table));
+        let (catalog, mut statements) = (self.worker.catalog(), Vec::new());
+        for child in catalog.tables.values() {
+            let keys = child.definition.foreign_keys.iter();
+            for key in keys.filter(|key| key.table == *parent) {
+                if locality(&catalog, child, key) != KeyLocality::Local {
+                    let stays_enforced = decide(&catalog, child, key)? != KeyDecision::NotEnforced;
+                    let steps = redeclare(&child.name, key, stays_enforced).into_iter();
+                    statements.extend(steps.map(|sql| (&child.name, sql)));
+                }
+            }
         }
-        if let Placement::Sharded(s) = placement {
-            let checked = side_effects::check_foreign_key(&catalog, name, s, key);
-            let table = name.to_string();
+        if statements.is_empty() {
+            return Ok(());
+        }
+        // The parent is still empty.
+        let mut unchecked = (*self.client.settings.all).clone();
+        unchecked.set("foreign_key_checks", "0");
+        let unchecked = self.worker.intern(unchecked);
+        let settings = std::mem::replace(&mut self.client.settings.all, unchecked);
+        let mut done = Ok(());
+        for (child, sql) in &statements {
+            if done.is_ok() {
+                done = self.alter_other_table(child, sql, run).await;
+            }
+        }
+        self.client.settings.all = settings;
+        done
+    }
+
+    /// Refuses a referential action that would change the sharding key of `table`.
+    fn check_actions(&self, table: &Table, key: &ForeignKey) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let has_parent = key.table == table.name || catalog.tables.contains_key(&key.table);
+        if let Some(sharding) = table.sharding().filter(|_| has_parent) {
+            let checked = side_effects::check_foreign_key(&catalog, &table.name, sharding, key);
+            let table = table.name.to_string();
             checked.map_err(|why| DdlError::CascadeChangesKey { table, why })?;
         }
         Ok(())

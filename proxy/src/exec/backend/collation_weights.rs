@@ -1,10 +1,11 @@
 //! Fetches collation weights for non-ASCII string sharding keys under case- or accent-insensitive collations.
-//! A server is queried once per string.
+//! A server is queried once per string. Also fetches the offsets of named time zones, for TIMESTAMP keys.
 
 use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
 use router::args::text_keys::{CanonicalForm, CollatedText};
+use router::args::time_zone::SessionZone;
 use schema::collation_weights;
 use schema::collation_weights::WEIGHT_BATCH_MAX;
 use std::collections::HashMap;
@@ -59,5 +60,9 @@ async fn fetch_weights(
     let mut lease = pool.lease(Default::default(), &worker.fresh, None).await?;
     let conn = lease.conn()?;
     conn.plan_session(&worker.fresh, None);
+    if let Some(zone) = SessionZone::of_cache_key(collation) {
+        let offsets = conn.utc_offsets(zone, texts).await?.into_iter();
+        return Ok(offsets.map(|seconds| Ok(seconds.into_bytes().into())).collect());
+    }
     Ok(collation_weights::canonical(conn, collation, texts).await?)
 }

@@ -6,7 +6,7 @@ use crate::session::cancellation::kill_abandoned;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
-use shard::{Lease, ServerConn, ShardError};
+use shard::{Lease, ServerConn, Settings, ShardError};
 use std::ops::{Deref, DerefMut};
 
 pub(crate) const COMMITTED: &str = "'READ-COMMITTED'";
@@ -48,6 +48,16 @@ impl SideConns {
     ) -> Result<Self, ExecError> {
         let mut settings = (*s.client.settings.plain).clone();
         settings.set("autocommit", "DEFAULT");
+        Self::with_settings(s, shards, settings, level).await
+    }
+
+    /// Leases the connections with these settings, at the isolation `level`.
+    pub(crate) async fn with_settings(
+        s: &Session,
+        shards: &[ShardId],
+        mut settings: Settings,
+        level: &str,
+    ) -> Result<Self, ExecError> {
         settings.set(isolation_variable(s), level);
         // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
         settings.set("lock_wait_timeout", "1");
@@ -62,6 +72,13 @@ impl SideConns {
         }
         Ok(Self(leases))
     }
+}
+
+/// Returns true if leasing from these shards could wait forever: if transactions hold all connections, each
+/// would wait for one more.
+pub(crate) fn may_starve(s: &Session, shards: &[ShardId]) -> bool {
+    let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
+    s.branches.iter().any(|b| b.open) && shards.iter().any(is_full)
 }
 
 impl ServerConns for SideConns {

@@ -2,7 +2,7 @@
 //! separately, so that it is not attributed to a shard.
 
 use crate::exec::backend::leased;
-use crate::exec::dml::staged_write;
+use crate::exec::dml::{global_keys, staged_write};
 use crate::exec::lock::{reference_keys, reference_tables};
 use crate::exec::read::merge::MergeOutcome;
 use crate::exec::read::{gather, merge, partial_aggregate, scatter};
@@ -10,6 +10,7 @@ use crate::exec::transaction::cross_shard_write::Write;
 use crate::exec::transaction::{cross_shard_write, key_moves, snapshot};
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
+use catalog::ShardId;
 use errors::{AvailabilityError, Cause, ReadError};
 use router::{Operator, QueryPlan};
 use std::future::poll_fn;
@@ -77,6 +78,19 @@ fn route_without_gather(
     })
 }
 
+/// Runs an UPDATE or DELETE that may change global keys, staging it if its changes cannot be tracked.
+async fn run_tracked(s: &mut Session, f: &QueryPlan, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+    let tracked = global_keys::update_delete::run(s, f, shards, run, async |_| Ok(true));
+    if let Some(outcome) = tracked.await? {
+        return Ok(outcome);
+    }
+    s.branches.release_idle();
+    match f.route_by_gather(&run.route_context(s))? {
+        Operator::Stage(route) => staged_write::run(s, &route, run).await,
+        _ => Err(AvailabilityError::Disconnected.into()),
+    }
+}
+
 async fn run_operator(
     s: &mut Session,
     f: &QueryPlan,
@@ -128,6 +142,7 @@ async fn run_operator(
                 ..outcome
             })
         }
+        Operator::Track(shards) => Box::pin(run_tracked(s, f, &shards, run)).await,
         Operator::Replicate(shards) => {
             let write = Write::same(&shards, leased::request(s, run), true, f.flags);
             Ok(cross_shard_write::run(s, write, run.more).await?.0)

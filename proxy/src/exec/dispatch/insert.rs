@@ -8,15 +8,16 @@ use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::backend::request::Request;
 use crate::exec::dml::auto_increment::allocate_ids;
-use crate::exec::dml::insert_returning;
+use crate::exec::dml::{global_keys, insert_returning};
 use crate::exec::dml::insert_returning::Returning;
 use crate::exec::dml::last_insert_id;
 use crate::exec::transaction::cross_shard_write;
-use crate::exec::transaction::cross_shard_write::{Duplicates, Write, now_text};
+use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use catalog::Table;
-use router::plan::dml::insert::{PartSql, RowId};
+use catalog::{ShardId, Table};
+use router::global_keys::RowValues;
+use router::plan::dml::insert::{GlobalInsert, InsertKeys, InsertPart, InsertRoute, PartSql, RowId};
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
@@ -29,78 +30,103 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         collation_weights::fetch_missing(&s.worker, run.catalog, any).await;
     }
     let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;
-    if let Some(staged) = insert.staged_for_nulls(&cx, &ids) {
+    let staged = insert.staged_for_keys(&cx.args);
+    if let Some(staged) = staged.or_else(|| insert.staged_for_nulls(&cx, &ids)) {
         return Box::pin(run_query_plan(s, staged, run)).await;
     }
+    let known_keys = match insert.global_values(&cx.args, &ids)? {
+        InsertKeys::Local => None,
+        InsertKeys::Known(global, values) => Some((global, values)),
+        InsertKeys::Staged(staged) => return Box::pin(run_query_plan(s, staged, run)).await,
+    };
     let generated = generate_ids(s, insert, &ids).await?;
     let mut route = insert.route(&cx, &ids, &generated)?;
     if run.plan.flags.sets_last_insert_id && insert.insert.on_duplicate.is_none() {
         // The shard sees an explicit id, which would not take precedence over LAST_INSERT_ID(expr).
         route.insert_id = route.insert_id.or(generated.first().copied());
     }
-    let (mut parts, mut positions) = (Vec::new(), Vec::new());
-    for part in route.parts {
-        parts.push((part.shard, request(s, run, part.sql)));
-        positions.push(part.rows);
-    }
-    let is_relayed = !route.returns_ids && !route.may_skip_ids && route.existing.is_empty();
-    let (mut outcome, response) = match parts.as_slice() {
-        [(shard, request)] if is_relayed => {
-            let options = RelayOptions {
-                status_set: run.more,
-                insert_id: route.insert_id,
-                ..Default::default()
+    let is_relayed = !route.returns_ids && !route.may_skip_ids && known_keys.is_none();
+    let (mut outcome, response) = if route.parts.len() == 1 && is_relayed {
+        let part = route.parts.remove(0);
+        let options = RelayOptions {
+            status_set: run.more,
+            insert_id: route.insert_id,
+            ..Default::default()
+        };
+        let request = request(s, run, part.sql);
+        leased::write(s, part.shard, (&request, options), run).await?
+    } else {
+        let rows = (&ids, &generated[..]);
+        let (write, done) = Box::pin(execute(s, (insert, &mut route), rows, known_keys, run)).await?;
+        if insert.insert.returning {
+            let returning = Returning {
+                positions: write.rows.clone(),
+                with_ids: route.returns_ids,
+                generated: &generated,
+                ids: &ids.rows,
             };
-            leased::write(s, *shard, (request, options), run).await?
+            return insert_returning::respond(s, (&write, done), returning, run);
         }
-        _ if run.plan.flags.writes_user_variables => {
-            return Err(errors::WriteError::UserVariables.into());
+        if route.may_skip_ids {
+            return Ok(respond_with_id_lookup(s, (&write, done), (&insert.table, &generated), run).await);
         }
-        [_, _, ..] if !route.replicated && !last_insert_id::is_id_known(run, &generated) => {
-            return Err(errors::ReadError::LastInsertId.into());
-        }
-        _ => {
-            let rows = (!route.replicated).then_some(&positions[..]);
-            let write = Write {
-                parts,
-                replicated: route.replicated,
-                insert_id: route.insert_id,
-                inserts: (insert.row_count() > 1).then_some(Duplicates::of(insert.insert.ignore)),
-                rows: rows.map(<[_]>::to_vec).unwrap_or_default(),
-                flags: run.plan.flags,
-                timestamp: now_text(),
-                existing: route.existing,
-            };
-            if insert.insert.returning {
-                let returning = Returning {
-                    positions,
-                    with_ids: route.returns_ids,
-                    generated: &generated,
-                    ids: &ids.rows,
-                };
-                return insert_returning::run(s, write, returning, run).await;
-            }
-            if route.may_skip_ids {
-                return run_with_id_lookup(s, write, (&insert.table, &generated), run).await;
-            }
-            cross_shard_write::run(s, write, run.more).await?
-        }
+        cross_shard_write::respond(s, write.distinct_shards(), done, run.more)
     };
     outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome, response);
     Ok(outcome)
 }
 
-/// Runs a write in which some rows may already exist, and looks up the first inserted id.
-async fn run_with_id_lookup(
+/// Runs the parts atomically, without responding to the client. Returns them as they ran.
+async fn execute(
     s: &mut Session,
-    write: Write,
+    (insert, route): (&InsertPlan, &mut InsertRoute),
+    (ids, generated): (&RowIds, &[u64]),
+    known_keys: Option<(&GlobalInsert, Vec<RowValues>)>,
+    run: Run<'_>,
+) -> Result<(Write, WriteResult), ExecError> {
+    if run.plan.flags.writes_user_variables {
+        return Err(errors::WriteError::UserVariables.into());
+    }
+    if route.parts.len() > 1 && !route.replicated && !last_insert_id::is_id_known(run, generated) {
+        return Err(errors::ReadError::LastInsertId.into());
+    }
+    let (replicated, insert_id) = (route.replicated, route.insert_id);
+    let write_of = |s: &Session, parts: Vec<InsertPart>| {
+        let each = parts.into_iter().map(|part| ((part.shard, request(s, run, part.sql)), part.rows));
+        let (parts, rows) = each.unzip();
+        Write {
+            parts,
+            replicated,
+            insert_id,
+            inserts: (insert.row_count() > 1).then_some(Duplicates::of(insert.insert.ignore)),
+            rows,
+            flags: run.plan.flags,
+            timestamp: now_text(),
+        }
+    };
+    let write = write_of(s, std::mem::take(&mut route.parts));
+    let Some((global, values)) = known_keys else {
+        let done = cross_shard_write::execute(s, write.clone()).await?;
+        return Ok((write, done));
+    };
+    let cx = run.route_context(s);
+    let rows = insert.keyed_rows((global, values), &cx.args, (ids, generated))?;
+    let step = |s: &Session, placed: &[(usize, ShardId)]| {
+        write_of(s, insert.parts_for(&cx, (ids, generated), placed))
+    };
+    global_keys::insert::execute(s, (global, &rows), write, step, run).await
+}
+
+/// Responds to a write in which some rows may already exist, after looking up the first inserted id.
+async fn respond_with_id_lookup(
+    s: &mut Session,
+    (write, mut done): (&Write, WriteResult),
     (table, generated): (&Table, &[u64]),
     run: Run<'_>,
-) -> ExecResult {
-    let shards: Vec<_> = write.shards().collect();
+) -> Outcome {
+    let shards = write.distinct_shards();
     let lookup_shards = &shards[..if write.replicated { 1 } else { shards.len() }];
     let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
-    let mut done = cross_shard_write::execute(s, write).await?;
     let first = last_insert_id::first_inserted(
         s,
         (table, lookup_shards),
@@ -109,13 +135,13 @@ async fn run_with_id_lookup(
     )
     .await;
     // If no row is new, a server reports the last row's id, or the value of LAST_INSERT_ID(expr) for it.
-    let last = done.responses.get(has_last_row.unwrap_or(0));
+    let last = done.responses.get(has_last_row.filter(|_| !write.replicated).unwrap_or(0));
     let last = last.and_then(|a| Some(a.ok.as_ref()?.last_insert_id).filter(|id| *id != 0));
     done.ok.last_insert_id = first.or(last).unwrap_or(0);
-    Ok(Outcome {
+    Outcome {
         insert_id: first.or(last.filter(|_| run.plan.flags.sets_last_insert_id)),
-        ..cross_shard_write::respond(s, shards.into(), done, run.more).0
-    })
+        ..cross_shard_write::respond(s, shards, done, run.more).0
+    }
 }
 
 /// Generates ids for the rows that lack one, in row order, each above the explicit ids of earlier rows.
@@ -125,7 +151,8 @@ async fn generate_ids(
     ids: &RowIds,
 ) -> Result<Vec<u64>, ExecError> {
     let (mut out, mut given) = (Vec::new(), None);
-    let last = max_explicit_id(s, &insert.table);
+    // The sequence never goes back, so an id that the column cannot hold must not advance it.
+    let last = insert.table.auto_increment.as_ref().map_or(u64::MAX, |id| id.max);
     let rows = ids.rows.chunk_by(|a, b| is_generated(a) == is_generated(b));
     for group in rows {
         match group.first() {
@@ -137,7 +164,7 @@ async fn generate_ids(
             }
             _ => {
                 let explicit = group.iter().filter_map(RowId::given);
-                given = given.max(explicit.filter(|id| Some(*id) <= last).max());
+                given = given.max(explicit.filter(|id| *id <= last).max());
             }
         }
     }
@@ -145,14 +172,6 @@ async fn generate_ids(
         s.worker.shared.ids.observe(insert.table.id, max).await?;
     }
     Ok(out)
-}
-
-/// Returns the largest explicit id that a new row may have, or `None` if explicit ids are not allowed. The
-/// sequence never goes back, so refused ids must not advance it: a single one could exhaust it.
-fn max_explicit_id(s: &Session, table: &Table) -> Option<u64> {
-    let allows_explicit = table.sequence_key().is_none() || s.worker.shared.config.explicit_ids;
-    let max = table.auto_increment.as_ref().map_or(u64::MAX, |id| id.max);
-    allows_explicit.then_some(max)
 }
 
 fn is_generated(id: &RowId) -> bool {

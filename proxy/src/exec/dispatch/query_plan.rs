@@ -5,14 +5,14 @@ use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
 use crate::exec::read::{scalar_subquery, validate};
-use crate::exec::system::table_sizes;
+use crate::exec::system::schema_tables;
 use crate::exec::transaction::procedure_check;
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
 use router::plan::select::merge::ResolveRoute;
-use router::{Operator, QueryPlan, Refusal};
+use router::{Operator, QueryPlan, Refusal, Target};
 
 /// Routes a query plan and runs the chosen operator.
 pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
@@ -24,11 +24,11 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         s.branches.next = next;
         return done;
     }
-    let mut routed = f.route(&run.route_context(s));
+    let mut routed = route(s, f, run);
     if run.plan.text_keys.has_misses() {
         let any = any_shard(s, run.catalog);
         if collation_weights::fetch_missing(&s.worker, run.catalog, any).await {
-            routed = f.route(&run.route_context(s));
+            routed = route(s, f, run);
         }
     }
     if let Some(bound) = run.bound
@@ -64,12 +64,12 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         cross_shard => return Box::pin(cross_shard::run(s, f, cross_shard, run)).await,
     };
     if run.plan.flags.may_show_sizes {
-        let tables = f.sized(run.catalog, &run.route_context(s).args);
-        if !tables.is_empty() && !run.wants_cursor() {
-            return Box::pin(table_sizes::run(s, shard, &tables, run)).await;
+        let edits = f.schema_edits(run.catalog, &run.route_context(s).args);
+        if !edits.is_empty() && !run.wants_cursor() {
+            return Box::pin(schema_tables::run(s, shard, edits, run)).await;
         }
     }
-    if run.plan.flags.runs_statements {
+    if run.plan.flags.runs_statements && !run.plan.routines.preserves_transaction {
         let text = (run.text, &run.lexed.tokens[..]);
         Box::pin(procedure_check::check(s, shard, text)).await?;
     }
@@ -84,6 +84,21 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         }
     }
     Box::pin(leased::run(s, shard, f.pin, run)).await
+}
+
+/// Chooses the operator. The arguments of a routine may be user variables of the session.
+fn route(s: &Session, f: &QueryPlan, run: Run<'_>) -> Result<Operator, Refusal> {
+    let cx = run.route_context(s);
+    let Target::Routine(target) = &f.target else {
+        return f.route(&cx);
+    };
+    let mut pins = s.branches.iter().map(|b| &b.pins);
+    let are_known = pins.all(|pins| !pins.user_variables && !pins.local_variables);
+    let variable = |name: &str| {
+        let literal = s.client.settings.all.get(name).unwrap_or("NULL");
+        are_known.then(|| literal.to_string())
+    };
+    target.shard(&cx.args, &variable).map(Operator::One)
 }
 
 /// Returns true if the operator may use several primaries and has not waited for their switchovers yet.

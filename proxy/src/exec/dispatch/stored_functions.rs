@@ -9,8 +9,8 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ErrorClass;
-use router::Plan;
 use router::stored_function::{StoredCalls, StoredFunction, called};
+use router::{Plan, Target};
 use shard::account::AccountId;
 use shard::{ConnClass, Lease};
 use sql::ident::quote_qualified;
@@ -23,7 +23,7 @@ const CALLED_MAX: usize = 100;
 /// Replans a refused statement if the definitions of its stored functions allow it to run.
 pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPlan>>, ExecError> {
     let is_refused = match &run.plan.plan {
-        Plan::Query(f) if f.flags.stored_code => {
+        Plan::Query(f) if f.flags.stored_code && !matches!(f.target, Target::Routine(_)) => {
             let routed = f.route(&run.route_context(s));
             routed.is_err_and(|refusal| refusal.class() == ErrorClass::Unsupported)
         }

@@ -1,7 +1,9 @@
 //! AUTO_INCREMENT values for the new rows of one statement.
 
+use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::Table;
+use errors::InsertError;
 
 /// The largest `auto_increment_increment` that a server accepts.
 const STEP_MAX: u64 = 65_535;
@@ -24,6 +26,23 @@ pub(crate) async fn allocate_ids(
     let offset = Some(set("auto_increment_offset", offset)).filter(|o| *o <= step);
     let offset = offset.unwrap_or(0) % step;
     // A range of this length contains exactly `count` ids with the right offset.
-    let range = s.worker.shared.ids.get(table, count * step).await?;
+    let range = s.client.ids.generate(table, count * step);
+    let range = cancellable(&s.worker, &s.io, &s.client.info, range).await??;
     Ok(range.filter(|id| id % step == offset).collect())
+}
+
+/// Reserves explicit ids whose rows the statement has written. On success no proxy will ever generate one of
+/// them, and every statement of another session that was given one has ended, so a search of the shards finds
+/// its row.
+pub(crate) async fn reserve_explicit_ids(
+    s: &mut Session,
+    table: &Table,
+    ids: &[u64],
+) -> Result<(), ExecError> {
+    let reserved = s.client.ids.reserve(table.id, ids);
+    let reserved = cancellable(&s.worker, &s.io, &s.client.info, reserved).await?;
+    reserved.map_err(|why| {
+        let table = table.name.to_string();
+        InsertError::IdUnconfirmed { table, why }.into()
+    })
 }

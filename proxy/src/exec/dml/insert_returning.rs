@@ -1,11 +1,9 @@
 //! Cross-shard INSERT ... RETURNING: returns the rows in statement order.
 
 use crate::exec::Run;
-use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult};
 use crate::session::outcome::Path;
 use crate::session::{ExecResult, Outcome, Session};
-use catalog::ShardId;
 use errors::AvailabilityError;
 use router::plan::dml::insert::RowId;
 use shard::conn::ServerResponse;
@@ -37,20 +35,15 @@ struct ReturnedRows {
     insert_id: Option<u64>,
 }
 
-/// Runs the parts, and sends their rows to the client once all have finished.
-pub(crate) async fn run(
+/// Sends the rows that the parts of `write` returned to the client.
+pub(crate) fn respond(
     s: &mut Session,
-    write: Write,
+    (write, result): (&Write, WriteResult),
     returning: Returning<'_>,
     run: Run<'_>,
 ) -> ExecResult {
-    let shards: Vec<ShardId> = write.parts.iter().map(|(shard, _)| *shard).collect();
-    let counted = if write.replicated { 1 } else { shards.len() };
-    let WriteResult {
-        responses,
-        warnings,
-        ..
-    } = cross_shard_write::execute(s, write).await?;
+    let (shards, responses, warnings) = (write.distinct_shards(), result.responses, result.warnings);
+    let counted = if write.replicated { 1 } else { responses.len() };
     let counted = responses.get(..counted).unwrap_or(&responses);
     let returned = returning.rows(counted, run.format()).map_err(|e| {
         let names = shards.iter().map(|s| run.catalog.shard_name(*s));
@@ -77,7 +70,7 @@ pub(crate) async fn run(
         insert_id: returned.insert_id,
         conditions: warnings.into(),
         bytes: returned.rows.iter().map(Vec::len).sum(),
-        shards: shards.into(),
+        shards,
         ..Default::default()
     })
 }

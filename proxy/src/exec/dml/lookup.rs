@@ -1,11 +1,12 @@
-//! Writes and locking reads by an id that is not the sharding key. A non-locking read finds the rows' shard,
-//! the rows are locked there, and only that shard runs the statement. The other shards would take gap locks
-//! for the ids that they do not have.
+//! Statements that select rows by a unique key without the sharding key. A global index or a non-locking read
+//! suggests the rows' shard, the session confirms or locks them there, and only that shard runs the
+//! statement. The other shards would take gap locks for the values that they do not have.
 
+use super::global_keys::update_delete;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::ServerConns;
-use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
+use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED, may_starve};
 use crate::exec::lock::row_locks;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write;
@@ -14,7 +15,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{KeyValue, ShardId};
 use router::QueryPlan;
-use router::args::ParamRef;
+use router::global_keys::OwnerHint;
 use router::plan::routing::lookup::LookupRoute;
 use std::time::Duration;
 
@@ -39,6 +40,13 @@ pub(crate) async fn run(
         let Some(shard) = find_shard(s, route).await? else {
             return Ok(None);
         };
+        if route.locking.is_none() {
+            return read(s, f, (route, shard), run).await;
+        }
+        if f.tracked_change().is_some() {
+            let lock = async |s: &mut Session| lock_rows(s, route, shard).await;
+            return Box::pin(update_delete::run(s, f, &[shard], run, lock)).await;
+        }
         if is_implicit {
             return write_and_commit(s, f, (route, shard), run).await;
         }
@@ -50,6 +58,24 @@ pub(crate) async fn run(
         }
     };
     done.await.transpose()
+}
+
+/// Runs a plain read on `shard` if the session sees the row there. Its snapshot may be older than the entry.
+async fn read(
+    s: &mut Session,
+    f: &QueryPlan,
+    (route, shard): (&LookupRoute, ShardId),
+    run: Run<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    s.branches.begin_cross_shard_read(&s.client);
+    match leased::query_rows(s, shard, &route.select).await {
+        Ok(found) if found.rows.is_empty() => Ok(None),
+        Ok(_) => leased::run(s, shard, f.pin, run).await.map(Some),
+        Err(error) => {
+            s.check_after_error(&[shard]).await;
+            Err(error)
+        }
+    }
 }
 
 async fn write_and_commit(
@@ -76,12 +102,19 @@ async fn write_and_commit(
 async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<ShardId>, ExecError> {
     // Never wait for connections while holding idle ones.
     s.branches.release_idle();
-    let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
-    if s.branches.iter().any(|b| b.open) && route.shards.iter().any(is_full) {
-        // If transactions hold all connections, each would wait for one more in every such statement.
+    let entry_shard = route.entry.as_ref().map(|(shard, _)| std::slice::from_ref(shard));
+    if may_starve(s, entry_shard.unwrap_or(&route.shards)) {
         return Ok(None);
     }
     let counted = async {
+        if let Some((shard, select)) = &route.entry {
+            let mut conns = SideConns::of(s, &[*shard], UNCOMMITTED).await?;
+            let conn = conns.server_conn(*shard)?;
+            let (_, entries) = conn.run(select).await?.rows().map_err(|e| conn.broken(e))?;
+            let owner = entries.into_iter().flatten().flatten().map(OwnerHint);
+            let owner = owner.filter_map(|hint| hint.shard(&route.table));
+            return Ok(owner.map(|shard| (shard, 1)).collect());
+        }
         let mut conns = SideConns::of(s, &route.shards, UNCOMMITTED).await?;
         for &shard in &route.shards {
             let conn = conns.server_conn(shard)?;
@@ -115,11 +148,11 @@ async fn lock_rows(
     route: &LookupRoute,
     shard: ShardId,
 ) -> Result<bool, ExecError> {
-    let stays = |key: Option<&[KeyValue]>, _: ParamRef<'_>| route.keeps(key.unwrap_or_default());
+    let stays = |key: Option<&[KeyValue]>| route.keeps(key.unwrap_or_default());
     let staying = row_locks::lock(
         s,
         (&route.table, shard),
-        (&route.locking, route.writes),
+        (route.locking.as_deref().unwrap_or_default(), route.writes),
         stays,
     )
     .await?;

@@ -8,6 +8,7 @@
 mod cascade;
 mod error_mapping;
 mod insert;
+mod key_changes;
 mod response;
 mod returning;
 mod row_by_row;
@@ -167,6 +168,12 @@ async fn run_once(
             (StagedEffect::Added(added), _) => {
                 insert::write(s, &mut gather, staging, (added, run), &mut response).await?;
             }
+        }
+    }
+    if route.staged.effect == StagedEffect::Changed {
+        for staging in &changing {
+            let changes = (&route.staged, rows_max == u64::MAX);
+            Box::pin(key_changes::apply(s, &mut gather, staging, changes, run)).await?;
         }
     }
     let affected = &mut response.ok.affected_rows;

@@ -6,19 +6,18 @@ use crate::exec::read::gather::source::Sources;
 use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
-use router::plan::dml::insert::{ExistingRows, explicit_id_refusal};
 use router::row_key::key_of;
 use shard::StreamEnd;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
 /// Runs a locking read whose leading columns are the sharding key, and counts the rows that `wanted` accepts.
-/// `wanted` receives the key, if it is known exactly, and the value of the last column.
+/// `wanted` receives the key, if it is known exactly.
 pub(crate) async fn lock(
     s: &mut Session,
     (table, shard): (&Table, ShardId),
     (locking, writes): (&[u8], bool),
-    wanted: impl Fn(Option<&[KeyValue]>, ParamRef<'_>) -> bool,
+    wanted: impl Fn(Option<&[KeyValue]>) -> bool,
 ) -> Result<usize, ExecError> {
     let steps = s.branches.steps.clone();
     let mut sources =
@@ -46,10 +45,7 @@ pub(crate) async fn lock(
             let key = table
                 .sharding()
                 .and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
-            count += usize::from(wanted(
-                key.as_deref(),
-                value(columns.len().saturating_sub(1)),
-            ));
+            count += usize::from(wanted(key.as_deref()));
         }
         match rows.end() {
             Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
@@ -62,27 +58,4 @@ pub(crate) async fn lock(
         s.check_after_error(&[shard]).await;
     }
     done
-}
-
-/// Locks the rows whose ids an upsert specifies. Fails unless all exist with the given sharding keys.
-pub(crate) async fn lock_existing(s: &mut Session, all: &[ExistingRows]) -> Result<(), ExecError> {
-    for rows in all {
-        let is_as_given = |key: Option<&[KeyValue]>, id: ParamRef<'_>| match (key, id) {
-            (Some(key), ParamRef::Int(id)) => {
-                rows.keys.get(&id).is_some_and(|given| given[..] == *key)
-            }
-            _ => false,
-        };
-        let found = lock(
-            s,
-            (&rows.table, rows.shard),
-            (rows.locking.as_bytes(), true),
-            is_as_given,
-        )
-        .await?;
-        if found != rows.keys.len() {
-            return Err(explicit_id_refusal(&rows.table).into());
-        }
-    }
-    Ok(())
 }

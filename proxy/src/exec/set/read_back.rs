@@ -153,7 +153,7 @@ pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>,
         .client
         .args(&s.worker.text_keys, &select, &lexed.tokens, &[]);
     let operator = match &planned.plan {
-        Plan::Query(f) if !f.sized(&catalog, &args).is_empty() => return Ok(None),
+        Plan::Query(f) if !f.schema_edits(&catalog, &args).is_empty() => return Ok(None),
         Plan::Query(f) => f.route(&RouteContext {
             catalog: &catalog,
             args,

@@ -1,39 +1,13 @@
 //! Row counts and sizes of sharded tables, summed over their shards. Shards are queried outside the session's
 //! transaction but with its account, which sees only the tables that the user may see.
 
-use crate::exec::Run;
-use crate::exec::backend::leased;
-use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use futures_util::future::try_join_all;
-use router::Refusal;
-use router::table_sizes::{SIZE_COLUMNS, TotalSizes, with_totals};
+use router::table_sizes::{SIZE_COLUMNS, TotalSizes};
 use shard::{ServerConn, ShardError};
-use sql::Lexed;
 use std::collections::BTreeSet;
-
-/// Runs a query on `information_schema.TABLES` that may show the sizes of these tables.
-pub(crate) async fn run(
-    s: &mut Session,
-    shard: ShardId,
-    tables: &[TableName],
-    run: Run<'_>,
-) -> ExecResult {
-    let totals = totals(s, run.catalog, tables).await?;
-    if totals.is_empty() {
-        return leased::run(s, shard, None, run).await;
-    }
-    let columns = run_on_shard(s, shard, async |conn| conn.columns_about_tables().await).await?;
-    let flavor = s.worker.flavor.get();
-    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
-    let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
-    let session = (s.client.database.name(), flavor);
-    let text = with_totals(session, (&text, &lexed.tokens), &columns, &totals);
-    let request = leased::request_with(s, run, text);
-    leased::run_request(s, shard, (request, None, run.plan.flags), run).await
-}
 
 /// Returns the total sizes of the sharded tables among `tables`. Fails if a shard does not respond.
 pub(crate) async fn totals(
@@ -70,7 +44,8 @@ pub(crate) async fn totals(
     Ok(totals)
 }
 
-async fn run_on_shard<T>(
+/// Runs a command on a pooled connection of the session's account.
+pub(super) async fn run_on_shard<T>(
     s: &Session,
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,

@@ -4,7 +4,6 @@ use super::{control, key_moves};
 use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::request::Request;
 use crate::exec::backend::{insert_id, row_numbers};
-use crate::exec::lock::row_locks;
 use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -14,7 +13,6 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
 use router::StatementFlags;
-use router::plan::dml::insert::ExistingRows;
 use shard::ShardError;
 use shard::conn::ServerResponse;
 use smallvec::SmallVec;
@@ -54,6 +52,7 @@ impl Duplicates {
 }
 
 /// A write to several shards.
+#[derive(Clone)]
 pub(crate) struct Write {
     /// The request for each shard, in ascending shard order.
     pub parts: Vec<(ShardId, Request)>,
@@ -71,8 +70,6 @@ pub(crate) struct Write {
     pub rows: Vec<Vec<usize>>,
     /// Unix time in seconds for NOW() and column defaults, so that all shards agree.
     pub timestamp: Option<String>,
-    /// Rows that must exist; they are locked first.
-    pub existing: Vec<ExistingRows>,
 }
 
 impl Write {
@@ -91,7 +88,6 @@ impl Write {
             rows: Vec::new(),
             flags,
             timestamp: now_text(),
-            existing: Vec::new(),
         }
     }
 
@@ -103,6 +99,14 @@ impl Write {
     /// Returns true if each shard scans and numbers its own rows.
     fn counts_by_shard(&self) -> bool {
         self.rows.is_empty() && !self.replicated && self.parts.len() > 1
+    }
+
+    /// Returns the shards in ascending order, for a write that was collected from several steps.
+    pub(crate) fn distinct_shards(&self) -> SmallVec<[ShardId; 2]> {
+        let mut shards: SmallVec<[ShardId; 2]> = self.shards().collect();
+        shards.sort_unstable();
+        shards.dedup();
+        shards
     }
 
     pub(crate) fn shards(&self) -> impl Iterator<Item = ShardId> {
@@ -205,6 +209,13 @@ pub(crate) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteRe
     Ok(result)
 }
 
+/// Runs the parts as one step of a statement, all of whose steps see the same time. The caller rolls the
+/// statement back if this fails.
+pub(crate) async fn execute_step(s: &mut Session, mut write: Write) -> Result<WriteResult, ExecError> {
+    write.timestamp = common_time(s);
+    run_parts(s, &write, true).await
+}
+
 /// Sends the given parts, stopping at one that its shard fails to prepare. Returns the end index of the parts
 /// sent, and that error.
 async fn send(
@@ -297,9 +308,6 @@ async fn run_parts(
     write: &Write,
     implicit: bool,
 ) -> Result<WriteResult, ExecError> {
-    if !write.existing.is_empty() {
-        Box::pin(row_locks::lock_existing(s, &write.existing)).await?;
-    }
     let (all, mut responses) = (write.parts.len(), Vec::new());
     // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
@@ -421,7 +429,7 @@ async fn rollback_statement(
 }
 
 /// Combines the OK packets of all parts.
-fn combine_ok(write: &Write, responses: &[ServerResponse]) -> OkPacket {
+pub(crate) fn combine_ok(write: &Write, responses: &[ServerResponse]) -> OkPacket {
     let mut out = OkPacket::default();
     let counted = if write.replicated { 1 } else { responses.len() };
     let each = responses.iter().filter_map(|a| a.ok.as_ref());
@@ -455,6 +463,13 @@ pub(crate) fn single_row_info(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> 
         ok.warnings
     )
     .into_bytes()
+}
+
+/// Returns the number at `position` in an info string such as "Rows matched: 2  Changed: 1  Warnings: 0", in
+/// any message language.
+pub(crate) fn info_number(info: &[u8], position: usize) -> Option<u64> {
+    let mut numbers = info.split(|b| !b.is_ascii_digit()).filter(|n| !n.is_empty());
+    std::str::from_utf8(numbers.nth(position)?).ok()?.parse().ok()
 }
 
 /// Sums the numbers in two info strings such as "Rows matched: 1  Changed: 1  Warnings: 0".

@@ -47,6 +47,13 @@ pub enum AlterAction {
         /// Token range of the whole action.
         tokens: TokenRange,
     },
+    /// RENAME COLUMN, or a CHANGE to another name. Reported in addition to [`Self::Column`].
+    Renamed {
+        /// The current column name.
+        column: String,
+        /// The new column name.
+        name: String,
+    },
     /// CONVERT TO CHARACTER SET.
     Converted,
     /// Changes the table's default character set or collation, used by columns defined without one.
@@ -129,7 +136,7 @@ fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
 }
 
 /// Splits a comma-separated list, up to token `end`, into each item's start cursor and end index.
-fn split_at_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
+pub(super) fn split_at_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
     let mut out = Vec::new();
     while !c.at_end() && c.index < end {
         let start = c;
@@ -157,6 +164,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
     out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
     out.extend(added_auto_increment(c, end).or_else(|| modified_auto_increment(c, end)));
     out.extend(redefined(c, end).or_else(|| collation(c, end)));
+    out.extend(renamed(c));
     if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
         let key = [
             "INDEX",
@@ -207,6 +215,21 @@ fn redefined(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
     let column = plain_name()?;
     let keeps_name = verb == "MODIFY" || plain_name()?.eq_ignore_ascii_case(&column);
     keeps_name.then_some(AlterAction::Redefined { column, tokens })
+}
+
+fn renamed(mut c: Cursor<'_>) -> Option<AlterAction> {
+    let is_rename = c.eat_all(&["RENAME", "COLUMN"]);
+    if !is_rename {
+        c.eat_one(&["CHANGE"])?;
+        c.eat("COLUMN");
+    }
+    c.eat_all(&["IF", "EXISTS"]);
+    let column = column_name(&mut c)?;
+    if is_rename {
+        c.eat("TO");
+    }
+    let name = column_name(&mut c).filter(|name| !name.eq_ignore_ascii_case(&column))?;
+    Some(AlterAction::Renamed { column, name })
 }
 
 fn collation(c: Cursor<'_>, end: usize) -> Option<AlterAction> {
@@ -368,26 +391,30 @@ pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClaus
                 c.name();
             }
             columns = c.key_columns().unwrap_or_default();
-        } else if c.eat("REFERENCES") {
-            if let Some(table) = c.object_name() {
-                let referred = c.key_columns().unwrap_or_default();
-                if c.eat("MATCH") {
-                    c.next();
-                }
-                let (on_update, on_delete) = reference_actions(&mut c);
-                out.push(ForeignKeyClause {
-                    columns: std::mem::take(&mut columns),
-                    table,
-                    referred,
-                    on_update,
-                    on_delete,
-                });
-            }
+        } else if c.is_word("REFERENCES") {
+            out.extend(references(&mut c, std::mem::take(&mut columns)));
         } else {
             c.next();
         }
     }
     out
+}
+
+/// Consumes the REFERENCES clause of a foreign key on `columns`.
+pub(super) fn references(c: &mut Cursor<'_>, columns: Vec<String>) -> Option<ForeignKeyClause> {
+    let table = c.eat("REFERENCES").then(|| c.object_name())??;
+    let referred = c.key_columns().unwrap_or_default();
+    if c.eat("MATCH") {
+        c.next();
+    }
+    let (on_update, on_delete) = reference_actions(c);
+    Some(ForeignKeyClause {
+        columns,
+        table,
+        referred,
+        on_update,
+        on_delete,
+    })
 }
 
 /// Parses the ON UPDATE and ON DELETE clauses of a foreign key, in either order.

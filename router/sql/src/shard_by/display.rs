@@ -5,7 +5,8 @@ use super::{Rule, RuleValue, ShardBy};
 use crate::ident::{ObjectName, quote_name, quote_string};
 use std::fmt::{Display, Formatter, Result};
 
-fn name(name: &str) -> String {
+/// Returns a name as rules show it: in backticks only if it has unusual characters.
+pub fn name(name: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let begins = name.starts_with(|c: char| c.is_ascii_alphabetic());
     if begins && name.chars().all(is_plain) {
@@ -82,6 +83,13 @@ impl Display for Rule {
         write!(f, "{}", self.by)?;
         if let Some(table) = &self.with {
             write!(f, " WITH {}", object(table))?;
+        }
+        if self.options.per_proxy_ids {
+            f.write_str(" AUTO_INCREMENT PER PROXY")?;
+        }
+        for key in &self.options.foreign_keys {
+            let (columns, mode) = (names(&key.columns), key.mode.keywords());
+            write!(f, " FOREIGN KEY {columns} {mode}")?;
         }
         for columns in &self.options.trusted_unique {
             write!(f, " TRUST UNIQUE {}", names(columns))?;

@@ -35,10 +35,6 @@ pub fn check_alter(
                 check_column(table, column, actions)?;
                 continue;
             }
-            AlterAction::UniqueKey(columns) => {
-                check_unique(table, columns)?;
-                continue;
-            }
             AlterAction::AddAutoIncrement if shards_of(catalog, table).len() > 1 => {
                 DdlError::AddAutoIncrement { table: name() }
             }
@@ -94,20 +90,6 @@ pub fn check_not_used_by_triggers(
         }
         .into()),
         None => Ok(()),
-    }
-}
-
-/// Refuses a unique key that contains neither the whole sharding key nor the generated id, which is unique
-/// across shards.
-pub fn check_unique(table: &Table, columns: &[String]) -> Result<(), Refusal> {
-    let has = |name: &str| columns.iter().any(|c| c.is_name(name));
-    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
-    match key.find(|k| !has(&k.name)) {
-        Some(missing) if !table.sequence_key().is_some_and(has) => {
-            let (table, column) = (table.name.to_string(), missing.name.clone());
-            Err(DdlError::UniqueWithoutKey { table, column }.into())
-        }
-        _ => Ok(()),
     }
 }
 

@@ -73,8 +73,7 @@ pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     }
 }
 
-/// Checks a routine definition. Dynamic SQL could reference tables that the planner cannot see, and DDL in a
-/// routine would change only one shard.
+/// Checks the words of a stored program's definition. DDL in it would change only one shard.
 pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
     if !is(0, b"CREATE") && !is(0, b"ALTER") {

@@ -1,9 +1,10 @@
 //! Plans INSERT and REPLACE into sharded and reference tables: the shard of each row, and the ids to
 //! generate.
 
-mod existing_rows;
 mod explicit_ids;
+mod global_keys;
 mod implicit_defaults;
+mod key_fallback;
 mod last_insert_id;
 mod not_null;
 mod on_duplicate;
@@ -28,11 +29,12 @@ use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
 use sql::lexer::Token;
 use std::sync::Arc;
 
-pub use existing_rows::{ExistingRows, explicit_id_refusal};
 pub use explicit_ids::ExplicitIds;
 pub(in crate::plan) use explicit_ids::gives_id;
+pub use global_keys::{GlobalInsert, InsertKeys, explicit_id_refusal};
 pub use last_insert_id::sets_id_row_by_row;
 pub(in crate::plan) use on_duplicate::check_on_duplicate;
+pub use on_duplicate::{DuplicateHandling, KeyAssignments};
 pub use route::{InsertRoute, RowId, RowIds};
 pub(in crate::plan) use source_columns::source_column_rewrites;
 pub use split::{InsertPart, Param, PartSql};
@@ -53,8 +55,12 @@ pub struct InsertPlan {
     /// The number of values that each row must have.
     width: usize,
     nulls: Option<Box<not_null::NullFallback>>,
-    /// ON DUPLICATE KEY UPDATE copies the id or sharding key from a new row whose id may be explicit.
-    assigns_given: bool,
+    /// The staged plan for executions with a key that only a server can evaluate.
+    key_fallback: Option<Box<QueryPlan>>,
+    /// Set if rows may have values that the proxy must check on other shards.
+    global: Option<Box<GlobalInsert>>,
+    /// The statement names a view of `table`.
+    is_through_view: bool,
 }
 
 /// Plans an INSERT or REPLACE.
@@ -102,6 +108,8 @@ pub(crate) fn plan_distributed(
     }
     planned.check_reads_no_id(planner)?;
     planned.nulls = planned.nulls(planner);
+    planned.key_fallback = planned.plan_key_fallback(planner);
+    planned.global = planned.plan_global_keys(planner)?;
     Ok(Plan::Insert(Box::new(planned)))
 }
 
@@ -196,7 +204,7 @@ fn sharded(
     };
     let place = |name: &str| columns.iter().position(|c| c.is_name(name));
     let auto = table.auto_increment.as_ref().map(|a| place(&a.column));
-    let (mut key, mut assigns_given) = (SmallVec::new(), false);
+    let mut key = SmallVec::new();
     if let Some(s) = table.sharding() {
         for k in &s.key {
             let at = place(&k.name);
@@ -210,11 +218,11 @@ fn sharded(
             }
             key.push(at);
         }
-        assigns_given = on_duplicate::assigns_given(planner, table, insert)?;
+        check_on_duplicate(planner, table, insert)?;
     } else if let Some(function) = unknown_in_rows(planner, insert) {
         return Err(WriteError::ReferenceFunction { function }.into());
     }
-    let width = columns.len();
+    let (width, named) = (columns.len(), planner.ctx.catalog.tables.get(&table.name));
     Ok(InsertPlan {
         table: table.clone(),
         insert: insert.clone(),
@@ -223,7 +231,9 @@ fn sharded(
         auto,
         width,
         nulls: None,
-        assigns_given,
+        key_fallback: None,
+        global: None,
+        is_through_view: named.is_some_and(|t| t.id != table.id),
     })
 }
 
@@ -282,11 +292,11 @@ impl InsertPlan {
     /// True if only a server can determine a row's shard, because a deciding value or default is an
     /// expression.
     fn is_computed(&self) -> bool {
-        let keys = self.key.iter().copied().chain([self.auto.flatten()]);
-        let places: SmallVec<[usize; 3]> = keys.flatten().collect();
+        let is_expression = |v: &Value| v.kind == ValueKind::Expression;
         (0..self.row_count()).any(|row| {
-            let mut values = places.iter().filter_map(|at| self.values(row).get(*at));
-            values.any(|v| v.kind == ValueKind::Expression)
+            let mut keys = self.given_keys(row);
+            keys.any(|v| is_expression(v) && v.decode_call.is_none())
+                || self.auto_value(row).is_some_and(is_expression)
         }) || self.takes_computed_default()
     }
 

@@ -4,6 +4,7 @@
 mod apply_order;
 mod delete_returning;
 mod foreign_key_actions;
+mod key_tracking;
 mod per_row_update;
 mod reference_search;
 mod row_statement;
@@ -13,6 +14,7 @@ mod upsert;
 
 pub use apply_order::{CascadeHandling, ChangeOrder};
 pub use delete_returning::without_condition;
+pub use key_tracking::{KeyTracking, TrackedChange};
 pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
 pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use row_statement::RowStatement;
@@ -24,7 +26,8 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
 use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
-use crate::plan::dml::insert::source_column_rewrites;
+use crate::global_keys::GlobalKeys;
+use crate::plan::dml::insert::{DuplicateHandling, source_column_rewrites};
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::select::gather::reopen::subquery_reads_target;
 use crate::plan::select::gather::{GatherRoute, ResultUse, partition_refusal};
@@ -87,6 +90,8 @@ pub struct Added {
     pub returning: Option<TokenRange>,
     /// The number of parameters before these clauses.
     pub params_before: u16,
+    /// What the statement does with duplicates of global keys.
+    pub handling: DuplicateHandling,
     /// A row specifies DEFAULT for the AUTO_INCREMENT column.
     pub has_default_id: bool,
 }
@@ -358,6 +363,7 @@ impl Planner<'_> {
         let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
         let of_query = source_column_rewrites(self, (insert, table), (&names, analysis))?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
+        let keys = GlobalKeys::of(self.ctx.catalog, table)?;
         let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Added(Added {
@@ -367,6 +373,7 @@ impl Planner<'_> {
                 of_query,
                 returning: insert.returning.then_some(tail),
                 params_before: insert.params_in_rows,
+                handling: DuplicateHandling::of(self, keys.as_deref(), insert)?,
                 has_default_id: super::insert::has_default_id(insert, table),
             }),
             returning: false,
@@ -432,6 +439,7 @@ impl Planner<'_> {
                 of_query: Vec::new(),
                 returning: None,
                 params_before: 0,
+                handling: DuplicateHandling::of_verb(load.replace, !load.replace),
                 has_default_id: false,
             }),
             returning: false,
@@ -564,10 +572,7 @@ fn assigns_value(a: &ColumnAssignment<'_>, column: &str) -> bool {
 
 /// True for refusals that no longer apply once all rows are on one shard.
 fn is_cross_shard_refusal(refusal: &Refusal) -> bool {
-    let own = matches!(
-        refusal.cause(),
-        Cause::Write(WriteError::IdUpdated { .. } | WriteError::TupleAssignment)
-    );
+    let own = matches!(refusal.cause(), Cause::Write(WriteError::TupleAssignment));
     refusal.class() == ErrorClass::Unsupported && !own
 }
 

@@ -1,14 +1,17 @@
-//! Lookup by id, for single-table writes and locking reads as ORMs issue them: they select rows by an id that
-//! is not the sharding key, and assign every column, including that key
-//! (docs/decisions/cross-shard-writes.md).
+//! Lookup by a unique key that lacks the sharding key. Writes and locking reads as ORMs issue them select
+//! rows by such an id, and assign every column, including the sharding key
+//! (docs/decisions/cross-shard-writes.md). Plain reads are looked up only in a global index.
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Block, BlockKind};
 use crate::analyze::condition::source;
 use crate::analyze::dml::changed_columns;
 use crate::args::{Args, ValueSource};
+use crate::global_keys::{GlobalKeys, KeyTuple, TrackedKey};
 use crate::plan::locking::lock_clause::TableLock;
 use crate::plan::{Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards};
+use catalog::column_type::TypeParts;
+use catalog::global_index::Uniqueness;
 use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, ShardId, Table};
 use smallvec::SmallVec;
 use sql::ident::quote_name;
@@ -17,6 +20,8 @@ use std::sync::Arc;
 
 /// Maximum number of ids that one statement may look up.
 const IDS_MAX: usize = 1000;
+/// A plain read takes three statements through an index, so it reads fewer shards than this directly.
+const INDEXED_READ_SHARDS_MIN: usize = 3;
 const ANY_ID: KeyType = KeyType::Integer {
     min: i64::MIN as i128,
     max: u64::MAX as i128,
@@ -30,10 +35,28 @@ pub(crate) struct RowLookup {
     assigned: Vec<(usize, ValueSource)>,
     /// The ids to which the statement is restricted; empty if there is no such condition.
     ids: Vec<ValueSource>,
+    /// Without `ids`, the value of another unique key to which the statement is restricted.
+    unique: Option<UniqueValue>,
     /// The LIMIT row count.
     limit: Option<ValueSource>,
-    /// The locking clause; `None` for a write.
+    /// The locking clause of a locking read.
     lock: Option<TableLock>,
+    access: Access,
+}
+
+/// The value that conditions require of a unique key.
+#[derive(Debug, Clone)]
+struct UniqueValue {
+    keys: Arc<GlobalKeys>,
+    key: TrackedKey,
+    parts: Vec<ValueSource>,
+}
+
+/// The rows that one execution looks up.
+struct WantedRows {
+    count: usize,
+    select: String,
+    entry: Option<(ShardId, String)>,
 }
 
 /// The queries that locate and lock the rows of one execution, so that only their shard runs the statement.
@@ -47,8 +70,10 @@ pub struct LookupRoute {
     pub rows: usize,
     /// The query that reads the rows' sharding keys.
     pub select: String,
-    /// `select` with the statement's locking clause.
-    pub locking: Vec<u8>,
+    /// The shard and the query that read the owner of the row's entry in a global index.
+    pub entry: Option<(ShardId, String)>,
+    /// `select` with the statement's locking clause; `None` for a plain read.
+    pub locking: Option<Vec<u8>>,
     /// True if the statement modifies the rows.
     pub writes: bool,
     assigned: Vec<(usize, KeyValue)>,
@@ -64,27 +89,25 @@ impl LookupRoute {
 }
 
 impl Planner<'_> {
-    /// Adds a row lookup to a write or locking read, where that may avoid other shards or a gather.
+    /// Adds a row lookup to a query, UPDATE or DELETE, where that may avoid other shards or a gather.
     pub(crate) fn with_lookup(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Plan {
         match (plan, analysis) {
-            (Plan::Query(f), Some(a))
-                if matches!(f.access, Access::Write | Access::LockingRead) =>
-            {
-                let lookup = self.lookup(a).map(Box::new);
+            (Plan::Query(f), Some(a)) if f.access != Access::Read || has_index(a) => {
+                let lookup = self.lookup(a, f.access).map(Box::new);
                 Plan::Query(QueryPlan { lookup, ..f })
             }
             (plan, _) => plan,
         }
     }
 
-    fn lookup(self, a: &Analysis<'_>) -> Option<RowLookup> {
+    fn lookup(self, a: &Analysis<'_>, access: Access) -> Option<RowLookup> {
         let ([block], [_]) = (&a.blocks[..], &a.instances[..]) else {
             return None;
         };
         let keyed =
             KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
         let lock = match block.kind {
-            BlockKind::Select(_) => Some((*self.locks_of_instances(a)?.first()?)?),
+            BlockKind::Select(_) if access != Access::Read => Some((*self.locks_of_instances(a)?.first()?)?),
             _ => None,
         };
         let assigned = assigned_keys(a, block, &keyed.table)?;
@@ -100,46 +123,80 @@ impl Planner<'_> {
             || flags.sets_last_insert_id
             || flags.stored_code;
         // FETCH FIRST ROW ONLY is a LIMIT without a number.
-        let id =
-            unique_id(&keyed.table).filter(|_| !needs_more_than_ok && !self.has_word(b"FETCH"));
+        let can_look_up = !needs_more_than_ok && !self.has_word(b"FETCH");
+        let id = unique_id(&keyed.table).filter(|_| can_look_up && access != Access::Read);
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
-        (!assigned.is_empty() || !ids.is_empty()).then_some(RowLookup {
+        let unique = (can_look_up && ids.is_empty()).then(|| self.unique_value(a, block, &keyed.table));
+        let unique = unique.flatten().filter(|u| access != Access::Read || u.key.has_all_entries());
+        (!assigned.is_empty() || !ids.is_empty() || unique.is_some()).then_some(RowLookup {
             keyed,
             assigned,
             ids,
+            unique,
             limit,
             lock,
+            access,
         })
+    }
+
+    /// Finds a unique key without the sharding key that the conditions restrict to one value, preferring one
+    /// with a global index.
+    fn unique_value(self, a: &Analysis<'_>, block: &Block<'_>, table: &Arc<Table>) -> Option<UniqueValue> {
+        let definitions = table.definition.unique_keys.iter();
+        let mut spread = definitions.filter(|k| table.uniqueness(k) != Uniqueness::Local).peekable();
+        spread.peek()?;
+        let keys = GlobalKeys::of_any(self.ctx.catalog, table).ok()??;
+        let part = |at: &usize| {
+            let values = block.conditions.iter();
+            let mut values = values.filter_map(|c| values_of(a, c, &keys.columns[*at].column.name));
+            values.find(|list| list.len() == 1)?.pop()
+        };
+        let candidates = spread.filter_map(|definition| {
+            let key = keys.keys.iter().find(|k| k.name == definition.name)?;
+            Some(UniqueValue {
+                parts: key.columns.iter().map(part).collect::<Option<_>>()?,
+                key: key.clone(),
+                keys: keys.clone(),
+            })
+        });
+        candidates.max_by_key(|unique| unique.key.has_all_entries())
     }
 }
 
-/// The column that is unique across all shards although it is not the sharding key.
-pub(crate) fn unique_id(table: &Table) -> Option<&str> {
-    let id = table.sequence_key()?;
-    let mut keys = table.definition.unique_keys.iter();
-    keys.any(|k| matches!(&k.columns[..], [one] if one.is_name(id)))
-        .then_some(id)
+/// True if the statement reads one table, and that table has a global index.
+fn has_index(a: &Analysis<'_>) -> bool {
+    matches!(&a.instances[..], [i] if i.table().is_some_and(|t| !t.options.global_indexes.is_empty()))
 }
 
-/// Builds a query for the rows whose column `id` is in `ids`. It returns the sharding key columns followed by
-/// `id`, regardless of sql_select_limit and character_set_results.
-pub(crate) fn select_by_ids(table: &Table, id: &str, ids: &[i128]) -> String {
+/// The integer column that is unique across all shards although it is not the sharding key.
+pub(crate) fn unique_id(table: &Table) -> Option<&str> {
+    table.definition.unique_keys.iter().find_map(|key| {
+        let ([name], []) = (&key.columns[..], &key.partial[..]) else {
+            return None;
+        };
+        let is_id = match table.uniqueness(key) {
+            Uniqueness::Sequence => true,
+            Uniqueness::Trusted => TypeParts::of(table.definition.column(name)?).integer_bounds().is_some(),
+            _ => false,
+        };
+        is_id.then_some(name.as_str())
+    })
+}
+
+/// Builds a query for `count` rows that satisfy a condition. It returns the sharding key columns, regardless
+/// of sql_select_limit and character_set_results.
+fn select_sharding_keys(table: &Table, condition: &str, count: usize) -> String {
     let exact = |column: &KeyColumn| match (&column.kind, quote_name(&column.name)) {
         (KeyType::Text { .. }, name) => format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)"),
+        (KeyType::Timestamp { .. }, name) => {
+            format!("CAST({} AS BINARY)", crate::row_key::utc_text(&name))
+        }
         (_, name) => name,
     };
     let key = table.sharding().into_iter().flat_map(|s| &s.key);
-    let (key, table, id) = (
-        Vec::from_iter(key.map(exact)).join(", "),
-        table.name.quoted(),
-        quote_name(id),
-    );
-    let list = Vec::from_iter(ids.iter().map(i128::to_string)).join(", ");
-    format!(
-        "SELECT {key}, {id} FROM {table} WHERE {id} IN ({list}) LIMIT {}",
-        ids.len()
-    )
+    let (key, table) = (Vec::from_iter(key.map(exact)).join(", "), table.name.quoted());
+    format!("SELECT {key} FROM {table} WHERE {condition} LIMIT {count}")
 }
 
 /// The assignments to sharding key columns; `None` if one is not a literal or parameter.
@@ -221,7 +278,9 @@ impl RowLookup {
         // Without gap locks, a shard that lacks the row locks nothing.
         let takes_needless_locks =
             !session.no_gap_locks && (self.lock.is_none() || session.keeps_locks);
-        let is_useful = (takes_needless_locks || !self.assigned.is_empty())
+        let has_index = self.unique.as_ref().is_some_and(|u| u.key.has_all_entries());
+        let is_useful = (takes_needless_locks || has_index || !self.assigned.is_empty())
+            && (self.access != Access::LockingRead || session.keeps_locks)
             && !session.locked_tables
             && !matches!(otherwise, Operator::One(_));
         match is_useful.then(|| self.lookup_route(cx)).flatten() {
@@ -233,6 +292,38 @@ impl RowLookup {
     fn lookup_route(&self, cx: &RouteContext<'_>) -> Option<LookupRoute> {
         let args = &cx.args;
         let (table, shards) = (&self.keyed.table, self.keyed.at_least_one(args));
+        let is_read = self.access == Access::Read;
+        if shards.len() < if is_read { INDEXED_READ_SHARDS_MIN } else { 2 } {
+            return None;
+        }
+        let wanted = match &self.unique {
+            Some(unique) => unique.rows(args)?,
+            None => self.rows_by_id(args)?,
+        };
+        let limit = match self.limit {
+            Some(limit) => Some(args.count(limit)?),
+            None => self.lock.and(cx.session.select_limit),
+        };
+        // A server stops at LIMIT and does not lock the remaining rows.
+        if limit.is_some_and(|n| n < wanted.count as u64) {
+            return None;
+        }
+        let lock = self
+            .lock
+            .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));
+        Some(LookupRoute {
+            table: table.clone(),
+            shards,
+            rows: wanted.count,
+            locking: (!is_read).then(|| [wanted.select.as_bytes(), b" ", &lock].concat()),
+            select: wanted.select,
+            entry: wanted.entry,
+            writes: self.access == Access::Write,
+            assigned: self.assigned(args)?,
+        })
+    }
+
+    fn rows_by_id(&self, args: &Args<'_>) -> Option<WantedRows> {
         let id = |source: &ValueSource| match args.key_value(*source, &ANY_ID, KeyUsage::Compare) {
             Ok(KeyValue::Number(id)) => Some(id),
             _ => None,
@@ -240,26 +331,12 @@ impl RowLookup {
         let mut ids: Vec<i128> = self.ids.iter().map(id).collect::<Option<_>>()?;
         ids.sort_unstable();
         ids.dedup();
-        let limit = match self.limit {
-            Some(limit) => Some(args.count(limit)?),
-            None => self.lock.and(cx.session.select_limit),
-        };
-        // A server stops at LIMIT and does not lock the remaining rows.
-        if ids.is_empty() || shards.len() < 2 || limit.is_some_and(|n| n < ids.len() as u64) {
-            return None;
-        }
-        let select = select_by_ids(table, unique_id(table)?, &ids);
-        let lock = self
-            .lock
-            .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));
-        Some(LookupRoute {
-            table: table.clone(),
-            shards,
-            rows: ids.len(),
-            locking: [select.as_bytes(), b" ", &lock].concat(),
-            select,
-            writes: self.lock.is_none(),
-            assigned: self.assigned(args)?,
+        let (table, list) = (&self.keyed.table, Vec::from_iter(ids.iter().map(i128::to_string)));
+        let condition = format!("{} IN ({})", quote_name(unique_id(table)?), list.join(", "));
+        (!ids.is_empty()).then(|| WantedRows {
+            count: ids.len(),
+            select: select_sharding_keys(table, &condition, ids.len()),
+            entry: None,
         })
     }
 
@@ -271,5 +348,27 @@ impl RowLookup {
             Some((*at, value.ok()?))
         };
         self.assigned.iter().map(stored).collect()
+    }
+}
+
+impl UniqueValue {
+    fn rows(&self, args: &Args<'_>) -> Option<WantedRows> {
+        let (keys, key) = (&self.keys, &self.key);
+        let part = |(at, source): (&usize, &ValueSource)| {
+            keys.columns[*at].evaluate(*source, KeyUsage::Compare, args)?
+        };
+        let value: KeyTuple = key.columns.iter().zip(&self.parts).map(part).collect::<Option<_>>()?;
+        let entry = match key.index().filter(|_| key.has_all_entries()) {
+            Some(index) => {
+                let shard = keys.entry_shard((key, index), &value, args.text_keys).ok()?;
+                Some((shard, keys.read_owner((key, index), &value)))
+            }
+            None => None,
+        };
+        Some(WantedRows {
+            count: 1,
+            select: select_sharding_keys(&keys.table, &keys.row_condition(key, &[&value]), 1),
+            entry,
+        })
     }
 }

@@ -6,7 +6,7 @@ use crate::plan::dml::insert::{InsertPlan, RowId};
 use crate::plan::query_plan::{Access, KeyedTable, QueryPlan, Target};
 use crate::plan::{Plan, RouteContext};
 use catalog::SameName;
-use catalog::{GroupId, KeyUsage, KeyValue, PartitionId, Sharding};
+use catalog::{GroupId, KeyValue, PartitionId, Sharding};
 use smallvec::SmallVec;
 
 /// Maximum number of partitions recorded per statement.
@@ -67,17 +67,8 @@ impl KeyedTable {
         let Some(sharding) = self.table.sharding() else {
             return;
         };
-        let Some(points) = &self.points else {
-            return note(sharding, None, out);
-        };
-        for point in points {
-            let key = point.iter().zip(&sharding.key);
-            let key = key
-                .map(|(source, column)| args.key_value(*source, &column.kind, KeyUsage::Compare));
-            match key.collect::<Result<SmallVec<[KeyValue; 2]>, _>>() {
-                Ok(key) => note(sharding, Some(&key), out),
-                Err(_) => return note(sharding, None, out),
-            }
+        if !self.each_key(args, |key| note(sharding, Some(key), out)) {
+            note(sharding, None, out);
         }
     }
 }

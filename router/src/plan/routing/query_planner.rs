@@ -98,7 +98,10 @@ impl Planner<'_> {
                     Statement::Query => {
                         self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?
                     }
-                    _ => self.or_staged(analysis.as_ref(), planned)?,
+                    _ => {
+                        let plan = self.or_staged(analysis.as_ref(), planned)?;
+                        self.with_key_tracking(plan, analysis.as_ref())?
+                    }
                 };
                 self.with_lookup(plan, analysis.as_ref())
             }
@@ -252,12 +255,10 @@ impl Planner<'_> {
                 let partial =
                     reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
                 let cross_shard = Some(Box::new(CrossShardPlan {
-                    gather,
                     merge,
                     partial,
                     resolve: reduced.and_then(|a| self.resolve(a)),
-                    staged: None,
-                    direct_locks: None,
+                    ..CrossShardPlan::by(gather)
                 }));
                 Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
             }

@@ -2,11 +2,12 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstanceId;
-use crate::args::{Args, ValueSource};
+use crate::args::Args;
 use crate::plan::query_plan::{KeyedTable, Shards};
 use catalog::text::Repertoire;
 use catalog::{KeyType, KeyUsage, KeyValue, ShardId};
 use smallvec::SmallVec;
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 impl KeyedTable {
@@ -17,6 +18,7 @@ impl KeyedTable {
             table: a.instances[i].table()?.clone(),
             points: a.constraints.points(i, a.key_width(i)),
             bounds: a.constraints.bounds(i),
+            has_row_list: a.constraints.has_row_list,
         })
     }
 
@@ -43,6 +45,7 @@ impl KeyedTable {
             table,
             points: None,
             bounds: None,
+            has_row_list: false,
         }
     }
 
@@ -56,26 +59,28 @@ impl KeyedTable {
         let Some(sharding) = self.table.sharding() else {
             return;
         };
-        if let Some(points) = &self.points
-            && self.by_points(points, args, out).is_some()
-        {
+        let before = out.len();
+        let is_known = self.each_key(args, |key| {
+            // A value that no partition accepts is not stored anywhere.
+            if let Ok(s) = sharding.shard(key)
+                && !out.contains(&s)
+            {
+                out.push(s);
+            }
+        });
+        if is_known {
             return;
         }
-        if let Some((low, high)) = self.bounds
+        out.truncate(before);
+        // In BETWEEN, the type of one bound affects how the other is compared, so both must be known.
+        if let Some(bounds) = self.bounds
             && let Some(kind) = sharding.group.compiled().key_type(0)
+            && let Some((low, high)) = args.key_bounds(bounds, kind)
+            && low
+                .iter()
+                .chain(&high)
+                .all(|v| sorts_as_on_servers(v, kind))
         {
-            let mut is_known = true;
-            let mut value = |s: Option<ValueSource>| {
-                let value = args.key_value(s?, kind, KeyUsage::Compare);
-                is_known &= value.as_ref().is_ok_and(|v| sorts_as_on_servers(v, kind));
-                value.ok()
-            };
-            let (low, high) = (value(low), value(high));
-            if !is_known {
-                // In BETWEEN, the type of one bound affects how the other is compared.
-                out.extend(sharding.shards().iter().copied());
-                return;
-            }
             // Strings and UUIDs have a server-specific sort order.
             if let (
                 Some(low @ (KeyValue::Number(_) | KeyValue::Time(_))),
@@ -99,40 +104,59 @@ impl KeyedTable {
         out.extend(sharding.shards().iter().copied());
     }
 
-    /// Appends the shards of `points`. `None` if a value cannot be routed exactly, so that any shard may hold
-    /// it.
-    fn by_points(
-        &self,
-        points: &[SmallVec<[ValueSource; 2]>],
-        args: &Args<'_>,
-        out: &mut SmallVec<[ShardId; 8]>,
-    ) -> Option<()> {
-        let sharding = self.table.sharding()?;
-        let (before, mut is_known) = (out.len(), true);
+    /// Visits the keys to which the conditions restrict the table. Returns false if there is no such list, or
+    /// if a value cannot be routed exactly, so that any shard may hold it.
+    pub(super) fn each_key(&self, args: &Args<'_>, mut visit: impl FnMut(&[KeyValue])) -> bool {
+        let (Some(sharding), Some(points)) = (self.table.sharding(), &self.points) else {
+            return false;
+        };
+        let (mut is_known, are_quoted) = (true, OnceCell::new());
         for point in points {
             let mut key: SmallVec<[KeyValue; 2]> = SmallVec::new();
-            for (source, column) in point.iter().zip(&sharding.key) {
-                match args.key_value(*source, &column.kind, KeyUsage::Compare) {
-                    Ok(v) => key.push(v),
+            for (at, (source, column)) in point.iter().zip(&sharding.key).enumerate() {
+                let value = args.key_value(*source, &column.kind, KeyUsage::Compare);
+                let quoted = || {
+                    let columns = are_quoted.get_or_init(|| self.exactly_quoted_columns(args));
+                    let id = args
+                        .quoted_integer(*source)
+                        .filter(|_| columns.contains(&at));
+                    id.map(KeyValue::Number)
+                };
+                match value.ok().or_else(quoted) {
+                    Some(v) => key.push(v),
                     // Continue with the other values, so that all those to resolve on a server go in one
                     // request.
-                    Err(_) => is_known = false,
+                    None => is_known = false,
                 }
             }
-            if !is_known {
-                continue;
-            }
-            // A value that no partition accepts is not stored anywhere.
-            if let Ok(s) = sharding.shard(&key)
-                && !out.contains(&s)
-            {
-                out.push(s);
+            if is_known {
+                visit(&key);
             }
         }
-        if !is_known {
-            out.truncate(before);
-        }
-        is_known.then_some(())
+        is_known
+    }
+
+    /// The integer key columns whose values are all quoted integers that servers compare exactly, even if
+    /// they are too long for a double. MySQL compares a list as doubles if it mixes strings with other values
+    /// or has a value outside the column's range.
+    fn exactly_quoted_columns(&self, args: &Args<'_>) -> SmallVec<[usize; 2]> {
+        let key = self.table.sharding().map_or(&[][..], |s| &s.key);
+        let points = self.points.as_deref().unwrap_or_default();
+        // A list may have been written for a joined column of the other signedness.
+        let of_both_signs = 0..=i128::from(i64::MAX);
+        let is_exact = |at: &usize| {
+            let KeyType::Integer { min, max } = key[*at].kind else {
+                return false;
+            };
+            let fits = |n: i128| {
+                (min..=max).contains(&n) && (points.len() == 1 || of_both_signs.contains(&n))
+            };
+            let mut ids = points
+                .iter()
+                .map(|point| args.quoted_integer(*point.get(*at)?));
+            !self.has_row_list && ids.all(|id| id.is_some_and(fits))
+        };
+        (0..key.len()).filter(is_exact).collect()
     }
 }
 

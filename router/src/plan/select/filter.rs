@@ -130,7 +130,7 @@ fn is_usable(r: &PushdownPredicate, args: &Args<'_>) -> bool {
 fn fits(source: ValueSource, kind: ComparedKind, args: &Args<'_>) -> bool {
     match source {
         ValueSource::Null => true,
-        ValueSource::Database => false,
+        ValueSource::Database | ValueSource::Decoded(_) | ValueSource::Clock(_) => false,
         ValueSource::Param(n) => match (args.params.get(usize::from(n)), kind) {
             (Some(ParamRef::Null), _) => true,
             (Some(ParamRef::Int(_) | ParamRef::Double(_)), ComparedKind::Number) => true,

@@ -66,6 +66,8 @@ pub enum Local {
     ShowInstances,
     /// SHOW SHARDED TABLES.
     ShowShardedTables,
+    /// SHOW GLOBAL INDEXES, of one database or of all.
+    ShowGlobalIndexes(Option<String>),
     /// SHOW PROXY SESSIONS.
     ShowProxySessions,
     /// SHOW PROXY STATUS.
@@ -165,6 +167,7 @@ impl Local {
             Local::ShowShards
             | Local::ShowInstances
             | Local::ShowShardedTables
+            | Local::ShowGlobalIndexes(_)
             | Local::ShowDdlJobs
             | Local::ShowReshardJobs => "read from the catalog".into(),
             Local::AccountTables(_) => {
@@ -220,6 +223,15 @@ fn describe_rule(rule: &RuleStatement) -> String {
         }
         RuleStatement::Drop { table } => {
             format!("remove the sharding rule of {table} from the catalog")
+        }
+        RuleStatement::DeclareForeignKeys { table, .. } => {
+            format!("add declarations for the foreign keys of {table} to the catalog")
+        }
+        RuleStatement::CreateForDatabase { database, .. } => {
+            format!("add the sharding rule of database {database} to the catalog")
+        }
+        RuleStatement::DropForDatabase { database } => {
+            format!("remove the sharding rule of database {database} from the catalog")
         }
         RuleStatement::Reshard { table, rule } => {
             format!("reshard {table} with the rule {rule}")
@@ -292,6 +304,7 @@ pub(crate) fn show(show: &Show) -> Option<Plan> {
         Show::Shards => Local::ShowShards,
         Show::Instances => Local::ShowInstances,
         Show::ShardedTables => Local::ShowShardedTables,
+        Show::GlobalIndexes(database) => Local::ShowGlobalIndexes(database.clone()),
         Show::ProxySessions => Local::ShowProxySessions,
         Show::ProxyStatus => Local::ShowProxyStatus,
         Show::DdlJobs => Local::ShowDdlJobs,

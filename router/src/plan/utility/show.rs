@@ -206,7 +206,11 @@ impl Planner<'_> {
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
         let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
         let of_triggers = crate::undo_trigger_filter::is_listing(start);
-        if others.is_empty() && sizes_of.is_none() && unfilled.is_empty() && !of_triggers {
+        // SHOW OPEN TABLES lists all databases by default.
+        let listed = database.filter(|_| !self.second_word_is(b"OPEN"));
+        let has_index_tables = !of_triggers && may_have_index_tables(catalog, listed);
+        let is_filtered = !unfilled.is_empty() || of_triggers || has_index_tables;
+        if others.is_empty() && sizes_of.is_none() && !is_filtered {
             self.ask(default_shard)
         } else {
             Ok(Plan::List(ListPlan {
@@ -214,10 +218,19 @@ impl Planner<'_> {
                 others,
                 sizes_of,
                 unfilled,
+                has_index_tables,
                 of_triggers,
             }))
         }
     }
+}
+
+/// True if a database (`None`: any) has index tables on its shards, or a job may be creating some.
+fn may_have_index_tables(catalog: &Catalog, database: Option<&str>) -> bool {
+    let is_listed = |name: &catalog::TableName| database.is_none_or(|d| name.database == d);
+    let mut tables = catalog.tables.keys();
+    tables.any(|name| is_listed(name) && catalog::global_index::is_index_table(&name.table))
+        || catalog.jobs.values().flat_map(|job| &job.objects).any(is_listed)
 }
 
 /// A shard that has the table; the database's default shard if the catalog does not decide it.

@@ -56,7 +56,8 @@ fuzz_target!(|data: &[u8]| {
         let planned = PlannedStatement::of(ctx, text, &lexed);
         let text_keys = Default::default();
         let strings = router::args::StringEncoding::Utf8mb4;
-        let args = Args { text, tokens: &lexed.tokens, mode, strings, params: &[], text_keys: &text_keys };
+        let (tokens, context) = (&lexed.tokens, Default::default());
+        let args = Args { text, tokens, mode, strings, params: &[], text_keys: &text_keys, context };
         // EXPLAIN also exercises routing.
         let _ = explain(&planned, &RouteContext { catalog, args, session: SessionFacts::default() });
     });

@@ -4,6 +4,7 @@ use super::{fetch_history, list};
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;
+use crate::subcommands::index;
 use crate::{CliError, CliResult};
 use admin_types::reshard::ReshardView;
 use catalog::job_history::JobOutcome;
@@ -163,6 +164,9 @@ pub(super) async fn watch_with_cancelled(
             bars.all.values().for_each(ProgressBar::abandon);
             let is_finished = |job: &u64| !last.contains_key(job) && !cancelled.contains(job);
             check_completed(client, jobs.iter().copied().filter(is_finished).collect()).await?;
+            if let Some(first) = jobs.iter().min() {
+                index::wait_for_jobs(client, *first).await?;
+            }
             if client.format == Format::Json {
                 let ours = now.iter().filter(|r| jobs.contains(&r.job));
                 return json(&ours.collect::<Vec<_>>());

@@ -1,19 +1,23 @@
 //! Applies a staged INSERT or REPLACE: inserts the temporary table's new rows on their shards.
 
+use super::key_changes::NewRows;
 use super::response::WriteResponse;
 use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Totals, Writer, counted};
 use crate::exec::Run;
+use crate::exec::dml::global_keys::{KeyContext, claim, duplicates};
 use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::dml::{auto_increment, last_insert_id};
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{Sources, client_settings};
-use crate::exec::transaction::cross_shard_write::{Duplicates, common_time};
+use crate::exec::transaction::cross_shard_write::{Duplicates, add_info, common_time};
 use crate::session::{ExecError, Session};
-use catalog::{Placement, SameName};
+use catalog::{Placement, SameName, ShardId};
 use errors::{InsertError, ReadError};
 use router::args::ParamRef;
+use router::global_keys::GlobalKeys;
+use router::plan::dml::insert::DuplicateHandling;
 use router::plan::dml::staged_write::{Added, ROW_COLUMN, RowStatement, StagingTable};
 use router::statement_flags::StatementFlags;
 use shard::StreamEnd;
@@ -34,6 +38,21 @@ struct Ids {
     first: Option<u64>,
     /// The last id that the statement specified explicitly.
     last_explicit: Option<u64>,
+    /// Some row has an explicit id that the proxy may have to check.
+    has_explicit: bool,
+}
+
+/// Sends the new rows of a staging table to their shards, in one or several steps.
+struct Inserter<'a> {
+    staging: &'a StagingTable,
+    added: &'a Added,
+    run: Run<'a>,
+    ids: Option<Ids>,
+    /// The ids that the proxy allocated for the statement.
+    allocated: &'a [u64],
+    sum: Totals,
+    /// The value that LAST_INSERT_ID(expr) set in ON DUPLICATE KEY UPDATE.
+    by_expression: Option<u64>,
 }
 
 /// Inserts the new rows on their shards and updates `response`.
@@ -44,55 +63,31 @@ pub(super) async fn write(
     (added, run): (&Added, Run<'_>),
     response: &mut WriteResponse,
 ) -> Result<(), ExecError> {
-    let mut ids = ids(s, gather, staging, added).await?;
+    let ids = ids(s, gather, staging, added).await?;
     let generated = ids.as_ref().and_then(|ids| ids.generated.clone());
     let allocated = generated.as_ref().map_or(&[][..], |ids| ids.as_slice());
-    let tail = tail(added, run);
-    let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
-    let mut triggers = staging.table.definition.triggers.iter();
-    let has_triggers = triggers.any(|t| t.event.ends_with("INSERT") || added.replace);
-    let clock = common_time(s);
-    let settings = client_settings(&s.worker, &s.client);
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
-    if !tail.is_empty() || has_triggers {
-        // ON DUPLICATE KEY UPDATE and triggers need the client's settings and time zone.
-        sources = sources.with_client_settings();
-        gather.conn()?.plan_session(&settings, None);
+    let gives_ids = ids.as_ref().is_some_and(|ids| ids.has_explicit);
+    let mut inserter = Inserter {
+        staging,
+        added,
+        run,
+        ids,
+        allocated,
+        sum: Totals::default(),
+        by_expression: None,
+    };
+    if inserter.needs_client_settings() {
+        gather.conn()?.plan_session(&client_settings(&s.worker, &s.client), None);
         check_timestamps(gather, staging).await?;
     }
-    let counted = counted(run.catalog, &staging.table);
-    let tail_bound = run.bound.filter(|_| !tail.is_empty());
-    let options = Options {
-        counted,
-        is_split: staging.table.sharding().is_some(),
-        duplicates: Duplicates::of(added.ignore),
-        clock: clock.filter(|_| counted.is_some() || has_triggers),
-        insert_id: (of_tail.last_insert_id || has_triggers).then_some(client.last.insert_id),
-        tail_params: tail_bound.map(|b| (b, added.params_before)),
-    };
-    let insert = RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
-    let mut writer = Writer::new(sources, vec![insert], options);
-    let mut by_expression = None;
-    let work = async {
-        let written = async {
-            rows(gather, staging, run, &mut ids, &mut writer).await?;
-            writer.flush().await?;
-            by_expression = set_by_tail(&mut writer, of_tail, is_id_known(run, allocated)).await?;
-            Ok(())
-        };
-        let result = written.await;
-        writer.end(result).await
-    };
-    let result = steps.wait((worker, &s.io, client), thread, work).await;
-    let sums = s.branches.after_steps(client, result).await?;
-    let last_id = sums.last().map_or(0, |sum| sum.last_id);
-    let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
-    let is_load = run.plan.flags.loads;
-    for sum in sums {
-        report(response, sum, ids.as_ref(), (counts_itself, is_load));
+    match GlobalKeys::of(run.catalog, &staging.table)?.filter(|keys| gives_ids || keys.has_indexed_key()) {
+        Some(keys) => Box::pin(inserter.with_global_keys(s, gather, &keys)).await?,
+        None => drop(inserter.step(s, gather, &staging.new_rows(), &[]).await?),
     }
+    let Inserter { ids, sum, by_expression, .. } = inserter;
+    let last_id = sum.last_id;
+    let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
+    report(response, sum, ids.as_ref(), (counts_itself, run.plan.flags.loads));
     report_id(s, (staging, added, run), allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
@@ -103,6 +98,100 @@ pub(super) async fn write(
         gather.conn()?.run(&assign_ids).await?;
     }
     Ok(())
+}
+
+impl Inserter<'_> {
+    fn has_triggers(&self) -> bool {
+        let mut triggers = self.staging.table.definition.triggers.iter();
+        triggers.any(|t| t.event.ends_with("INSERT") || self.added.replace)
+    }
+
+    /// ON DUPLICATE KEY UPDATE and triggers need the client's settings and time zone.
+    fn needs_client_settings(&self) -> bool {
+        self.added.on_duplicate.is_some() || self.has_triggers()
+    }
+
+    /// Inserts all rows and enforces the table's global keys.
+    async fn with_global_keys(
+        &mut self,
+        s: &mut Session,
+        gather: &mut GatherConn,
+        keys: &GlobalKeys,
+    ) -> Result<(), ExecError> {
+        let (staging, handling, catalog) = (self.staging, self.added.handling, self.run.catalog);
+        let cx = KeyContext { keys, catalog };
+        cx.check_transactional()?;
+        if handling == DuplicateHandling::Error {
+            self.step(s, gather, &staging.new_rows(), &[]).await?;
+        }
+        let mut new_rows = NewRows::of(staging, self.allocated, s.client.settings.zero_is_value);
+        while let Some((numbers, rows)) = new_rows.next(s, gather, cx).await? {
+            if handling == DuplicateHandling::Error {
+                claim(s, cx, (&[], &rows)).await?;
+                continue;
+            }
+            let write = async |s: &mut Session, placed: &[(usize, ShardId)]| {
+                let number = |row: Option<&(usize, ShardId)>| row.map_or(0, |(n, _)| numbers[*n]);
+                let select = staging.new_rows_between(number(placed.first()), number(placed.last()));
+                self.step(s, gather, &select, placed).await
+            };
+            let deleted = duplicates::insert(s, (cx, handling), &rows, write).await?;
+            self.sum.affected += deleted;
+            self.sum.info = add_info(&self.sum.info, format!("0 {deleted} 0").as_bytes());
+        }
+        Ok(())
+    }
+
+    /// Inserts the rows that `select` reads, on the shards in `placed` or else on their own. Returns the
+    /// affected rows.
+    async fn step(
+        &mut self,
+        s: &mut Session,
+        gather: &mut GatherConn,
+        select: &str,
+        placed: &[(usize, ShardId)],
+    ) -> Result<u64, ExecError> {
+        let (staging, added, run) = (self.staging, self.added, self.run);
+        let (tail, has_triggers) = (tail(added, run), self.has_triggers());
+        let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
+        let clock = common_time(s);
+        let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+        let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+        let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
+        if self.needs_client_settings() {
+            sources = sources.with_client_settings();
+        }
+        let counted = counted(run.catalog, &staging.table);
+        let tail_bound = run.bound.filter(|_| !tail.is_empty());
+        let insert_id = self.by_expression.unwrap_or(client.last.insert_id);
+        let options = Options {
+            counted,
+            is_split: staging.table.sharding().is_some(),
+            duplicates: Duplicates::of(added.ignore),
+            clock: clock.filter(|_| counted.is_some() || has_triggers),
+            insert_id: (of_tail.last_insert_id || has_triggers).then_some(insert_id),
+            tail_params: tail_bound.map(|b| (b, added.params_before)),
+        };
+        let insert = RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
+        let mut writer = Writer::new(sources, vec![insert], options);
+        let work = async {
+            let written = async {
+                rows(gather, (staging, select, placed), run, &mut self.ids, &mut writer).await?;
+                writer.flush().await?;
+                let set = set_by_tail(&mut writer, of_tail, is_id_known(run, self.allocated)).await?;
+                self.by_expression = set.or(self.by_expression);
+                Ok(())
+            };
+            let result = written.await;
+            writer.end(result).await
+        };
+        let result = steps.wait((worker, &s.io, client), thread, work).await;
+        let before = self.sum.affected;
+        for sum in s.branches.after_steps(client, result).await? {
+            self.sum.append(sum);
+        }
+        Ok(self.sum.affected - before)
+    }
 }
 
 /// Returns the value that LAST_INSERT_ID(expr) set in ON DUPLICATE KEY UPDATE.
@@ -180,16 +269,16 @@ async fn check_timestamps(
     }
 }
 
-/// Sends each new row to its shards.
+/// Sends each row that `select` reads to its shard in `placed`, or else to its own shards.
 async fn rows(
     gather: &mut GatherConn,
-    staging: &StagingTable,
+    (staging, select, placed): (&StagingTable, &str, &[(usize, ShardId)]),
     run: Run<'_>,
     ids: &mut Option<Ids>,
     writer: &mut Writer<'_>,
 ) -> Result<(), ExecError> {
     let columns = &staging.target.columns;
-    let select = staging.new_rows();
+    let mut placed = placed.iter();
     let conn = gather.conn()?;
     let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
     let mut id_column = None;
@@ -206,7 +295,11 @@ async fn rows(
             let at = columns.iter().position(|c| c.is_name(name))?;
             cells.get(at).copied()
         };
-        for shard in shards_of(writer.worker(), run.catalog, &staging.table, cell).await? {
+        let shards = match placed.next() {
+            Some((_, shard)) => [*shard][..].into(),
+            None => shards_of(writer.routing(), run.catalog, &staging.table, cell).await?,
+        };
+        for shard in shards {
             writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
         }
     }
@@ -273,7 +366,7 @@ async fn ids(
         let (column, table) = (name.to_string(), staging.table.name.to_string());
         return Err(InsertError::DefaultId { column, table }.into());
     }
-    let mut generated = None;
+    let (mut generated, mut has_explicit) = (None, false);
     // An unsharded table uses its server's own counter.
     let is_single = matches!(staging.table.placement, Placement::Single(_));
     if staging.table.auto_increment.is_some() && !is_single {
@@ -285,15 +378,7 @@ async fn ids(
             cell.and_then(|c| c.parse().ok()).unwrap_or(0)
         };
         let (rows, missing, max) = (number(0), number(1), number(2));
-        let explicit = s.worker.shared.config.explicit_ids;
-        if let Some(id) = staging
-            .table
-            .sequence_key()
-            .filter(|_| rows > missing && !explicit)
-        {
-            let (column, table) = (id.to_string(), staging.table.name.to_string());
-            return Err(InsertError::ExplicitId { column, table }.into());
-        }
+        has_explicit = rows > missing;
         if max > 0 {
             s.worker.shared.ids.observe(staging.table.id, max).await?;
         }
@@ -309,6 +394,7 @@ async fn ids(
         zero_is_value,
         first: None,
         last_explicit: None,
+        has_explicit,
     }))
 }
 

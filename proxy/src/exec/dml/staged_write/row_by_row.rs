@@ -10,7 +10,7 @@ use crate::exec::backend::request::Request;
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{Sources, client_settings};
-use crate::exec::transaction::cross_shard_write::common_time;
+use crate::exec::transaction::cross_shard_write::{common_time, info_number};
 use crate::session::{ExecError, Session};
 use catalog::SameName;
 use errors::WriteError;
@@ -68,7 +68,7 @@ pub(super) async fn write(
     let Some(sum) = sums.into_iter().find(|sum| !sum.info.is_empty()) else {
         return Ok(());
     };
-    if matched(&sum.info) != matched(&response.ok.info) {
+    if info_number(&sum.info, 0) != info_number(&response.ok.info, 0) {
         return Err(WriteError::StagedRowsMissing { table }.into());
     }
     if sum.diagnostics.count() > 0 {
@@ -78,11 +78,6 @@ pub(super) async fn write(
     response.ok.affected_rows = sum.affected;
     response.ok.info = with_warnings(&sum.info, response.ok.warnings);
     Ok(())
-}
-
-/// Returns the first number of "Rows matched: 2  Changed: 1  Warnings: 0", in any message language.
-fn matched(info: &[u8]) -> Option<&[u8]> {
-    info.split(|b| !b.is_ascii_digit()).find(|n| !n.is_empty())
 }
 
 /// Refuses TIMESTAMP values and keys that are ambiguous when written in the session's time zone.
@@ -130,7 +125,7 @@ async fn update_rows(
             cells.get(assigned + at).copied()
         };
         let values = &cells[..cells.len().min(assigned + staging.target.primary.len())];
-        for shard in shards_of(writer.worker(), run.catalog, &staging.table, cell).await? {
+        for shard in shards_of(writer.routing(), run.catalog, &staging.table, cell).await? {
             writer.add(shard, 0, |batch| put_row(batch, values)).await?;
         }
         // The first row that a trigger rejects ends the statement.

@@ -7,7 +7,8 @@ use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{AvailabilityError, InsertError, NameList};
 use router::args::ParamRef;
 use router::args::text_keys::TextKeyCache;
-use router::row_key::key_of;
+use router::args::time_zone::SessionZone;
+use router::row_key::key_in_zone;
 use shard::{Batch, RowStream};
 use smallvec::SmallVec;
 use wire::Malformed;
@@ -40,25 +41,25 @@ pub(super) fn put_row(batch: &mut Batch, values: &[Cell<'_>]) {
 }
 
 /// Returns the shards that store a row: one shard, or all for a reference table. Queries a server if routing
-/// needs the weight string of a key.
+/// needs the weight string of a key. TIMESTAMP values are local times in `zone`.
 pub(super) async fn shards_of<'r>(
-    worker: &Worker,
+    (worker, zone): (&Worker, SessionZone),
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
 ) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
-    let mut shards = route_row(&worker.text_keys, catalog, table, &cell);
+    let mut shards = route_row((&worker.text_keys, zone), catalog, table, &cell);
     if worker.text_keys.has_misses()
         && let Some(any) = table.sharding().and_then(|s| s.shards().first())
         && collation_weights::fetch_missing(worker, catalog, *any).await
     {
-        shards = route_row(&worker.text_keys, catalog, table, &cell);
+        shards = route_row((&worker.text_keys, zone), catalog, table, &cell);
     }
     shards
 }
 
 fn route_row<'r>(
-    text_keys: &TextKeyCache,
+    conversion: (&TextKeyCache, SessionZone),
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
@@ -73,13 +74,13 @@ fn route_row<'r>(
         let (column, value) = cell(&k.name).ok_or(AvailabilityError::Disconnected)?;
         values.push(ParamRef::of_cell(column, value));
     }
-    let key =
-        key_of(sharding, text_keys, |i| values[i]).map_err(|e| InsertError::InvalidKeyValue {
-            value: e.value,
-            column: sharding.key[e.column].name.clone(),
-            table: table.name.to_string(),
-            why: e.why.0,
-        })?;
+    let key = key_in_zone(sharding, conversion, |i| values[i]);
+    let key = key.map_err(|e| InsertError::InvalidKeyValue {
+        value: e.value,
+        column: sharding.key[e.column].name.clone(),
+        table: table.name.to_string(),
+        why: e.why.0,
+    })?;
     let shard = sharding.shard(&key).map_err(|_| InsertError::NoPartition {
         table: table.name.to_string(),
         values: key.iter().map(|k| format!("{k:?}")).collect::<NameList>(),

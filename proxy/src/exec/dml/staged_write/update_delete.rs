@@ -11,6 +11,7 @@ use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
 use errors::WriteError;
 use router::args::ParamRef;
+use router::plan::dml::insert::explicit_id_refusal;
 use router::plan::dml::staged_write::{
     ChangeOrder, RowStatement, StagedWrite, StagingDefinition, StagingTable,
 };
@@ -99,27 +100,11 @@ impl<'a> Classifier<'a> {
     }
 
     /// Refuses a row move that would behave differently from an update on a single server.
-    fn check(
-        &self,
-        old: &[Cell<'_>],
-        new: &[Cell<'_>],
-        explicit_ids: bool,
-    ) -> Result<(), ExecError> {
-        let table = || self.table.name.to_string();
-        if let Some(by) = &self.referred_by {
-            let by = by.clone();
-            return Err(WriteError::StagedReferenced { table: table(), by }.into());
-        }
-        let id = self.table.sequence_key().filter(|_| !explicit_ids);
-        let at = id.and_then(|id| self.index_of(id));
-        match at.filter(|i| old[*i].1 != new[*i].1) {
-            Some(at) => {
-                let column = self.target.columns[at].clone();
-                Err(WriteError::IdUpdated {
-                    column,
-                    table: table(),
-                }
-                .into())
+    fn check_move(&self) -> Result<(), ExecError> {
+        match self.referred_by.clone() {
+            Some(by) => {
+                let table = self.table.name.to_string();
+                Err(WriteError::StagedReferenced { table, by }.into())
             }
             None => Ok(()),
         }
@@ -137,7 +122,6 @@ struct Applier<'a, 's> {
     classifier: Classifier<'a>,
     catalog: &'a Catalog,
     writer: Writer<'s>,
-    explicit_ids: bool,
     /// The number of rows that each statement must affect.
     expected: [u64; 3],
     /// Some rows are deleted and reinserted.
@@ -186,7 +170,6 @@ pub(super) async fn write(
         classifier,
         catalog: run.catalog,
         writer: Writer::new(sources, statements, options),
-        explicit_ids: worker.shared.config.explicit_ids,
         expected: [0; 3],
         moves: false,
         leaves_shard: false,
@@ -280,7 +263,7 @@ impl Applier<'_, '_> {
                     self.put(REWRITE, new).await?;
                 }
                 (ChangeKind::Moved, false) => {
-                    self.classifier.check(old, new, self.explicit_ids)?;
+                    self.classifier.check_move()?;
                     self.observe_id(old, new).await?;
                     self.moves = true;
                     self.leaves_shard =
@@ -304,6 +287,9 @@ impl Applier<'_, '_> {
         let id = table.auto_increment.as_ref().filter(|_| !is_single);
         let at = id.and_then(|id| self.classifier.index_of(&id.column));
         let given = at.filter(|i| old[*i].1 != new[*i].1).map(|i| new[i]);
+        if given.is_some() && table.sequence_key().is_some() && !self.classifier.target.is_transactional {
+            return Err(explicit_id_refusal(table, "its storage engine cannot roll back").into());
+        }
         if let Some(ParamRef::Int(id)) =
             given.map(|(column, value)| ParamRef::of_cell(column, value))
             && let Ok(id) = u64::try_from(id)
@@ -325,7 +311,7 @@ impl Applier<'_, '_> {
                 .and_then(|i| row.get(i).copied())
         };
         shards_of(
-            self.writer.worker(),
+            self.writer.routing(),
             self.catalog,
             self.classifier.table,
             cell,

@@ -125,6 +125,11 @@ impl<'s> Writer<'s> {
         self.sources.worker
     }
 
+    /// Returns what routes the rows: the worker, and the time zone in which they are read and written.
+    pub(super) fn routing(&self) -> (&'s Worker, router::args::time_zone::SessionZone) {
+        (self.sources.worker, self.sources.zone())
+    }
+
     /// Returns an error if the statement is being interrupted.
     pub(super) fn check_interruption(&self) -> Result<(), ExecError> {
         self.sources.check_interruption()
@@ -293,6 +298,17 @@ impl<'s> Writer<'s> {
 }
 
 impl Totals {
+    /// Adds the totals of a later step of the same statement.
+    pub(super) fn append(&mut self, later: Totals) {
+        self.affected += later.affected;
+        self.info = add_info(&self.info, &later.info);
+        if self.insert_id == 0 {
+            self.insert_id = later.insert_id;
+        }
+        self.last_id = later.last_id;
+        self.diagnostics.add(later.diagnostics);
+    }
+
     fn add(&mut self, ok: &OkPacket, duplicates: Duplicates) {
         self.affected += ok.affected_rows;
         self.info = if ok.info.is_empty() {

@@ -201,7 +201,7 @@ impl<'r> Fetcher<'r> {
             shards: &read.shards,
             select: &select,
             per_shard: &per_shard,
-            params: read.params(),
+            params: &read.params(),
             order: &order,
             time,
             reads_view: table.is_view,

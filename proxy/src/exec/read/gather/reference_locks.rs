@@ -38,12 +38,12 @@ pub(super) async fn lock_same_rows<'r>(
     (time, bound): (Option<&str>, Option<&BoundStatement<'_>>),
 ) -> Result<Option<TableRead<'r>>, ExecError> {
     let first = *read.shards.first().ok_or_else(router::plan::no_shards)?;
-    let mut skipped = Vec::new();
+    let (mut skipped, params) = (Vec::new(), read.params());
     loop {
         let select = free.on_first_shard(&skipped, indexes);
         let query = ShardQuery {
             time,
-            ..ShardQuery::plain(&select, read.params())
+            ..ShardQuery::plain(&select, &params)
         };
         let skips = read.copied.skips_locked();
         let tried = match keys(sources, (first, read), (&query, bound), skipped.len()).await? {

@@ -10,6 +10,7 @@ use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
+use router::args::time_zone::SessionZone;
 use shard::{Begin, ServerConn, Settings};
 use std::rc::Rc;
 
@@ -117,6 +118,12 @@ impl<'s> Sources<'s> {
             settings.set("lock_wait_timeout", "1");
         }
         self.worker.intern(settings)
+    }
+
+    /// Returns the time zone of the connections.
+    pub(in crate::exec) fn zone(&self) -> SessionZone {
+        let set = self.settings.get("time_zone");
+        set.map_or(self.worker.default_zone.get(), SessionZone::parse)
     }
 
     /// Acquires the connections for writing.

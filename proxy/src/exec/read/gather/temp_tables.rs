@@ -16,6 +16,7 @@ use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
 use router::Refusal;
 use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition};
+use router::plan::select::gather::full_text::RELEVANCE_COLUMN;
 use router::plan::select::gather::{GatherRoute, GatherTable, GatherTableRoute};
 use schema::staging::{StagingMode, staging_table};
 use schema::temp_table::{
@@ -100,7 +101,10 @@ pub(super) async fn create_tables(
             gather.create(name, &target.columns, &target.create).await?;
             targets.push((name.clone(), target));
         } else {
-            let shadow = read_only_definition(sources, *first, table).await?;
+            let mut shadow = read_only_definition(sources, *first, table).await?;
+            if copied.relevance.is_some() {
+                shadow.add_invisible_double((&name.database, &name.table), RELEVANCE_COLUMN);
+            }
             gather.create_shadow(table, shadow, flavor).await?;
         }
     }

@@ -1,18 +1,18 @@
-//! ON DUPLICATE KEY UPDATE of the sharding key or the id. ORMs assign every column, and set the key to its
-//! current value.
+//! ON DUPLICATE KEY UPDATE of the sharding key and of unique keys. ORMs assign every column, and set keys to
+//! their current values.
 
-use super::existing_rows::explicit_id_refusal;
 use super::row_alias::column_given;
 use crate::Refusal;
+use crate::global_keys::{GlobalKeys, TrackedKey};
 use crate::plan::Planner;
 use catalog::SameName;
 use catalog::Table;
-use errors::InsertError;
+use errors::{InsertError, WriteError};
 use sql::cursor::Cursor;
-use sql::insert::{Insert, InsertSource, Value, ValueKind};
+use sql::insert::{Insert, InsertSource, InsertVerb, Value, ValueKind};
 use sql::lexer::{Op, TokenKind};
 
-/// The value assigned to a sharding key or id column.
+/// The value assigned to a key column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Assigned {
     /// Its current value: `id = id`, `id = LAST_INSERT_ID(id)`.
@@ -23,59 +23,115 @@ enum Assigned {
     Other,
 }
 
-/// Refuses an ON DUPLICATE KEY UPDATE that may move a row or change its id.
+/// What an INSERT does with a row that has the same value of a unique key as a new row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DuplicateHandling {
+    /// The statement fails.
+    Error,
+    /// The new row is skipped.
+    Ignore,
+    /// The existing row is deleted.
+    Replace,
+    /// The existing row is updated.
+    Update(KeyAssignments),
+}
+
+/// The effects of ON DUPLICATE KEY UPDATE on the keys of a table with global keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct KeyAssignments {
+    /// The existing row gets the new row's sharding key, or a part of it.
+    pub sets_sharding_key: bool,
+    /// The value of a global key may change.
+    pub changes_global_key: bool,
+    /// That value may be neither the existing row's nor the new row's.
+    pub computes_global_key: bool,
+}
+
+impl DuplicateHandling {
+    /// The handling of a statement without ON DUPLICATE KEY UPDATE.
+    pub(in crate::plan) fn of_verb(replace: bool, ignore: bool) -> Self {
+        match InsertVerb::of(replace, ignore) {
+            InsertVerb::Insert => Self::Error,
+            InsertVerb::Ignore => Self::Ignore,
+            InsertVerb::Replace => Self::Replace,
+        }
+    }
+
+    /// Analyzes a statement. Fails if an updated row could not be found again to check its new keys.
+    pub(in crate::plan) fn of(
+        planner: Planner<'_>,
+        keys: Option<&GlobalKeys>,
+        insert: &Insert,
+    ) -> Result<Self, Refusal> {
+        let Some(columns) = &insert.on_duplicate else {
+            return Ok(Self::of_verb(insert.replace, insert.ignore));
+        };
+        let Some(keys) = keys else {
+            return Ok(Self::Update(KeyAssignments::default()));
+        };
+        let table = &*keys.table;
+        let how = |at: &usize| {
+            let column = &keys.columns[*at].column;
+            if columns.iter().any(|c| c.is_name(&column.name)) {
+                assigned(planner, (insert, table), &column.name, column.auto_increment)
+            } else {
+                Assigned::Itself
+            }
+        };
+        let has = |key: &TrackedKey, kind| key.columns.iter().any(|at| how(at) == kind);
+        let computes = |key: &TrackedKey| has(key, Assigned::Other);
+        let changes = |key: &TrackedKey| computes(key) || has(key, Assigned::NewValue);
+        let width = table.sharding().map_or(0, |s| s.key.len());
+        let effects = KeyAssignments {
+            sets_sharding_key: (0..width).any(|at| how(&at) != Assigned::Itself),
+            changes_global_key: keys.global().any(changes),
+            computes_global_key: keys.global().any(computes),
+        };
+        let is_found_again = !keys.has_untracked_key
+            && !keys.keys.iter().any(|key| !key.is_global() && computes(key))
+            && keys.primary().is_some_and(|key| {
+                !computes(key) && !(changes(key) && has(key, Assigned::Itself) && keys.keys.len() > 1)
+            });
+        let has_checked_values =
+            keys.has_indexed_key() || table.sequence_key().is_some_and(|id| may_give(insert, table, id));
+        if effects.changes_global_key && has_checked_values && !is_found_again {
+            let why = "ON DUPLICATE KEY UPDATE changes both that key and the one that identifies the row";
+            let table = table.name.to_string();
+            return Err(WriteError::CrossShardDuplicate { table, why }.into());
+        }
+        Ok(Self::Update(effects))
+    }
+}
+
+/// Refuses an ON DUPLICATE KEY UPDATE that computes a sharding key or an id.
 pub(in crate::plan) fn check_on_duplicate(
     planner: Planner<'_>,
     table: &Table,
     insert: &Insert,
 ) -> Result<(), Refusal> {
-    if assigns_given(planner, table, insert)? {
-        Err(explicit_id_refusal(table))
-    } else {
-        Ok(())
-    }
-}
-
-/// Like [`check_on_duplicate`], but returns true if the clause is safe only when each explicit id belongs to
-/// a row with the given sharding key.
-pub(super) fn assigns_given(
-    planner: Planner<'_>,
-    table: &Table,
-    insert: &Insert,
-) -> Result<bool, Refusal> {
     let Some(s) = table.sharding() else {
-        return Ok(false);
+        return Ok(());
     };
-    let id = table.sequence_key();
-    let is_id = |c: &str| id.is_some_and(|id| c.is_name(id));
+    let is_id = |c: &str| table.sequence_key().is_some_and(|id| c.is_name(id));
     let auto = table.auto_increment.as_ref();
     let is_auto = |c: &str| auto.is_some_and(|a| c.is_name(&a.column));
-    // Duplicates on a key that includes the sharding key have the same sharding key, and do not move. An
-    // explicit id may belong to a row with a different one.
-    let is_equal = !id.is_some_and(|id| may_give(insert, table, id));
-    let mut assigns_given = false;
     for column in insert.on_duplicate.iter().flatten() {
         let is_key = s.key_index(column).is_some();
-        if !is_key && !is_id(column) {
-            continue;
-        }
-        let how = assigned(planner, (insert, table), column, !is_key || is_auto(column));
-        let (column, table) = (column.clone(), table.name.to_string());
-        match how {
-            Assigned::Itself => {}
-            // A newly generated id is as good as the old one.
-            Assigned::NewValue => assigns_given |= !is_equal,
-            Assigned::Other if is_key => {
-                return Err(InsertError::DuplicateKeyUpdated { column, table }.into());
-            }
-            Assigned::Other => return Err(InsertError::DuplicateIdUpdated { column, table }.into()),
+        let how = || assigned(planner, (insert, table), column, is_auto(column));
+        if (is_key || is_id(column)) && how() == Assigned::Other {
+            let (column, table) = (column.clone(), table.name.to_string());
+            return Err(if is_key {
+                InsertError::DuplicateKeyUpdated { column, table }.into()
+            } else {
+                InsertError::DuplicateIdUpdated { column, table }.into()
+            });
         }
     }
-    Ok(assigns_given)
+    Ok(())
 }
 
 /// False if every row omits `column`, or specifies NULL or DEFAULT for it.
-fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
+pub(super) fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
     let at = match insert.columns.as_deref() {
         None | Some([]) => table
             .definition

@@ -1,7 +1,7 @@
 //! Routes one execution of an INSERT: determines the id and the shard of each row.
 
-use super::existing_rows::explicit_id_refusal;
-use super::{ExistingRows, InsertPart, InsertPlan, PartSql};
+use super::global_keys::explicit_id_refusal;
+use super::{InsertPart, InsertPlan, PartSql};
 use crate::Refusal;
 use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
 use crate::plan::RouteContext;
@@ -60,8 +60,6 @@ pub struct InsertRoute {
     pub returns_ids: bool,
     /// Some of several rows with generated ids may be duplicates, so the stored ids must be looked up.
     pub may_skip_ids: bool,
-    /// The rows with explicit ids. They are locked first, and the statement is refused unless all exist.
-    pub existing: Vec<ExistingRows>,
 }
 
 impl InsertPlan {
@@ -100,7 +98,10 @@ impl InsertPlan {
         let given = match value.kind {
             // A server treats DEFAULT as 0; plans for tables whose ids are unique by their sequence do not.
             ValueKind::Default if zero_is_value => match self.table.sequence_key() {
-                Some(_) => return Err(explicit_id_refusal(&self.table)),
+                Some(_) => {
+                    let why = "DEFAULT means 0 under NO_AUTO_VALUE_ON_ZERO";
+                    return Err(explicit_id_refusal(&self.table, why));
+                }
                 None => Some(0),
             },
             ValueKind::Null | ValueKind::Default => return Ok(RowId::Generated),
@@ -147,7 +148,6 @@ impl InsertPlan {
         ids: &RowIds,
         generated: &[u64],
     ) -> Result<InsertRoute, Refusal> {
-        let existing = self.existing_rows(cx, ids)?;
         let placed = self.place(cx, ids, generated)?;
         if placed.len() > 1 {
             check_write(self.flags, cx.session)?;
@@ -173,8 +173,7 @@ impl InsertPlan {
         Ok(InsertRoute {
             parts,
             replicated,
-            insert_id: insert_id.filter(|_| self.row_count() > 1 || !existing.is_empty()),
-            existing,
+            insert_id: insert_id.filter(|_| self.row_count() > 1),
             returns_ids: self.returns_ids(ids),
             may_skip_ids: self.may_discard_ids(ids)
                 && self.row_count() > 1
@@ -197,6 +196,7 @@ impl InsertPlan {
         let is_asked = |k: &KeyColumn| {
             matches!(&k.kind, KeyType::Text { rule, collation, .. }
                 if rule.fold_ascii || Repertoire::of(collation) == Repertoire::Other)
+                || matches!(k.kind, KeyType::Timestamp { .. })
         };
         let key = self.table.sharding().map_or(&[][..], |s| &s.key);
         for (k, at) in self.key.iter().enumerate() {
@@ -278,20 +278,15 @@ impl InsertPlan {
         }
         let value = at.and_then(|i| self.values(row).get(i));
         let names = || (column.name.clone(), self.table.name.to_string());
-        let source = match value.map(|v| v.kind) {
-            Some(ValueKind::Literal { token, negated }) => ValueSource::Literal { token, negated },
-            Some(ValueKind::Param(n)) => ValueSource::Param(n),
-            Some(ValueKind::Null) => ValueSource::Null,
-            Some(ValueKind::Default) | None => {
-                return self.default_value(column, args).ok_or_else(|| {
-                    let (column, table) = names();
-                    InsertError::KeyDefault { column, table }.into()
-                });
-            }
-            Some(ValueKind::Expression) => {
+        let Some(value) = value.filter(|v| v.kind != ValueKind::Default) else {
+            return self.default_value(column, args).ok_or_else(|| {
                 let (column, table) = names();
-                return Err(InsertError::KeyExpression { column, table }.into());
-            }
+                InsertError::KeyDefault { column, table }.into()
+            });
+        };
+        let Some(source) = ValueSource::of_value(value) else {
+            let (column, table) = names();
+            return Err(InsertError::KeyExpression { column, table }.into());
         };
         let value = args.key_value(source, &column.kind, KeyUsage::Store);
         let why = match value.and_then(|value| self.stored(value, column, args)) {
@@ -312,6 +307,10 @@ impl InsertPlan {
     /// The value stored in an omitted sharding key column: its default, if that is a constant.
     fn default_value(&self, key: &KeyColumn, of: &Args<'_>) -> Option<KeyValue> {
         let column = self.table.definition.column(&key.name)?;
+        // The default was read in an unknown time zone, and NULL may become the current time.
+        if matches!(key.kind, KeyType::Timestamp { .. }) {
+            return None;
+        }
         let Some(text) = column.default.as_deref() else {
             return column.nullable.then_some(KeyValue::Null);
         };
@@ -322,19 +321,14 @@ impl InsertPlan {
             mode: LexMode::default(),
             strings: StringEncoding::Stored,
             params: &[],
-            text_keys: of.text_keys,
+            ..*of
         };
         args.key_value(source, &key.kind, KeyUsage::Store).ok()
     }
 
     fn show(&self, row: usize, at: Option<usize>, args: &Args<'_>) -> String {
-        match at.and_then(|i| self.values(row).get(i)).map(|v| v.kind) {
-            Some(ValueKind::Literal { token, negated }) => {
-                args.show(ValueSource::Literal { token, negated })
-            }
-            Some(ValueKind::Param(n)) => args.show(ValueSource::Param(n)),
-            _ => "NULL".to_string(),
-        }
+        let value = at.and_then(|i| self.values(row).get(i));
+        args.show(value.and_then(ValueSource::of_value).unwrap_or(ValueSource::Null))
     }
 }
 

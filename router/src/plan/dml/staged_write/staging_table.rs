@@ -1,6 +1,7 @@
 //! The staging table of a write's target, and the statements that determine how its rows changed.
 
 use super::apply_order::{CascadeHandling, ChangeOrder};
+use crate::global_keys::GlobalKeys;
 use crate::plan::select::gather::NO_LIMIT;
 use crate::plan::select::gather::transfer_encoding::TransferEncoding;
 use catalog::{Table, TableName};
@@ -130,6 +131,33 @@ impl StagingTable {
             "SELECT {columns} {} ORDER BY {} {NO_LIMIT}",
             self.new_rows_source(),
             quote_name(ROW_COLUMN)
+        )
+    }
+
+    /// Like [`Self::new_rows`], for the rows with numbers from `first` to `last`.
+    pub fn new_rows_between(&self, first: u64, last: u64) -> String {
+        let columns = TransferEncoding::of(&self.table).select_list("", &self.target.columns);
+        let (new, row) = (self.new_rows_source(), quote_name(ROW_COLUMN));
+        format!("SELECT {columns} {new} AND {row} BETWEEN {first} AND {last} ORDER BY {row} {NO_LIMIT}")
+    }
+
+    /// A query for the next `rows` new rows after row number `after`: the row number, then the tracked
+    /// columns.
+    pub fn new_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
+        let (new, row, list) = (self.new_rows_source(), quote_name(ROW_COLUMN), keys.select_list(""));
+        format!("SELECT CAST({row} AS BINARY), {list} {new} AND {row} > {after} ORDER BY {row} LIMIT {rows}")
+    }
+
+    /// A query for the next `rows` rows after row number `after` that were deleted or whose tracked columns
+    /// changed: the row number, the same again unless the row was deleted, the old values and the new ones.
+    pub fn changed_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
+        let (row, old, new) = (quote_name(ROW_COLUMN), keys.select_list("b."), keys.select_list("a."));
+        format!(
+            "SELECT CAST(b.{row} AS BINARY), a.{row}, {old}, {new} FROM {} b LEFT JOIN {} a \
+             ON a.{row} = b.{row} WHERE b.{row} > {after} AND (a.{row} IS NULL OR NOT (({old}) <=> ({new}))) \
+             ORDER BY b.{row} LIMIT {rows}",
+            self.before().quoted(),
+            self.table.name.quoted(),
         )
     }
 

@@ -1,13 +1,13 @@
 //! ON DUPLICATE KEY UPDATE that may change the sharding key, or has a subquery. The rows that the new ones
 //! may conflict with are gathered, the statement runs on them, and rows move as for an UPDATE of the key.
 //!
-//! Every unique key includes the sharding key, so those are the rows with the same sharding keys as the new
-//! ones.
+//! Unless the table has global indexes, those are the rows with the same sharding keys as the new ones.
 
 use super::apply_order::refers;
 use super::{ChangeOrder, StagedEffect, StagedWrite, check_generated};
 use crate::Refusal;
 use crate::analyze::predicate_pushdown::ComparedKind;
+use crate::args::time_zone::SessionZone;
 use crate::args::{Args, ValueSource};
 use crate::plan::dml::insert::check_on_duplicate;
 use crate::plan::select::filter::FilterText;
@@ -96,8 +96,8 @@ impl Planner<'_> {
         })?;
         // A subquery on the target table may read any row.
         let has_subquery = self.has_word(b"SELECT") || self.has_word(b"TABLE");
-        let keys =
-            keys(insert, table, &columns).filter(|_| !(has_subquery && self.may_read(table)));
+        let needs_all = has_subquery && self.may_read(table) || table.indexed_keys().next().is_some();
+        let keys = keys(insert, table, &columns).filter(|_| !needs_all);
         let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Changed,
@@ -192,6 +192,9 @@ fn equal(
         KeyType::Text { .. } => ComparedKind::Text,
         KeyType::Integer { .. } | KeyType::Decimal { .. } => ComparedKind::Number,
         KeyType::Date | KeyType::DateTime { .. } => ComparedKind::DateTime,
+        // The condition is evaluated in UTC.
+        KeyType::Timestamp { .. } if args.context.zone == SessionZone::UTC => ComparedKind::DateTime,
+        KeyType::Timestamp { .. } => return None,
         KeyType::Bytes { .. } | KeyType::Binary { .. } | KeyType::Uuid => return None,
     };
     let condition = FilterText::equal(&column.name, (source, tokens), kind, args)?;

@@ -82,6 +82,8 @@ impl KeySet {
     fn key(&self, of: &KeyType, value: &[u8]) -> Option<KeyValue> {
         let text = || std::str::from_utf8(value).ok();
         let key = match self.kind {
+            // The values are local times, and the keys are in UTC.
+            _ if matches!(of, KeyType::Timestamp { .. }) => return None,
             JoinKeyType::Integer => of.from_int(text()?.parse().ok()?, KeyUsage::Compare),
             JoinKeyType::Decimal => of.from_decimal(text()?, KeyUsage::Compare),
             JoinKeyType::Bytes => of.from_hex(value.to_vec(), KeyUsage::Compare),

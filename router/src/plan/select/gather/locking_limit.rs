@@ -45,7 +45,7 @@ impl TableRead<'_> {
         text.extend([first.as_bytes(), b" ", lock].concat());
         Some(FirstRowsRead {
             text,
-            params: self.params().to_vec(),
+            params: self.params(),
             // With SKIP LOCKED the set of unlocked rows is nondeterministic anyway.
             may_tie: is_sorted && !fetch.is_total && !self.copied.skips_locked(),
             literals,

@@ -9,6 +9,7 @@ use super::{Gather, GatherTable, RowLocation, locking};
 use crate::Refusal;
 use crate::analyze::semi_join::SemiJoin;
 use crate::plan::query_plan::{RouteContext, Shards};
+use crate::plan::select::filter::FilterText;
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use sql::ident::{quote_name, quote_qualified};
@@ -31,6 +32,8 @@ pub struct GatherTableRoute {
     pub lock: Vec<u8>,
     /// The other shards to lock on, for exclusive locks on a reference table.
     pub also_locked_on: Shards,
+    /// The full-text search whose relevance is fetched after the columns, if the statement sorts by it.
+    pub relevance: Option<FilterText>,
     /// Fallback fetches without the session-dependent predicates, if there are any.
     fallback_fetches: Option<Vec<TableFetch>>,
     /// A fetch of this table raised a warning or an error on a shard.
@@ -185,7 +188,10 @@ impl Gather {
                 let own = table.sharding().and_then(|s| s.shards().first());
                 shards.push(*own.unwrap_or(&any));
             }
-            tables.push(table.route(shards, cx));
+            tables.push(GatherTableRoute {
+                relevance: self.searches.relevance_of(&table.name, &cx.args),
+                ..table.route(shards, cx)
+            });
         }
         let has_rows = |t: &&GatherTableRoute, s: &ShardId| t.shards.contains(s);
         let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
@@ -267,6 +273,7 @@ impl GatherTable {
             } else {
                 lock.unwrap_or_default()
             },
+            relevance: None,
             fallback_fetches: None,
             pushdown_failed: false,
         };

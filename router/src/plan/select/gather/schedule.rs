@@ -3,6 +3,7 @@
 
 use super::estimate::{LockScope, ReadEstimate, first_to_read};
 use super::fetch::TableFetch;
+use super::full_text::RELEVANCE_COLUMN;
 use super::key_set::KeySet;
 use super::{GatherRoute, GatherTableRoute, NO_LIMIT};
 use crate::analyze::instance::TableInstanceId;
@@ -125,6 +126,10 @@ impl<'r> TableRead<'r> {
 
     fn select_by(&self, columns: &[String], order: &[usize], index: &str) -> Vec<u8> {
         let own = &self.copied.table;
+        let columns = match columns {
+            [stored @ .., last] if last == RELEVANCE_COLUMN => stored,
+            all => all,
+        };
         let columns = if own.has_computed_columns || self.copied.needs_session() {
             own.encoding.select_list("", columns)
         } else {
@@ -135,7 +140,12 @@ impl<'r> TableRead<'r> {
 
     pub(super) fn select_list(&self, columns: &str, order: &[usize], index: &str) -> Vec<u8> {
         let table = self.copied.table.name.quoted();
-        let mut out = format!("SELECT {columns} FROM {table} {index}").into_bytes();
+        let mut out = format!("SELECT {columns}").into_bytes();
+        if let Some(relevance) = &self.copied.relevance {
+            out.extend_from_slice(b", ");
+            out.extend_from_slice(&relevance.text);
+        }
+        out.extend_from_slice(format!(" FROM {table} {index}").as_bytes());
         if let Some(filter) = &self.filter {
             out.extend_from_slice(b"WHERE ");
             out.extend_from_slice(&filter.text);
@@ -150,8 +160,9 @@ impl<'r> TableRead<'r> {
     }
 
     /// The indexes of the statement's parameters that appear in the SELECT, in order.
-    pub fn params(&self) -> &[u16] {
-        self.filter.as_ref().map_or(&[], |f| &f.params)
+    pub fn params(&self) -> Vec<u16> {
+        let texts = self.copied.relevance.iter().chain(&self.filter);
+        texts.flat_map(|text| &text.params).copied().collect()
     }
 
     pub(super) fn and(&mut self, condition: FilterText) {

@@ -1,6 +1,7 @@
 //! Encodes column values for transfer between servers. Strings travel as UTF-8 unless the conversion could
 //! change them.
 
+use crate::row_key::utc_text;
 use catalog::{SameName, Table};
 use sql::ident::quote_name;
 
@@ -76,11 +77,7 @@ impl TransferEncoding {
             } else if is_in(&self.strings) {
                 format!("CONVERT({c} USING binary)")
             } else if is_in(&self.timestamps) {
-                // Use epoch seconds: local time is ambiguous when DST ends. The zero value is unchanged.
-                let utc = format!(
-                    "TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({c}) SECOND"
-                );
-                format!("IF(UNIX_TIMESTAMP({c}) > 0, CONCAT({utc}), CONCAT({c}))")
+                utc_text(&c)
             } else {
                 c
             }

@@ -114,7 +114,7 @@ pub(super) fn partitions(
     sizes: &TableSizes,
 ) -> Rows {
     let mut rows = Vec::new();
-    for table in catalog.tables.values() {
+    for table in catalog.visible_tables() {
         let Placement::Sharded(sharding) = &table.placement else {
             continue;
         };

@@ -1,0 +1,225 @@
+//! `shardctl advise`: chooses sharding rules for a database, or takes those of a rules file, and reports
+//! their consequences. This module does the I/O; its submodules are pure.
+
+mod chooser;
+mod proposal;
+mod report;
+mod schema_graph;
+mod workload;
+
+use crate::Cluster;
+use crate::connection::{PROBE_TIMEOUT, connect};
+use crate::refusal::refused;
+use crate::reshard::rules_file::{self, RulesFile};
+use crate::reshard::{ReshardParams, ReshardPlan};
+use admin_types::advice::{AdviceRequest, AdvisedIndex, AdvisedRule, ShardingAdvice};
+use admin_types::reshard::ReshardOperation;
+use catalog::global_index::is_index_table;
+use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use meta_client::MetaError;
+use peers::call::DigestsRequest;
+use proposal::{ColocationCandidate, RuleProposal};
+use rebalance::model::affected_shards::shards_with;
+use schema::foreign_key::declared_rule;
+use schema::hypothetical::with_built_indexes;
+use schema::size::database_sizes;
+use schema_graph::SchemaGraph;
+use shard::ServerConn;
+use stats::DigestOrder;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout, timeout_at};
+use workload::{RecordedDigest, Workload};
+
+/// Number of digests that are read from the proxies, the most frequent first.
+const DIGESTS_MAX: usize = 2_000;
+/// Total time for checking which foreign keys are colocated.
+const SAMPLING_TIME: Duration = Duration::from_secs(20);
+
+/// The advice for a database, or why there is none.
+pub(crate) type AdviceResult = Result<ShardingAdvice, MetaError>;
+/// Estimated rows and bytes by table name.
+type Sizes = BTreeMap<String, (u64, u64)>;
+
+/// Returns sharding rules for a database with their consequences. Changes nothing.
+pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceResult {
+    let (catalog, database) = (cluster.catalog(), request.database);
+    if base_tables(&catalog, &database).next().is_none() {
+        return Err(refused(format!(
+            "the catalog has no table in the database {database}: create its tables through a proxy, or run \
+             shardctl database import {database} --from SERVER"
+        )));
+    }
+    let mut advice = ShardingAdvice {
+        database: database.clone(),
+        ..ShardingAdvice::default()
+    };
+    let sizes = read_sizes(cluster, &catalog, &database).await?;
+    let digests = read_digests(cluster, &mut advice.notes).await;
+    let (known, flavor, name) = (catalog.clone(), cluster.flavor(), database.clone());
+    let workload = Arc::new(compute(move || Workload::of((&known, flavor), &name, digests)).await?);
+    let file = match &request.rules_file {
+        Some(text) => {
+            let file = rules_file::parse(cluster, &database, text)?;
+            advice.tables = rules_of(&file);
+            file
+        }
+        None => {
+            propose(cluster, &catalog, (&sizes, &workload), &mut advice).await?;
+            // What is evaluated is exactly what the user gets.
+            rules_file::parse(cluster, &database, &report::rules_file(&advice))?
+        }
+    };
+    for rule in &mut advice.tables {
+        (rule.rows, rule.bytes) = sizes.get(&rule.table).copied().unwrap_or_default();
+    }
+    let plan = dry_run(cluster, &catalog, &file).await?;
+    let later = with_built_indexes(&plan.outcome(&catalog), &database);
+    advice.foreign_keys = file.foreign_key_default.map(|mode| mode.keywords().to_string());
+    advice.global_indexes = base_tables(&later, &database).flat_map(|t| indexes_of(t)).collect();
+    advice.obstacles.extend(plan.obstacles);
+    advice.notes.extend(plan.notes);
+    advice.workload = compute(move || workload.forecast(&later)).await?;
+    advice.rules_file = report::rules_file(&advice);
+    Ok(advice)
+}
+
+/// Runs the planner off this thread, which also serves health checks.
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, MetaError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|e| MetaError::Unavailable(format!("the advice could not be computed: {e}")))
+}
+
+fn base_tables<'c>(catalog: &'c Catalog, database: &'c str) -> impl Iterator<Item = &'c Arc<Table>> {
+    let tables = catalog.tables.values().filter(move |t| t.name.database == database);
+    tables.filter(|t| !t.is_view() && !is_index_table(&t.name.table))
+}
+
+fn indexes_of(table: &Table) -> Vec<AdvisedIndex> {
+    let index = |key: &catalog::definition::UniqueKey| AdvisedIndex {
+        table: table.name.table.clone(),
+        key: key.name.clone(),
+        columns: key.columns.iter().chain(&key.partial).cloned().collect(),
+    };
+    table.indexed_keys().map(index).collect()
+}
+
+fn rules_of(file: &RulesFile) -> Vec<AdvisedRule> {
+    let rules = file.rules.iter().map(|one| (&one.table, one.rule.to_string()));
+    let keys = file.foreign_keys.iter();
+    let keys = keys.map(|(table, key)| (table, declared_rule(&key.columns, key.mode).to_string()));
+    let rule = |(table, clause): (&String, String)| AdvisedRule {
+        table: table.clone(),
+        clause,
+        ..AdvisedRule::default()
+    };
+    rules.chain(keys).map(rule).collect()
+}
+
+/// Chooses the rules, and adds them to `advice`.
+async fn propose(
+    cluster: &Cluster,
+    catalog: &Arc<Catalog>,
+    (sizes, workload): (&Sizes, &Arc<Workload>),
+    advice: &mut ShardingAdvice,
+) -> Result<(), MetaError> {
+    let rows = |t: &Arc<Table>| (t.clone(), sizes.get(&t.name.table).map_or(0, |size| size.0));
+    let sized: Vec<_> = base_tables(catalog, &advice.database).map(rows).collect();
+    let (known, workload) = (catalog.clone(), workload.clone());
+    let choose = move || {
+        let graph = SchemaGraph::of(&sized);
+        let choices = chooser::choose(&known, &graph, &workload);
+        RuleProposal::new(&known, graph, choices)
+    };
+    let proposal = compute(choose).await?;
+    let (mut colocated, until) = (BTreeSet::new(), Instant::now() + SAMPLING_TIME);
+    for candidate in proposal.colocation_candidates() {
+        if let Ok(Some(true)) = timeout_at(until, is_colocated(cluster, catalog, &candidate)).await {
+            colocated.insert((candidate.child, candidate.key.name));
+        }
+    }
+    proposal.describe(&colocated, advice);
+    Ok(())
+}
+
+/// Tells whether a sample of a table's rows have the sharding keys of their parent rows; `None` if no server
+/// can tell.
+async fn is_colocated(cluster: &Cluster, catalog: &Catalog, of: &ColocationCandidate) -> Option<bool> {
+    let server = |name: &TableName| match catalog.tables.get(name)?.placement {
+        Placement::Single(server) => Some(server),
+        _ => None,
+    };
+    let both = server(&of.child).filter(|s| server(&of.key.table) == Some(*s))?;
+    let mut conn = connect_to(cluster, catalog, both).await.ok()?;
+    let rows = conn.run(&of.sample_query()).await.ok()?.text_rows().ok()?;
+    Some(rows.first()?.first()? == "1")
+}
+
+async fn connect_to(cluster: &Cluster, catalog: &Catalog, server: ShardId) -> Result<ServerConn, String> {
+    let handle = cluster.shards.shard_or_external(catalog.shard_name(server));
+    let handle = handle.ok_or("this proxy has no account for the server")?;
+    connect(handle.privileged_login()).await.map_err(|e| e.to_string())
+}
+
+/// Asks the servers that have the database's tables, which may be external, for their sizes.
+async fn read_sizes(cluster: &Cluster, catalog: &Catalog, database: &str) -> Result<Sizes, MetaError> {
+    let mut tables: BTreeMap<ShardId, BTreeSet<&TableName>> = BTreeMap::new();
+    for table in base_tables(catalog, database) {
+        let copies = if table.placement == Placement::Reference { 1 } else { usize::MAX };
+        for server in shards_with(&table.placement, &catalog.shard_ids()).into_iter().take(copies) {
+            tables.entry(server).or_default().insert(&table.name);
+        }
+    }
+    let mut sums = Sizes::new();
+    for (server, wanted) in tables {
+        let read = async {
+            let mut conn = connect_to(cluster, catalog, server).await?;
+            database_sizes(&mut conn, database).await.map_err(|e| e.to_string())
+        };
+        let found = timeout(PROBE_TIMEOUT, read).await;
+        let found = found.unwrap_or_else(|_| Err("it did not respond in time".to_string()));
+        let name = catalog.shard_name(server);
+        let found = found.map_err(|why| refused(format!("cannot read the table sizes on {name}: {why}")))?;
+        for (table, size) in found.into_iter().filter(|(table, _)| wanted.contains(table)) {
+            let sum = sums.entry(table.table).or_default();
+            *sum = (sum.0 + size.rows, sum.1 + size.bytes);
+        }
+    }
+    Ok(sums)
+}
+
+async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<RecordedDigest> {
+    let request = DigestsRequest {
+        order: DigestOrder::Count,
+        limit: DIGESTS_MAX,
+        only: None,
+    };
+    let list = cluster.proxies.digests(request).await;
+    let missing = list.unreachable.iter();
+    notes.extend(missing.map(|p| format!("the statements of proxy {} are missing: it {}", p.proxy, p.error)));
+    let recorded = |digest: stats::DigestView| RecordedDigest {
+        count: digest.totals.count.saturating_sub(digest.totals.errors),
+        database: digest.database,
+        text: digest.text,
+    };
+    list.digests.into_iter().map(recorded).collect()
+}
+
+/// Runs the checks of `shardctl reshard plan`.
+async fn dry_run(cluster: &Cluster, catalog: &Catalog, file: &RulesFile) -> Result<ReshardPlan, MetaError> {
+    let mut request = ReshardParams {
+        operation: ReshardOperation::Rules { tables: Vec::new() },
+        rules: Vec::new(),
+        external: Default::default(),
+        auto: false,
+        limits: Default::default(),
+        who: String::new(),
+        dry_run: true,
+        expected_epoch: None,
+    };
+    rules_file::evaluate(cluster, catalog, file, &mut request).await
+}
+
+#[cfg(test)]
+mod tests;

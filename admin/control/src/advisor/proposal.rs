@@ -1,0 +1,243 @@
+//! Turns the chosen placements into sharding rules, with foreign key declarations and explanations.
+
+use super::chooser::Choice;
+use super::schema_graph::{Entity, SchemaGraph, TableNode};
+use admin_types::advice::{AdvisedRule, ShardingAdvice};
+use catalog::definition::ForeignKey;
+use catalog::{Catalog, Table, TableName};
+use schema::foreign_key::{KeyLocality, decide, locality};
+use schema::key::sharding_key;
+use schema::rule_clause::rule_of;
+use sql::ObjectName;
+use sql::ident::{quote_name, quote_names};
+use sql::shard_by::{ForeignKeyMode, ForeignKeyOption, Rule, RuleOptions, ShardBy};
+use std::collections::BTreeSet;
+
+/// Number of rows whose parent rows are compared with them.
+const SAMPLE_ROWS: u32 = 10_000;
+
+/// Foreign keys, by table and name, whose rows are known to have the sharding keys of their parent rows.
+pub(super) type ColocatedKeys = BTreeSet<(TableName, String)>;
+
+/// A foreign key that could be declared COLOCATED, if the data agrees.
+#[derive(Debug)]
+pub(super) struct ColocationCandidate {
+    pub child: TableName,
+    pub key: ForeignKey,
+    /// The key with the sharding keys appended.
+    widened: ForeignKey,
+}
+
+impl ColocationCandidate {
+    /// Builds a query that returns 1 if there are sampled rows and all match their parent rows.
+    pub(super) fn sample_query(&self) -> String {
+        let pairs = self.widened.columns.iter().zip(&self.widened.referred);
+        let equal = pairs.map(|(own, other)| format!("c.{} = p.{}", quote_name(own), quote_name(other)));
+        let equal: Vec<String> = equal.collect();
+        let (joined, added) = equal.split_at(self.key.columns.len().min(equal.len()));
+        format!(
+            "SELECT COALESCE(MIN({}), 0) FROM (SELECT {} FROM {} LIMIT {SAMPLE_ROWS}) c JOIN {} p ON {}",
+            added.join(" AND "),
+            quote_names(&self.widened.columns),
+            self.child.quoted(),
+            self.key.table.quoted(),
+            joined.join(" AND ")
+        )
+    }
+}
+
+/// The chosen placements of a database's tables.
+pub(super) struct RuleProposal {
+    graph: SchemaGraph,
+    choices: Vec<Choice>,
+    /// The tables with their new placements, in the order of the graph.
+    tables: Vec<Table>,
+    /// The catalog with these tables.
+    later: Catalog,
+}
+
+impl RuleProposal {
+    pub(super) fn new(catalog: &Catalog, graph: SchemaGraph, choices: Vec<Choice>) -> Self {
+        let placed = choices.iter().zip(&graph.tables);
+        let tables = placed.map(|(choice, node)| choice.apply(catalog, node)).collect();
+        let mut proposal = RuleProposal {
+            graph,
+            choices,
+            tables,
+            later: catalog.clone(),
+        };
+        for at in 0..proposal.tables.len() {
+            // A table that joins an existing group is placed like it, which need not be by an even hash.
+            let (rule, table) = (proposal.placement_rule(at), &proposal.tables[at]);
+            let database = Some(table.name.database.as_str());
+            let joins_current = proposal.model(at).is_some_and(|m| proposal.choices[m] == Choice::Current);
+            let placement = schema::rule::placement(catalog, database, &rule, &table.definition);
+            if let Some(placement) = placement.ok().filter(|_| joins_current) {
+                proposal.tables[at].placement = placement;
+            }
+            proposal.later.insert_table(proposal.tables[at].clone());
+        }
+        proposal
+    }
+
+    fn entity(&self, at: usize) -> Option<&Entity> {
+        self.choices[at].entity(&self.graph.tables[at])
+    }
+
+    /// Returns the table whose group a newly sharded table joins: one that is already sharded by the same
+    /// entity, or else the entity's own table, or else the first.
+    fn model(&self, at: usize) -> Option<usize> {
+        let entity = self.entity(at).filter(|_| self.choices[at] != Choice::Current)?;
+        let kinds = |at: usize| {
+            let key = self.tables[at].sharding().map_or(&[][..], |s| &s.key);
+            Vec::from_iter(key.iter().map(|column| column.kind.widest()))
+        };
+        let all = 0..self.choices.len();
+        let group = all.filter(|m| self.entity(*m) == Some(entity) && kinds(*m) == kinds(at));
+        let is_root = |m: usize| matches!(entity, Entity::Column(root, _) if *root == m);
+        let model = group.min_by_key(|m| (self.choices[*m] != Choice::Current, !is_root(*m)));
+        model.filter(|m| *m != at)
+    }
+
+    /// Returns a table's rule without new foreign key declarations.
+    fn placement_rule(&self, at: usize) -> Rule {
+        let of = |table| rule_of(&self.later, table);
+        let mut rule = of(&self.tables[at]).unwrap_or(Rule {
+            by: ShardBy::Single { shard: None },
+            with: None,
+            options: RuleOptions::default(),
+        });
+        let Some(model) = self.model(at).map(|m| &self.tables[m]) else {
+            return rule;
+        };
+        if let (ShardBy::Hash { columns: own, .. }, Some(mut like)) = (&rule.by, of(model)) {
+            if let ShardBy::Hash { columns, .. }
+            | ShardBy::Range { columns, .. }
+            | ShardBy::List { columns, .. } = &mut like.by
+            {
+                columns.clone_from(own);
+            }
+            rule.by = like.by;
+        }
+        rule.with = Some(ObjectName {
+            database: None,
+            name: model.name.table.clone(),
+        });
+        rule
+    }
+
+    /// Returns the foreign keys of a table that need a declaration, each with its colocated form, if both
+    /// tables are sharded by the same entity.
+    fn undeclared_keys(&self, at: usize) -> Vec<(&ForeignKey, Option<ForeignKey>)> {
+        let child = &self.tables[at];
+        let widened = |key: &ForeignKey| {
+            let parent = self.tables.iter().position(|t| t.name == key.table)?;
+            match locality(&self.later, child, key) {
+                KeyLocality::Colocatable { widened, .. } if self.entity(at) == self.entity(parent) => {
+                    Some(widened)
+                }
+                _ => None,
+            }
+        };
+        let keys = child.definition.foreign_keys.iter();
+        let keys = keys.filter(|key| decide(&self.later, child, key).is_err());
+        keys.map(|key| (key, widened(key))).collect()
+    }
+
+    /// Lists the foreign keys that only the data can show to be colocated: a comment and its post may both
+    /// have a `user_id`, and yet not the same one.
+    pub(super) fn colocation_candidates(&self) -> Vec<ColocationCandidate> {
+        let mut out = Vec::new();
+        for (at, table) in self.tables.iter().enumerate() {
+            for (key, widened) in self.undeclared_keys(at) {
+                out.extend(widened.map(|widened| ColocationCandidate {
+                    child: table.name.clone(),
+                    key: key.clone(),
+                    widened,
+                }));
+            }
+        }
+        out
+    }
+
+    /// Adds the rules to `advice`: reference tables, then group by group, then unsharded tables.
+    pub(super) fn describe(&self, colocated: &ColocatedKeys, advice: &mut ShardingAdvice) {
+        let mut order = Vec::from_iter(0..self.tables.len());
+        order.sort_by_cached_key(|at| {
+            let is_unsharded = self.choices[*at] == Choice::Unsharded;
+            let is_sharded = self.tables[*at].sharding().is_some();
+            (is_unsharded, is_sharded, self.model(*at).unwrap_or(*at), self.model(*at).is_some())
+        });
+        for at in order {
+            let node = &self.graph.tables[at];
+            let (mut rule, mut comments) = (self.placement_rule(at), vec![self.reason(at)]);
+            for (key, widened) in self.undeclared_keys(at) {
+                let is_colocated = colocated.contains(&(node.table.name.clone(), key.name.clone()));
+                let (mode, comment) = declaration(key, widened.is_some(), is_colocated);
+                let (declared, columns) = (&mut rule.options.foreign_keys, key.columns.clone());
+                declared.retain(|old| old.columns != columns);
+                declared.push(ForeignKeyOption { columns, mode });
+                comments.push(comment);
+            }
+            if node.is_large && self.graph.has_sizes && self.choices[at] == Choice::Unsharded {
+                advice.obstacles.push(missing_key(node));
+            }
+            advice.tables.push(AdvisedRule {
+                table: node.table.name.table.clone(),
+                clause: rule.to_string(),
+                comments,
+                ..AdvisedRule::default()
+            });
+        }
+        if !self.graph.has_sizes {
+            let note = "all tables are nearly empty, so names and foreign keys decided which ones to shard";
+            advice.notes.push(note.to_string());
+        }
+    }
+
+    fn reason(&self, at: usize) -> String {
+        let name = |at: usize| &self.tables[at].name.table;
+        let what = match (self.choices[at], self.model(at), self.entity(at)) {
+            (Choice::Current, ..) => "Keeps its current rule".to_string(),
+            (Choice::Reference, ..) => "Small, and joined or referenced on every shard".to_string(),
+            (Choice::Unsharded, ..) => "Stays on one shard".to_string(),
+            (_, Some(model), _) => format!("On the same shard as its rows in {}", name(model)),
+            (_, None, Some(Entity::Column(root, _))) if *root != at => {
+                format!("The rows that belong to one row of {} share a shard", name(*root))
+            }
+            _ => "Sharded by its own key".to_string(),
+        };
+        format!("About {} rows. {what}.", self.graph.tables[at].rows)
+    }
+}
+
+/// Chooses the declaration for a foreign key that would cross shards, and explains it.
+fn declaration(key: &ForeignKey, is_candidate: bool, is_colocated: bool) -> (ForeignKeyMode, String) {
+    let (name, parent) = (&key.name, &key.table.table);
+    if is_colocated {
+        let comment = format!(
+            "{name}: each row must have the sharding key of its row in {parent}, as all sampled rows do."
+        );
+        return (ForeignKeyMode::Colocated, comment);
+    }
+    let mut comment = format!("{name} is no longer enforced: its rows in {parent} may be on other shards.");
+    if is_candidate {
+        comment += " Declare it COLOCATED instead if both rows always have the same sharding key.";
+    }
+    // Only the user may give up a cascade; until then it is an obstacle.
+    if key.changes_rows() {
+        comment += " Add WITHOUT CASCADE once the application no longer relies on its referential actions.";
+    }
+    (ForeignKeyMode::NotEnforced, comment)
+}
+
+/// Explains why a large table has no possible sharding key.
+fn missing_key(node: &TableNode) -> String {
+    let (name, definition) = (&node.table.name, &node.table.definition);
+    let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
+    match primary.map(|key| sharding_key(definition, &key.columns)) {
+        None => format!("{name} is large, but has no primary key: add one to shard it"),
+        Some(Err(why)) => format!("{name} is large, but its primary key cannot be a sharding key: {why}"),
+        Some(Ok(_)) => format!("{name} is large, but no sharding key was found: choose one"),
+    }
+}

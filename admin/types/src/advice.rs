@@ -1,0 +1,92 @@
+//! Request and response types of `POST /v1/advice`.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A request for advice on how to shard a database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AdviceRequest {
+    /// Database name.
+    pub database: String,
+    /// The text of a rules file to evaluate. Without it, the advisor chooses the rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules_file: Option<String>,
+}
+
+/// Sharding rules for a database, and their consequences.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ShardingAdvice {
+    /// Database name.
+    pub database: String,
+    /// The rules as an SQL script, with the other fields as comments.
+    pub rules_file: String,
+    /// The database's default for foreign keys without the sharding key, if the rules set one.
+    pub foreign_keys: Option<String>,
+    /// The rule of each table.
+    pub tables: Vec<AdvisedRule>,
+    /// The unique keys that lack the sharding key.
+    pub global_indexes: Vec<AdvisedIndex>,
+    /// How the recorded statements would run.
+    pub workload: WorkloadForecast,
+    /// Everything that prevents resharding, each with its remedy.
+    pub obstacles: Vec<String>,
+    /// Estimates and caveats.
+    pub notes: Vec<String>,
+}
+
+/// The sharding rule of one table.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdvisedRule {
+    /// Table name, without the database.
+    pub table: String,
+    /// Sharding clause: the text that would follow SHARD BY.
+    pub clause: String,
+    /// Why the rule was chosen and what it gives up, one sentence each.
+    pub comments: Vec<String>,
+    /// Estimated number of rows.
+    pub rows: u64,
+    /// Estimated size of data and indexes.
+    pub bytes: u64,
+}
+
+/// A unique key that needs a global index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AdvisedIndex {
+    /// Table name, without the database.
+    pub table: String,
+    /// Name of the unique key.
+    pub key: String,
+    /// The key's columns.
+    pub columns: Vec<String>,
+}
+
+/// The recorded executions of a database's statements, counted by how they would run under the rules.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WorkloadForecast {
+    /// Executions that were evaluated: the sum of the next four fields.
+    pub statements: u64,
+    /// Executions that would stay on one shard.
+    pub single_shard: u64,
+    /// Executions that would run on one shard, but also look up their rows or write a global index.
+    pub with_index: u64,
+    /// Executions that would run on several shards.
+    pub cross_shard: u64,
+    /// Executions that would be refused.
+    pub refused: u64,
+    /// Executions whose text is too long to be recorded in full.
+    pub not_evaluated: u64,
+    /// The most frequent statements that would not stay on one shard, refused ones first.
+    pub busiest: Vec<StatementForecast>,
+}
+
+/// A statement that would not stay on one shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StatementForecast {
+    /// The statement without literals.
+    pub text: String,
+    /// Number of recorded executions.
+    pub count: u64,
+    /// How the statement would run, or why it would be refused.
+    pub plan: String,
+}

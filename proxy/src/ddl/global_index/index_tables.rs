@@ -1,0 +1,120 @@
+//! Creates index tables, and attaches and detaches them in the catalog. Index jobs drop the detached ones, and
+//! build what a statement leaves incomplete; see [`catalog::index_job`].
+
+use crate::ddl::DdlExecutor;
+use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::table::create::invalid_rule;
+use crate::session::ExecError;
+use catalog::global_index::{GlobalIndex, IndexState};
+use catalog::job::{DdlPhase, Effect};
+use catalog::{Command, ShardId, Table, TableName};
+use errors::DdlError;
+use futures_util::future::join_all;
+use router::plan::ddl::text::SchemaObject;
+use schema::global_index::{plan_job_indexes, tables_of_job};
+use shard::ShardError;
+use std::sync::Arc;
+
+impl DdlExecutor<'_> {
+    /// Creates the index tables that `table` lacks, and adds their indexes to it in this state. Returns their
+    /// catalog entries.
+    pub(crate) async fn create_index_tables(
+        &self,
+        job: &ActiveJob,
+        table: &mut Table,
+        state: IndexState,
+    ) -> Result<Vec<Table>, ExecError> {
+        let planned = plan_job_indexes(&self.worker.catalog(), table, job.id);
+        let mut created = Vec::new();
+        for mut new in planned.map_err(|why| invalid_rule(&table.name, why))? {
+            for shard in self.shards_of(&new.table) {
+                new.create(&mut self.connect_privileged(shard).await?)
+                    .await?;
+            }
+            let indexes = &mut Arc::make_mut(&mut table.options).global_indexes;
+            indexes.push(GlobalIndex { state, ..new.index });
+            created.push(new.table);
+        }
+        Ok(created)
+    }
+
+    /// Tells the client what the global indexes cost, for the keys whose name `is_new` accepts.
+    pub(crate) fn note_index_costs(&mut self, table: &Table, is_new: impl Fn(&str) -> bool) {
+        for key in table.indexed_keys().filter(|key| is_new(&key.name)) {
+            let cost = DdlError::GlobalIndexCost {
+                key: key.name.clone(),
+                table: table.name.to_string(),
+                columns: key.columns.join(", "),
+            };
+            self.notes.note(&cost.into());
+        }
+    }
+
+    /// Stores a table and its new index tables in the catalog while the job goes on, and waits until all
+    /// writers use them.
+    pub(crate) async fn publish(
+        &mut self,
+        job: &ActiveJob,
+        phase: &DdlPhase,
+        (table, index_tables): (&Table, &[Table]),
+    ) -> Result<(), ExecError> {
+        let advance = Command::AdvanceJob {
+            job: job.id,
+            phase: phase.clone(),
+            effect: Effect::put_indexed_table(table, index_tables),
+        };
+        let epoch = self.propose(job.as_owner(advance)).await?.epoch;
+        self.await_epoch(epoch, &job.objects).await
+    }
+
+    /// Drops some global indexes of a table. Until they are rebuilt, writers search all shards for duplicates.
+    pub(crate) async fn drop_indexes(
+        &mut self,
+        job: &ActiveJob,
+        name: &TableName,
+        is_outdated: impl Fn(&GlobalIndex) -> bool,
+    ) -> Result<(), ExecError> {
+        let has_any = |t: &Arc<Table>| t.options.global_indexes.iter().any(&is_outdated);
+        // Only TRUNCATE gets here under LOCK TABLES, and its stale entries are harmless.
+        let Some(table) = self
+            .find(name)
+            .filter(|t| has_any(t) && !self.is_under_locks())
+        else {
+            return Ok(());
+        };
+        let table = table.without_indexes(&is_outdated);
+        let published = self.publish(job, &DdlPhase::Applying, (&table, &[])).await;
+        if published.is_err() && !job.may_have_begun() {
+            self.abandon_unless_begun(job).await?;
+        }
+        published
+    }
+
+    /// Drops the index tables that a job has created and not entered in the catalog. The job has failed
+    /// already, and leftovers are hidden and empty, so errors are only logged.
+    pub(crate) async fn discard_index_tables(&self, job: &ActiveJob) {
+        let (catalog, Some(table)) = (self.worker.catalog(), job.objects.first()) else {
+            return;
+        };
+        let discard_on = async |shard: ShardId| {
+            let mut conn = self.connect_privileged(shard).await?;
+            let names = tables_of_job(&mut conn, &table.database, job.id).await?;
+            for name in names
+                .iter()
+                .filter(|name| !catalog.tables.contains_key(*name))
+            {
+                conn.run(&SchemaObject::Table.drop_if_exists(&name.quoted()))
+                    .await?;
+            }
+            Ok::<_, ShardError>(())
+        };
+        let all = join_all(job.shards.iter().map(|(shard, _)| discard_on(*shard)));
+        let done = tokio::time::timeout(self.ddl_timeout(), all).await;
+        if !done.is_ok_and(|each| each.iter().all(Result::is_ok)) {
+            tracing::warn!(
+                job = job.id.0,
+                "cannot drop the index tables of a failed DDL job"
+            );
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Enforces unique keys across shards (docs/decisions/global-indexes.md).
+//!
+//! Every write ends in [`release`] and [`claim`], with the keys of the rows that it removed and added. A new
+//! value is unique if its index entry is new. Otherwise the other shards are searched for it. Rows are
+//! written before that search, so of two racing statements at least one meets the other's row.
+
+pub(super) mod duplicates;
+mod entries;
+pub(crate) mod insert;
+mod owners;
+mod requests;
+mod search;
+pub(crate) mod update_delete;
+
+use super::auto_increment::reserve_explicit_ids;
+use crate::exec::any_shard;
+use crate::exec::backend::collation_weights;
+use crate::session::{ExecError, Session, err_packet};
+use catalog::Catalog;
+use owners::Candidate;
+use router::Refusal;
+use router::args::text_keys::TextKeyCache;
+use router::global_keys::{GlobalKeys, KeyTuple, KeyedRow, RowValues, TrackedKey};
+use router::plan::dml::insert::explicit_id_refusal;
+use search::SearchLock;
+use std::collections::HashSet;
+
+/// The maximum number of values in one statement. A server compares each pair of ORed conditions.
+pub(super) const VALUES_MAX: usize = 500;
+
+/// The keys of a table, with the catalog that the statement was planned against.
+#[derive(Clone, Copy)]
+pub(super) struct KeyContext<'a> {
+    pub keys: &'a GlobalKeys,
+    pub catalog: &'a Catalog,
+}
+
+impl KeyContext<'_> {
+    /// Evaluates `place`, again after fetching the collation weights that it lacked.
+    async fn with_weights<T>(self, s: &Session, place: impl Fn(&TextKeyCache) -> T) -> T {
+        let placed = place(&s.worker.text_keys);
+        if s.worker.text_keys.has_misses()
+            && collation_weights::fetch_missing(&s.worker, self.catalog, any_shard(s, self.catalog)).await
+        {
+            return place(&s.worker.text_keys);
+        }
+        placed
+    }
+
+    /// Computes the placement of rows that a server returned.
+    pub(super) async fn locate(self, s: &Session, rows: &[RowValues]) -> Result<Vec<KeyedRow>, ExecError> {
+        let each = |text_keys: &TextKeyCache| {
+            Vec::from_iter(rows.iter().map(|row| self.keys.locate(row, text_keys)))
+        };
+        let located = self.with_weights(s, each).await;
+        Ok(located.into_iter().collect::<Result<_, Refusal>>()?)
+    }
+
+    /// Refuses explicit ids that could not be rolled back if they turn out to be duplicates.
+    pub(super) fn check_transactional(self) -> Result<(), ExecError> {
+        let table = &self.keys.table;
+        if table.definition.non_transactional {
+            Err(explicit_id_refusal(table, "its storage engine cannot roll back").into())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns the values of `key` that `rows` have and `others` do not. For an index, a value whose row has
+    /// another sharding key counts as different, so that its entry is rewritten.
+    fn only_in<'r>(self, key: &TrackedKey, rows: &'r [KeyedRow], others: &[KeyedRow]) -> Vec<Candidate<'r>> {
+        let identity = |row: &KeyedRow, value: &KeyTuple| (value.clone(), key.index().map(|_| row.hint.clone()));
+        let others = others.iter().filter_map(|row| Some(identity(row, &key.value(&row.values)?)));
+        let others: HashSet<_> = others.collect();
+        let mut all = self.candidates(key, rows);
+        all.retain(|c| others.is_empty() || !others.contains(&identity(c.row, &c.value)));
+        all
+    }
+
+    /// Returns the values of `key` in `rows` that may conflict with other rows.
+    fn candidates<'r>(self, key: &TrackedKey, rows: &'r [KeyedRow]) -> Vec<Candidate<'r>> {
+        let candidate = |(position, row)| {
+            let value = self.keys.value_to_check(key, row)?;
+            Some(Candidate { position, row, value })
+        };
+        rows.iter().enumerate().filter_map(candidate).collect()
+    }
+}
+
+/// Deletes the entries of the values that the rows `old` had and the rows `new` do not have. A statement must
+/// release all its values before it claims any, because one row may take over another's.
+pub(super) async fn release(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    (old, new): (&[KeyedRow], &[KeyedRow]),
+) -> Result<(), ExecError> {
+    for key in cx.keys.global() {
+        let removed = cx.only_in(key, old, new);
+        entries::delete(s, cx, key, &Vec::from_iter(removed.iter().map(|c| &c.value))).await?;
+    }
+    Ok(())
+}
+
+/// Claims the values that the rows `new` have and the rows `old` did not have. The new rows must have been
+/// written. Fails with error 1062 if another shard has one of the values.
+pub(super) async fn claim(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    (old, new): (&[KeyedRow], &[KeyedRow]),
+) -> Result<(), ExecError> {
+    reserve_ids(s, cx, (old, new)).await?;
+    for key in cx.keys.global() {
+        claim_values(s, cx, key, &cx.only_in(key, new, old)).await?;
+    }
+    Ok(())
+}
+
+async fn claim_values(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    key: &TrackedKey,
+    added: &[Candidate<'_>],
+) -> Result<(), ExecError> {
+    for chunk in added.chunks(VALUES_MAX) {
+        let found = owners::find(s, cx, key, chunk, SearchLock::OtherShards).await?;
+        if let Some(first) = found.owners.iter().map(|(n, _)| *n).min() {
+            let is_mariadb = s.worker.flavor.get().mariadb;
+            let error = cx.keys.duplicate_error(key, &chunk[first].value, is_mariadb);
+            // Callers treat it like a shard's own duplicate error.
+            return Err(ExecError::Server(err_packet(&error)));
+        }
+    }
+    Ok(())
+}
+
+/// Makes sure that no proxy generates the explicit ids that `new` adds, or is about to insert them.
+async fn reserve_ids(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    (old, new): (&[KeyedRow], &[KeyedRow]),
+) -> Result<(), ExecError> {
+    let (Some(at), Some(_)) = (cx.keys.id_position(), cx.keys.table.sequence_key()) else {
+        return Ok(());
+    };
+    let id = |row: &KeyedRow| -> Option<u64> {
+        let digits = row.values.get(at)?.as_deref().filter(|_| !row.has_generated_id)?;
+        std::str::from_utf8(digits).ok()?.parse().ok()
+    };
+    let known: HashSet<u64> = old.iter().filter_map(id).collect();
+    let added = Vec::from_iter(new.iter().filter_map(id).filter(|id| !known.contains(id)));
+    if added.is_empty() {
+        return Ok(());
+    }
+    reserve_explicit_ids(s, &cx.keys.table, &added).await
+}

@@ -1,0 +1,79 @@
+//! INSERT ... VALUES whose values of global keys are known before it runs.
+
+use super::{KeyContext, claim, duplicates};
+use crate::exec::Run;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::transaction::cross_shard_write::{Write, WriteResult, add_info, combine_ok, execute_step};
+use crate::session::diagnostics::Diagnostics;
+use crate::session::{ExecError, Session};
+use catalog::ShardId;
+use router::global_keys::KeyedRow;
+use router::plan::dml::insert::{DuplicateHandling, GlobalInsert};
+use wire::reply::OkPacket;
+
+/// Savepoint around the rows and their entries inside a client's open transaction.
+const SAVEPOINT: &str = "__shardwright_keys";
+
+/// Writes the rows and their entries atomically. `write` sends each row to its own shard, and `step` builds
+/// the write that sends some rows to other shards. Returns all parts as they ran.
+pub(crate) async fn execute(
+    s: &mut Session,
+    (global, rows): (&GlobalInsert, &[KeyedRow]),
+    write: Write,
+    step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
+    run: Run<'_>,
+) -> Result<(Write, WriteResult), ExecError> {
+    let cx = KeyContext {
+        keys: &global.keys,
+        catalog: run.catalog,
+    };
+    cx.check_transactional()?;
+    let (write, mut done) = run_atomically(s, SAVEPOINT, async |s| {
+        if global.handling != DuplicateHandling::Error {
+            return Box::pin(in_steps(s, (cx, global.handling), rows, step)).await;
+        }
+        let done = execute_step(s, write.clone()).await?;
+        claim(s, cx, (&[], rows)).await?;
+        Ok((write, done))
+    })
+    .await?;
+    if write.insert_id.is_none() {
+        // For a single row, the shard reports the id.
+        let last = done.responses.last().and_then(|r| r.ok.as_ref());
+        done.ok.last_insert_id = last.map_or(0, |ok| ok.last_insert_id);
+    }
+    Ok((write, done))
+}
+
+async fn in_steps(
+    s: &mut Session,
+    handling: (KeyContext<'_>, DuplicateHandling),
+    rows: &[KeyedRow],
+    step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
+) -> Result<(Write, WriteResult), ExecError> {
+    let (mut all, mut responses, mut warnings) = (step(s, &[]), Vec::new(), Diagnostics::default());
+    let write_rows = async |s: &mut Session, placed: &[(usize, ShardId)]| {
+        let write = step(s, placed);
+        let done = execute_step(s, write.clone()).await?;
+        all.parts.extend(write.parts);
+        all.rows.extend(write.rows);
+        warnings.add(done.warnings);
+        // With RETURNING, the result has a row for each row that was inserted or updated.
+        let returned = done.responses.iter().filter_map(|r| r.raw_rows().ok());
+        let affected = done.ok.affected_rows + returned.map(|(_, rows)| rows.len() as u64).sum::<u64>();
+        responses.extend(done.responses);
+        Ok(affected)
+    };
+    let deleted = duplicates::insert(s, handling, rows, write_rows).await?;
+    let mut ok = combine_ok(&all, &responses);
+    count_deleted(&mut ok, deleted);
+    Ok((all, WriteResult { ok, responses, warnings }))
+}
+
+/// Adds the rows that REPLACE deleted on other shards to the statement's counts.
+fn count_deleted(ok: &mut OkPacket, deleted: u64) {
+    ok.affected_rows += deleted;
+    if !ok.info.is_empty() {
+        ok.info = add_info(&ok.info, format!("0 {deleted} 0").as_bytes());
+    }
+}

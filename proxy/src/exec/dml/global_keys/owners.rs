@@ -1,0 +1,74 @@
+//! Claims values of one key, and finds the rows that already have them.
+
+use super::search::{FoundRow, Search, SearchLock, SearchScope};
+use super::{KeyContext, entries};
+use crate::session::{ExecError, Session};
+use catalog::ShardId;
+use router::global_keys::{KeyTuple, KeyedRow, TrackedKey};
+use std::collections::HashSet;
+
+/// The value that a new row has for a key.
+pub(super) struct Candidate<'r> {
+    /// The position of the row among the statement's current rows.
+    pub position: usize,
+    pub row: &'r KeyedRow,
+    pub value: KeyTuple,
+}
+
+/// The result of claiming values.
+#[derive(Default)]
+pub(super) struct Ownership {
+    /// The rows that have one of the values, each with the position of that value.
+    pub owners: Vec<(usize, FoundRow)>,
+    /// Some of the values are equal.
+    pub has_repeats: bool,
+}
+
+/// Locks the entries of the values, and returns their existing rows. The entries of all other values then
+/// name the new rows, unless a duplicate is about to fail the statement.
+pub(super) async fn find(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    key: &TrackedKey,
+    candidates: &[Candidate<'_>],
+    lock: SearchLock,
+) -> Result<Ownership, ExecError> {
+    let values = Vec::from_iter(candidates.iter().map(|c| &c.value));
+    let entries = Vec::from_iter(candidates.iter().map(|c| (&c.value, &c.row.hint)));
+    let taken = match key.index() {
+        Some(index) => entries::insert(s, cx, (key, index), &entries).await?,
+        None => Vec::new(),
+    };
+    if taken.is_empty() && key.has_all_entries() {
+        return Ok(Ownership::default());
+    }
+    let is_searched = |shard: ShardId, n: usize| lock == SearchLock::ForUpdate || candidates[n].row.shard != shard;
+    let mut hinted = SearchScope::new();
+    for entry in &taken {
+        let Some(shard) = entry.owner.shard(&cx.keys.table) else {
+            continue;
+        };
+        for position in entry.positions.iter().filter(|n| is_searched(shard, **n)) {
+            hinted.entry(shard).or_default().push(*position);
+        }
+    }
+    let search = Search { cx, key, values: &values, lock };
+    let mut owners = search.read(s, &hinted).await?;
+    let is_failing = |owners: &[(usize, FoundRow)]| lock == SearchLock::OtherShards && !owners.is_empty();
+    let has_no_owner = |owners: &[(usize, FoundRow)], n: usize| owners.iter().all(|(other, _)| *other != n);
+    let contended = Vec::from_iter(taken.iter().flat_map(|entry| entry.positions.iter().copied()));
+    if !is_failing(&owners) {
+        let mut open = if key.has_all_entries() { contended.clone() } else { Vec::from_iter(0..values.len()) };
+        open.retain(|n| has_no_owner(&owners, *n));
+        let on = |shard: &ShardId| (*shard, Vec::from_iter(open.iter().copied().filter(|n| is_searched(*shard, *n))));
+        let scope = cx.keys.shards().iter().map(on).filter(|(_, positions)| !positions.is_empty());
+        owners.extend(search.run(s, scope.collect()).await?);
+    }
+    if let Some(index) = key.index().filter(|_| !is_failing(&owners)) {
+        let stale = contended.iter().filter(|n| has_no_owner(&owners, **n));
+        entries::take_over(s, cx, (key, index), &Vec::from_iter(stale.map(|n| entries[*n]))).await?;
+    }
+    let has_repeats = taken.iter().any(|entry| entry.positions.len() > 1)
+        || values.iter().collect::<HashSet<_>>().len() < values.len();
+    Ok(Ownership { owners, has_repeats })
+}

@@ -1,0 +1,117 @@
+//! Sends the statements of global keys to their shards, in parallel.
+
+use crate::cached_plan::WriteSet;
+use crate::exec::backend::row_streams::ServerConns;
+use crate::exec::backend::side_connections::{COMMITTED, SideConns};
+use crate::exec::read::gather::connection::adjust_for_copy;
+use crate::exec::read::gather::source::Sources;
+use crate::session::cancellation::cancellable;
+use crate::session::{ExecError, Session};
+use crate::worker::lock_waits;
+use catalog::{ShardId, TableName};
+use errors::{AvailabilityError, TransactionError};
+use router::global_keys::GlobalKeys;
+use shard::Settings;
+use shard::conn::{ServerResponse, TextRow};
+use std::rc::Rc;
+use wire::framer::Expect;
+
+/// Runs one statement on each shard in the session's transaction. `written` is the table that they may
+/// change.
+pub(super) async fn in_transaction(
+    s: &mut Session,
+    keys: &GlobalKeys,
+    written: Option<&TableName>,
+    statements: &[(ShardId, String)],
+) -> Result<Vec<ServerResponse>, ExecError> {
+    if statements.is_empty() {
+        return Ok(Vec::new());
+    }
+    let changes = WriteSet {
+        tables: written.map_or_else(Rc::default, |table| Rc::from([table.clone()])),
+        has_unknown_tables: false,
+        may_delete: written == Some(&keys.table.name),
+        ..WriteSet::default()
+    };
+    let outer = std::mem::replace(&mut s.branches.write_set, changes);
+    let steps = s.branches.steps.clone();
+    let mut sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, false));
+    // Keeping the session's settings saves two SET statements.
+    if !keys.needs_utc() && statements.iter().all(|(_, sql)| sql.is_ascii()) {
+        sources = sources.for_client_text();
+    }
+    if written.is_some() {
+        sources = sources.writing();
+    }
+    let work = async {
+        // A shard that cannot be reached must not leave responses pending on the others.
+        for (shard, _) in statements {
+            sources.conn(*shard).await?;
+        }
+        first_error(exchange(&mut sources, statements).await?)
+    };
+    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
+    s.branches.write_set = outer;
+    if lock_waits::was_victim(s.branches.watch.take()).await && done.is_err() {
+        s.branches.rollback_all().await;
+        return Err(TransactionError::Deadlock.into());
+    }
+    s.branches.after_steps(&s.client, done).await
+}
+
+/// Runs one statement on each shard with autocommit, at READ COMMITTED. The responses may be errors.
+pub(super) async fn outside_transaction(
+    s: &Session,
+    statements: &[(ShardId, String)],
+) -> Result<Vec<ServerResponse>, ExecError> {
+    let work = async {
+        let shards = Vec::from_iter(statements.iter().map(|(shard, _)| *shard));
+        let settings = adjust_for_copy(Settings::default());
+        let mut conns = SideConns::with_settings(s, &shards, settings, COMMITTED).await?;
+        let responses = exchange(&mut conns, statements).await?;
+        for shard in shards {
+            // MariaDB reports NOWAIT as a change of the session's state.
+            conns.server_conn(shard)?.mark_state_known();
+        }
+        Ok(responses)
+    };
+    cancellable(&s.worker, &s.io, &s.client.info, work).await?
+}
+
+async fn exchange(
+    conns: &mut impl ServerConns,
+    statements: &[(ShardId, String)],
+) -> Result<Vec<ServerResponse>, ExecError> {
+    for (shard, sql) in statements {
+        let conn = conns.server_conn(*shard)?;
+        conn.query(sql.as_bytes()).await?;
+        conn.expect_code(false);
+        conn.flush().await?;
+    }
+    let mut responses = Vec::with_capacity(statements.len());
+    for (shard, _) in statements {
+        responses.push(conns.server_conn(*shard)?.read_response(Expect::Result).await?);
+    }
+    Ok(responses)
+}
+
+/// Fails with the error of a shard, preferring a deadlock, which has ended the transaction.
+pub(super) fn first_error(mut responses: Vec<ServerResponse>) -> Result<Vec<ServerResponse>, ExecError> {
+    const DEADLOCK: u16 = 1213;
+    let errors = responses.iter_mut().filter_map(|response| response.err.take());
+    match errors.min_by_key(|err| err.code != DEADLOCK) {
+        Some(err) => Err(ExecError::Server(err)),
+        None => Ok(responses),
+    }
+}
+
+/// Decodes the rows of a text protocol response.
+pub(super) fn rows_of(s: &Session, shard: ShardId, response: &ServerResponse) -> Result<Vec<TextRow>, ExecError> {
+    Ok(response.rows().map_err(|e| malformed(s, shard, e))?.1)
+}
+
+/// The error for a response that cannot be decoded.
+pub(super) fn malformed(s: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
+    let (shard, what) = (s.worker.catalog().shard_name(shard).to_string(), why.to_string());
+    AvailabilityError::ProtocolViolation { shard, what }.into()
+}

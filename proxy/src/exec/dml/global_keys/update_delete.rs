@@ -1,0 +1,175 @@
+//! UPDATE and DELETE that may change global keys. The rows are locked and their keys read, the statement runs
+//! unchanged, and the keys are read again. Entries are written only for values that differ.
+
+use super::requests::malformed;
+use super::search::{Search, SearchLock, SearchScope};
+use super::{KeyContext, VALUES_MAX, claim, entries, release};
+use crate::exec::Run;
+use crate::exec::backend::bound_statement::statement_key;
+use crate::exec::backend::leased;
+use crate::exec::backend::request::Request;
+use crate::exec::session_state::isolation::locks_gaps;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::transaction::cross_shard_write::{self, Write, WriteResult, execute_step, info_number};
+use crate::session::{ExecError, Outcome, Session};
+use catalog::ShardId;
+use errors::{Cause, WriteError};
+use router::QueryPlan;
+use router::global_keys::{KeyedRow, RowValues};
+use router::plan::dml::insert::Param;
+use router::plan::dml::staged_write::TrackedChange;
+use std::rc::Rc;
+use wire::cells::RowShape;
+
+/// Savepoint around the rows and their entries inside a client's open transaction.
+const SAVEPOINT: &str = "__shardwright_keys";
+/// The maximum number of rows per shard whose keys are held in memory.
+const ROWS_MAX: u64 = 2_000;
+
+/// Runs the statement on `shards` if `is_ready` agrees. Returns `None`, with nothing changed or sent to the
+/// client, if it does not, or if only a staged write can tell how the keys change.
+pub(crate) async fn run(
+    s: &mut Session,
+    f: &QueryPlan,
+    shards: &[ShardId],
+    run: Run<'_>,
+    is_ready: impl AsyncFnOnce(&mut Session) -> Result<bool, ExecError>,
+) -> Result<Option<Outcome>, ExecError> {
+    let Some(change) = f.tracked_change() else {
+        return Ok(None);
+    };
+    let next = s.branches.next.clone();
+    let done = run_atomically(s, SAVEPOINT, async |s| {
+        if is_ready(s).await? {
+            execute(s, (f, change), shards, run).await
+        } else {
+            Err(untracked(change))
+        }
+    });
+    let mut done = match done.await {
+        Err(ExecError::Error(e)) if matches!(e.cause(), Cause::Write(WriteError::GlobalKeyUpdated { .. })) => {
+            // SET TRANSACTION applies to the next attempt.
+            s.branches.next = next;
+            return Ok(None);
+        }
+        done => done?,
+    };
+    if let [only] = &done.responses[..] {
+        done.ok.last_insert_id = only.ok.as_ref().map_or(0, |ok| ok.last_insert_id);
+    }
+    let (outcome, _) = cross_shard_write::respond(s, shards.into(), done, run.more);
+    Ok(Some(Outcome {
+        insert_id: outcome.insert_id.filter(|_| f.flags.sets_last_insert_id),
+        ..outcome
+    }))
+}
+
+fn untracked(change: &TrackedChange) -> ExecError {
+    let table = change.keys.table.name.to_string();
+    WriteError::GlobalKeyUpdated { table }.into()
+}
+
+async fn execute(
+    s: &mut Session,
+    (f, change): (&QueryPlan, &TrackedChange),
+    shards: &[ShardId],
+    run: Run<'_>,
+) -> Result<WriteResult, ExecError> {
+    let cx = KeyContext {
+        keys: &change.keys,
+        catalog: run.catalog,
+    };
+    let write = Write::same(shards, leased::request(s, run), false, f.flags);
+    if change.deletes && !entries::can_delete(s) {
+        return execute_step(s, write).await;
+    }
+    cx.check_transactional()?;
+    let limit = change.limit(&run.route_context(s).args);
+    // One more row than an UPDATE may change shows that its LIMIT chooses among the rows.
+    let wanted = limit.unwrap_or(u64::MAX).saturating_add(u64::from(!change.deletes));
+    let (old, is_complete) = read_before(s, (f, change), shards, wanted.min(ROWS_MAX), run).await?;
+    let count = old.len() as u64;
+    // Without gap locks, a row that is committed meanwhile may take the place of one that was read.
+    let may_choose = limit.is_some_and(|limit| count > limit || count == limit && !locks_gaps(s));
+    let can_stage = f.cross_shard.as_ref().is_some_and(|c| c.gather.is_ok());
+    let needs_staging = if change.deletes {
+        !is_complete && can_stage
+    } else {
+        !is_complete || may_choose
+    };
+    if needs_staging {
+        return Err(untracked(change));
+    }
+    let old = cx.locate(s, &old).await?;
+    let done = execute_step(s, write).await?;
+    if !change.deletes && info_number(&done.ok.info, 0).unwrap_or(0) != count {
+        return Err(untracked(change));
+    }
+    let new = if change.deletes && limit.is_none() {
+        Vec::new()
+    } else {
+        read_after(s, cx, &old).await?
+    };
+    if !change.deletes && new.len() != old.len() {
+        // A primary key has changed.
+        return Err(untracked(change));
+    }
+    release(s, cx, (&old, &new)).await?;
+    claim(s, cx, (&old, &new)).await?;
+    Ok(done)
+}
+
+/// Locks up to `rows` of the statement's rows on each shard and returns their keys, and whether
+/// [`ROWS_MAX`] was enough.
+async fn read_before(
+    s: &mut Session,
+    (f, change): (&QueryPlan, &TrackedChange),
+    shards: &[ShardId],
+    rows: u64,
+    run: Run<'_>,
+) -> Result<(Vec<RowValues>, bool), ExecError> {
+    let (text, params) = change.select(&run.route_context(s).args, rows);
+    let text: Rc<[u8]> = text.into();
+    let request = match run.bound {
+        None => Request::Query(text),
+        Some(bound) => {
+            let key = statement_key(s, &text, bound.statement.database.on_servers());
+            bound.request_of(text, key, &Vec::from_iter(params.into_iter().map(Param::Client)))
+        }
+    };
+    let done = execute_step(s, Write::same(shards, request, false, f.flags)).await?;
+    let (mut all, mut is_complete) = (Vec::new(), true);
+    for (shard, response) in shards.iter().zip(&done.responses) {
+        let (columns, rows) = response.raw_rows().map_err(|e| malformed(s, *shard, e))?;
+        let shape = RowShape {
+            columns: &columns,
+            format: run.format(),
+        };
+        is_complete &= (rows.len() as u64) < ROWS_MAX;
+        for row in rows {
+            let mut cells = Vec::with_capacity(columns.len());
+            let read = shape.each(row, |_, cell| cells.push(cell.map(<[u8]>::to_vec)));
+            read.map_err(|e| malformed(s, *shard, e))?;
+            all.push(change.keys.read_row(&cells)?);
+        }
+    }
+    Ok((all, is_complete))
+}
+
+/// Reads the rows again by their primary keys.
+async fn read_after(s: &mut Session, cx: KeyContext<'_>, old: &[KeyedRow]) -> Result<Vec<KeyedRow>, ExecError> {
+    let Some(key) = cx.keys.primary() else {
+        return Ok(old.to_vec());
+    };
+    let mut new = Vec::new();
+    for chunk in cx.candidates(key, old).chunks(VALUES_MAX) {
+        let mut scope = SearchScope::new();
+        for (n, candidate) in chunk.iter().enumerate() {
+            scope.entry(candidate.row.shard).or_default().push(n);
+        }
+        let values = Vec::from_iter(chunk.iter().map(|c| &c.value));
+        let search = Search { cx, key, values: &values, lock: SearchLock::ForUpdate };
+        new.extend(search.read(s, &scope).await?.into_iter().map(|(_, row)| row.values));
+    }
+    cx.locate(s, &new).await
+}

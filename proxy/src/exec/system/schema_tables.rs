@@ -1,0 +1,36 @@
+//! Runs queries on information_schema whose rows on a shard must be corrected.
+
+use super::table_sizes::{run_on_shard, totals};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::session_state::session_functions;
+use crate::session::{ExecResult, Session};
+use catalog::ShardId;
+use router::Refusal;
+use router::schema_tables::{SchemaTableEdit, rewrite};
+use sql::Lexed;
+
+/// Runs the query on `shard` with these corrections.
+pub(crate) async fn run(
+    s: &mut Session,
+    shard: ShardId,
+    mut edits: Vec<SchemaTableEdit>,
+    run: Run<'_>,
+) -> ExecResult {
+    let sized = Vec::from_iter(edits.iter().flat_map(|edit| edit.sized.clone()));
+    let totals = totals(s, run.catalog, &sized).await?;
+    let user = s.client.catalog_user(run.catalog)?;
+    for edit in &mut edits {
+        edit.restrict_to(|database| user.as_ref().is_none_or(|u| u.has_any_privilege(database)));
+        let table = edit.table;
+        let columns = run_on_shard(s, shard, async |conn| conn.schema_table_columns(table).await);
+        edit.columns = columns.await?;
+    }
+    let flavor = s.worker.flavor.get();
+    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
+    let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
+    let session = (s.client.database.name(), flavor);
+    let text = rewrite(session, (&text, &lexed.tokens), &edits, &totals);
+    let request = leased::request_with(s, run, text);
+    leased::run_request(s, shard, (request, None, run.plan.flags), run).await
+}

@@ -1,0 +1,232 @@
+//! Runs index jobs for the job runner; see [`catalog::index_job`].
+
+use super::build::IndexBuild;
+use super::{IndexError, stale_entries};
+use crate::ReshardError;
+use crate::cutover::drain::wait_for_epoch;
+use crate::model::affected_shards::shards_with;
+use crate::server::connections::{Role, Servers, ShardConns};
+use catalog::index_job::{IndexCommand, IndexJob, IndexTask};
+use catalog::{
+    Catalog, Change, Command, Job, JobKind, JobLease, JobState, ShardId, ShardProgress, Table,
+    TableName,
+};
+use futures_util::future::LocalBoxFuture;
+use jobs::{JobError, JobHandler};
+use meta_client::MetaService;
+use peers::Peers;
+use schema::global_index::plan_indexes;
+use shard::ShardDirectory;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
+
+/// Limit on the index jobs that one proxy works on at a time; each has several connections per shard.
+const RUNNING_MAX: usize = 4;
+/// How long one attempt waits for statements that are older than the indexes.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often progress is recorded. Each record is a new catalog epoch.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The job handler for index jobs.
+pub struct IndexJobHandler {
+    servers: Servers,
+    peers: Peers,
+    running: Semaphore,
+}
+
+impl JobHandler for IndexJobHandler {
+    fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
+        let attempt = async move |job| {
+            let done = self.attempt(lease, job).await;
+            done.map_err(|error| JobError::Transient(error.to_string()))
+        };
+        Box::pin(jobs::run_with_retries(&*self.servers.meta, lease, attempt))
+    }
+}
+
+impl IndexJobHandler {
+    /// Creates the handler of this process. `peers` is the RPC client for all proxies.
+    pub fn new(meta: Arc<dyn MetaService>, shards: Arc<ShardDirectory>, peers: Peers) -> Self {
+        Self {
+            servers: Servers::without_job(meta, shards),
+            peers,
+            running: Semaphore::new(RUNNING_MAX),
+        }
+    }
+
+    async fn propose(
+        &self,
+        lease: JobLease,
+        command: Command,
+    ) -> Result<Arc<Catalog>, ReshardError> {
+        let command = command.as_job_owner(lease.id, lease.owner);
+        Ok(self.servers.meta.propose(command, None).await?)
+    }
+
+    async fn attempt(&self, lease: JobLease, job: Job) -> Result<(), ReshardError> {
+        let catalog = self.servers.meta.watch().borrow().clone();
+        let done = match (&job.kind, job.objects.first(), lease.state) {
+            (JobKind::Index(index), Some(name), JobState::Background) => {
+                let _permit = self.running.acquire().await;
+                match index.task {
+                    IndexTask::Drop => self.drop_table(&catalog, name).await,
+                    IndexTask::Build | IndexTask::Rebuild => self.build(lease, name, index).await,
+                }
+            }
+            _ => Err(IndexError::Unindexable("the job was cancelled".to_string())),
+        };
+        let end = match done {
+            Ok(()) => IndexCommand::Finish(job.id),
+            Err(IndexError::Transient(error)) => return Err(error),
+            Err(error) => {
+                tracing::warn!(job = job.id.0, %error, "index job failed");
+                let report = Change::ReportJobError {
+                    job: job.id,
+                    error: error.to_string(),
+                };
+                self.servers.meta.submit("", report, None).await?;
+                IndexCommand::Fail(job.id, error.to_string())
+            }
+        };
+        self.propose(lease, Command::Index(end)).await.map(drop)
+    }
+
+    async fn build(
+        &self,
+        lease: JobLease,
+        name: &TableName,
+        job: &IndexJob,
+    ) -> Result<(), IndexError> {
+        let catalog = self.create_indexes(lease, name).await?;
+        let until = Instant::now() + BARRIER_TIMEOUT;
+        wait_for_epoch(
+            (&self.servers, &self.peers),
+            vec![name.clone()],
+            catalog.epoch,
+            until,
+        )
+        .await?;
+        let mut build = IndexBuild::new(&self.servers, &catalog, table_in(&catalog, name)?)?;
+        let left = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
+        let left: Vec<ShardId> = left.map(|(shard, _)| *shard).collect();
+        if job.task == IndexTask::Rebuild && left.len() == job.shards.len() {
+            for key in &mut build.keys {
+                stale_entries::remove(key, &mut build.pace, async || self.check_owner(lease).await)
+                    .await?;
+            }
+        }
+        for shard in left {
+            let record = async |progress| {
+                let job = lease.id;
+                self.propose(
+                    lease,
+                    Command::Progress {
+                        job,
+                        shard,
+                        progress,
+                    },
+                )
+                .await
+            };
+            let mut reported_at = Instant::now();
+            let report = async |entries: u64| {
+                if reported_at.elapsed() > REPORT_INTERVAL {
+                    let last = format!("{entries} entries written");
+                    record(ShardProgress::Sent { last, before: None }).await?;
+                    reported_at = Instant::now();
+                }
+                Ok::<(), IndexError>(())
+            };
+            build.fill_from(shard, report).await?;
+            record(ShardProgress::Done).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails unless the metadata service confirms the lease now.
+    async fn check_owner(&self, lease: JobLease) -> Result<(), IndexError> {
+        let state = self
+            .servers
+            .meta
+            .state()
+            .await
+            .map_err(ReshardError::from)?;
+        if state.catalog.job_leases().any(|current| current == lease) {
+            return Ok(());
+        }
+        Err(ReshardError::new("the job has been paused or taken over").into())
+    }
+
+    /// Creates and attaches the indexes that the table lacks, and returns a catalog that has them.
+    async fn create_indexes(
+        &self,
+        lease: JobLease,
+        name: &TableName,
+    ) -> Result<Arc<Catalog>, IndexError> {
+        // The cached catalog may lack the indexes of an attempt whose outcome was unknown.
+        let catalog = self
+            .servers
+            .meta
+            .state()
+            .await
+            .map_err(ReshardError::from)?
+            .catalog;
+        let new = plan_indexes(&catalog, table_in(&catalog, name)?);
+        let new = new.map_err(|why| IndexError::Unindexable(why.to_string()))?;
+        if new.is_empty() {
+            return Ok(Arc::new(catalog));
+        }
+        // Attempts during an outage must not register one table after another.
+        let (all, mut conns) = (catalog.shard_ids(), self.connections());
+        for shard in new
+            .iter()
+            .flat_map(|n| shards_with(&n.table.placement, &all))
+        {
+            conns.on(shard).await?;
+        }
+        let records = new.iter().map(|n| (&n.table).into()).collect();
+        self.propose(
+            lease,
+            Command::Index(IndexCommand::Register(lease.id, records)),
+        )
+        .await?;
+        let mut created = Vec::new();
+        for mut one in new {
+            for shard in shards_with(&one.table.placement, &all) {
+                one.create(conns.on(shard).await?).await?;
+            }
+            created.push((one.index, one.table.definition));
+        }
+        let attach = IndexCommand::Attach(lease.id, created);
+        Ok(self.propose(lease, Command::Index(attach)).await?)
+    }
+
+    /// No statement uses a detached table, and DROP TABLE waits for the transactions that have.
+    async fn drop_table(&self, catalog: &Catalog, name: &TableName) -> Result<(), IndexError> {
+        let mut conns = self.connections();
+        for shard in catalog.shard_ids() {
+            let conn = conns.on(shard).await?;
+            if has_undo_tables(conn).await?
+                && let UndoSetup::Busy(why) | UndoSetup::Refused(why) =
+                    disable_undo_log(conn, name).await?
+            {
+                return Err(ReshardError::new(format!("cannot drop {name} yet: {why}")).into());
+            }
+            conn.run_write(&format!("DROP TABLE IF EXISTS {}", name.quoted()))
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn connections(&self) -> ShardConns {
+        ShardConns::new(self.servers.clone(), Role::Prepare)
+    }
+}
+
+fn table_in<'c>(catalog: &'c Catalog, name: &TableName) -> Result<&'c Arc<Table>, IndexError> {
+    let table = catalog.tables.get(name);
+    table.ok_or_else(|| IndexError::Unindexable(format!("there is no table {name}")))
+}

@@ -1,0 +1,239 @@
+//! Reads the values of one unique key from a base table or from an index table, by range or by value.
+
+use super::IndexError;
+use crate::model::primary_key::{Literal, PrimaryKey};
+use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
+use catalog::{Placement, ShardId};
+use router::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey, ordinals};
+use shard::{ServerConn, ShardError};
+use sql::ident::quote_name;
+use std::sync::Arc;
+use txn::undo::before_images;
+
+/// Rows per chunk.
+pub(super) const CHUNK_ROWS: u32 = 2_000;
+/// Values per statement. MariaDB turns longer IN lists into subqueries.
+pub(super) const BATCH_VALUES: usize = 500;
+/// ER_NO_SUCH_TABLE.
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// A position in the order of a key.
+pub(super) type Bound = Vec<Literal>;
+
+/// Reads one unique key of one table.
+pub(super) struct KeyReader {
+    pub keys: Arc<GlobalKeys>,
+    pub key: TrackedKey,
+    order: PrimaryKey,
+}
+
+/// Returns the clause of a locking read that takes shared locks.
+pub(super) fn shared_lock(conn: &ServerConn) -> &'static str {
+    if conn.version.contains("MariaDB") {
+        "LOCK IN SHARE MODE"
+    } else {
+        "FOR SHARE"
+    }
+}
+
+impl KeyReader {
+    pub(super) fn new(keys: Arc<GlobalKeys>, key: TrackedKey) -> Result<Self, IndexError> {
+        let columns = Vec::from_iter(key.columns.iter().map(|at| &keys.columns[*at].column));
+        let order = PrimaryKey::of_columns(&columns).map_err(|why| {
+            let (key, table) = (&key.name, &keys.table.name);
+            IndexError::Unindexable(format!(
+                "cannot read the key {key} of {table} in order: {why}"
+            ))
+        })?;
+        Ok(Self { keys, key, order })
+    }
+
+    /// Returns the reader of the key's index table, if it has one. The last column of its rows is the owner.
+    pub(super) fn of_entries(&self) -> Result<Option<Self>, IndexError> {
+        let Some(index) = self.key.index() else {
+            return Ok(None);
+        };
+        let mut columns = Vec::new();
+        for (n, at) in self.key.columns.iter().enumerate() {
+            let mut part = self.keys.columns[*at].clone();
+            part.column.name = entry_column(n);
+            columns.push(part);
+        }
+        let key = TrackedKey {
+            name: "PRIMARY".to_string(),
+            columns: (0..columns.len()).collect(),
+            ..self.key.clone()
+        };
+        let mut owner = self.keys.columns[0].clone();
+        (owner.column.name, owner.class) = (OWNER_COLUMN.to_string(), ValueClass::Bytes);
+        columns.push(owner);
+        let keys = GlobalKeys {
+            table: index.clone(),
+            columns,
+            keys: Vec::new(),
+            ..GlobalKeys::clone(&self.keys)
+        };
+        Self::new(Arc::new(keys), key).map(Some)
+    }
+
+    /// Returns the shards that have rows of the table.
+    pub(super) fn shards(&self) -> Vec<ShardId> {
+        match self.keys.table.placement {
+            Placement::Single(shard) => vec![shard],
+            _ => self.keys.shards().to_vec(),
+        }
+    }
+
+    /// Returns the key's values in these rows.
+    pub(super) fn values(&self, rows: &[RowValues]) -> Vec<KeyTuple> {
+        rows.iter().filter_map(|row| self.key.value(row)).collect()
+    }
+
+    fn names(&self) -> impl Iterator<Item = String> {
+        let columns = self.key.columns.iter();
+        columns.map(|at| quote_name(&self.keys.columns[*at].column.name))
+    }
+
+    fn source(&self) -> String {
+        let (table, index) = (self.keys.table.name.quoted(), quote_name(&self.key.name));
+        format!("{table} FORCE INDEX ({index})")
+    }
+
+    /// Builds the condition for the values above `low`, up to and including `high`.
+    pub(super) fn range(&self, low: Option<&Bound>, high: Option<&Bound>) -> String {
+        let between = self
+            .order
+            .between(low.map(|b| &b[..]), high.map(|b| &b[..]));
+        let parts = self.names().map(|name| format!("{name} IS NOT NULL"));
+        Vec::from_iter(parts.chain([between])).join(" AND ")
+    }
+
+    async fn bound(&self, conn: &mut ServerConn, rest: &str) -> Result<Option<Bound>, ShardError> {
+        let sql = format!("SELECT {} FROM {rest}", self.order.select_list());
+        let rows = conn.run(&sql).await?.text_rows();
+        let rows = rows.map_err(|e| conn.broken(e))?;
+        Ok(rows.first().map(|row| self.order.literals(row)))
+    }
+
+    /// Returns the position of the `rows`th value in a range; `None` if the range has fewer.
+    pub(super) async fn chunk_end(
+        &self,
+        conn: &mut ServerConn,
+        range: &str,
+        rows: u32,
+    ) -> Result<Option<Bound>, ShardError> {
+        let (source, order) = (self.source(), self.order.order());
+        let rest = format!(
+            "{source} WHERE {range} ORDER BY {order} LIMIT {}, 1",
+            rows - 1
+        );
+        self.bound(conn, &rest).await
+    }
+
+    /// Reads the chunk after `low` without locks. Returns its rows, and its end unless it is the last one.
+    pub(super) async fn read_chunk(
+        &self,
+        conn: &mut ServerConn,
+        low: Option<&Bound>,
+        rows: u32,
+    ) -> Result<(Vec<RowValues>, Option<Bound>), IndexError> {
+        let high = self.chunk_end(conn, &self.range(low, None), rows).await?;
+        let rows = self.read(conn, &self.range(low, high.as_ref()), "").await?;
+        Ok((rows, high))
+    }
+
+    /// Returns the highest value that the table has, or will have when its open and undecided transactions
+    /// end. The connection must use REPEATABLE READ.
+    pub(super) async fn last_value(
+        &self,
+        conn: &mut ServerConn,
+    ) -> Result<Option<Bound>, ShardError> {
+        let order = Vec::from_iter(self.names().map(|name| name + " DESC")).join(", ");
+        let above = |source: &str, last: &Option<Bound>| {
+            let range = self.range(last.as_ref(), None);
+            format!("{source} WHERE {range} ORDER BY {order} LIMIT 1")
+        };
+        let (table, images) = (self.source(), before_images(&self.keys.table.name));
+        conn.run("BEGIN").await?;
+        let last = self.bound(conn, &above(&table, &None)).await?;
+        let last = or_no_undo_log(self.bound(conn, &above(&images, &last)).await)?.or(last);
+        conn.run("ROLLBACK").await?;
+        conn.run("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
+            .await?;
+        conn.run("BEGIN").await?;
+        let last = self.bound(conn, &above(&table, &last)).await?.or(last);
+        conn.run("ROLLBACK").await?;
+        Ok(last)
+    }
+
+    async fn select(
+        &self,
+        conn: &mut ServerConn,
+        rest: &str,
+    ) -> Result<Vec<RowValues>, ShardError> {
+        let sql = format!("SELECT {} FROM {rest}", self.keys.select_list(""));
+        let rows = conn.run(&sql).await?.rows();
+        Ok(rows.map_err(|e| conn.broken(e))?.1)
+    }
+
+    fn validate(&self, rows: Vec<RowValues>) -> Result<Vec<RowValues>, IndexError> {
+        rows.iter()
+            .map(|row| Ok(self.keys.read_row(row)?))
+            .collect()
+    }
+
+    /// Reads the rows that match a condition on the key.
+    pub(super) async fn read(
+        &self,
+        conn: &mut ServerConn,
+        condition: &str,
+        lock: &str,
+    ) -> Result<Vec<RowValues>, IndexError> {
+        let rest = format!("{} WHERE {condition} {lock}", self.source());
+        self.validate(self.select(conn, &rest).await?)
+    }
+
+    /// Reads the rows in a range that the undo of a provisional commit would restore.
+    pub(super) async fn read_before_images(
+        &self,
+        conn: &mut ServerConn,
+        range: &str,
+    ) -> Result<Vec<RowValues>, IndexError> {
+        let rest = format!("{} WHERE {range}", before_images(&self.keys.table.name));
+        self.validate(or_no_undo_log(self.select(conn, &rest).await)?)
+    }
+
+    /// Reads the rows that have one of these values, without locks.
+    pub(super) async fn look_up(
+        &self,
+        conn: &mut ServerConn,
+        values: &[&KeyTuple],
+    ) -> Result<Vec<RowValues>, IndexError> {
+        let mut rows = Vec::new();
+        for some in values.chunks(BATCH_VALUES) {
+            let condition = self.keys.row_condition(&self.key, some);
+            rows.extend(self.read(conn, &condition, "").await?);
+        }
+        Ok(rows)
+    }
+
+    /// Locks the rows that have one of these values, and returns the positions of the values that exist.
+    pub(super) async fn lock(
+        &self,
+        conn: &mut ServerConn,
+        values: &[&KeyTuple],
+    ) -> Result<Vec<usize>, IndexError> {
+        let sql = self.keys.find_rows(&self.key, values, shared_lock(conn));
+        let (_, rows) = conn.run(&sql).await?.rows()?;
+        let cells = rows.iter().filter_map(|row| row.first());
+        let found = cells.flat_map(|cell| ordinals(cell.as_deref()));
+        Ok(found.filter(|n| *n < values.len()).collect())
+    }
+}
+
+fn or_no_undo_log<T: Default>(read: Result<T, ShardError>) -> Result<T, ShardError> {
+    match read {
+        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(T::default()),
+        other => other,
+    }
+}

@@ -1,0 +1,210 @@
+//! Finds the foreign keys of CREATE TABLE and ALTER TABLE with their positions, and the columns and indexes
+//! that they depend on. The syntax is not validated: a server also parses the statement.
+
+use super::alter::{ForeignKeyClause, references, split_at_commas};
+use crate::cursor::Cursor;
+use crate::lexer::Op;
+use std::ops::Range;
+
+/// A foreign key that a statement adds. Ranges are token indexes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddedForeignKey {
+    /// The key. Its columns are also set if it is part of a column definition.
+    pub clause: ForeignKeyClause,
+    /// The name after CONSTRAINT.
+    pub name: Option<String>,
+    /// The name after FOREIGN KEY.
+    pub index_name: Option<String>,
+    /// IF NOT EXISTS.
+    pub if_not_exists: bool,
+    /// The whole clause, without ADD.
+    pub tokens: Range<usize>,
+    /// The index of FOREIGN; `None` if the key is part of a column definition.
+    pub keyword: Option<usize>,
+    /// The definition or action that contains the clause, including ADD.
+    pub item: Range<usize>,
+}
+
+/// An index that a statement defines.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeclaredIndex {
+    /// The fully indexed columns.
+    pub columns: Vec<String>,
+    /// True for a unique or primary key.
+    pub is_unique: bool,
+}
+
+/// The parts of CREATE TABLE or ALTER TABLE that concern foreign keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ConstraintClauses {
+    /// The token ranges of the definitions of CREATE TABLE, or of the actions of ALTER TABLE.
+    pub items: Vec<Range<usize>>,
+    /// The new foreign keys.
+    pub added: Vec<AddedForeignKey>,
+    /// The name and token range of each DROP FOREIGN KEY and DROP CONSTRAINT.
+    pub dropped: Vec<(String, Range<usize>)>,
+    /// The new B-tree indexes.
+    pub indexes: Vec<DeclaredIndex>,
+    /// The columns that the statement defines.
+    pub columns: Vec<String>,
+    /// The columns that are declared NOT NULL, or are part of a new primary key.
+    pub not_null: Vec<String>,
+    /// Old and new column names.
+    pub renamed_columns: Vec<(String, String)>,
+    /// The dropped columns.
+    pub dropped_columns: Vec<String>,
+}
+
+impl ConstraintClauses {
+    /// Parses CREATE TABLE or ALTER TABLE. The result is empty for other statements.
+    pub fn of(c: Cursor<'_>) -> Self {
+        let mut out = Self::default();
+        out.statement(c);
+        out
+    }
+
+    fn statement(&mut self, mut c: Cursor<'_>) -> Option<()> {
+        let verb = c.eat_one(&["CREATE", "ALTER"])?;
+        let options = ["OR", "REPLACE", "TEMPORARY", "ONLINE", "IGNORE"];
+        while c.eat_one(&options).is_some() {}
+        c.eat_one(&["TABLE"])?;
+        eat_condition(&mut c);
+        c.object_name()?;
+        if verb == "CREATE" {
+            self.items = self.definitions(c)?;
+            return Some(());
+        }
+        super::eat_wait(&mut c)?;
+        let mut last = c;
+        while !last.at_end() {
+            last.next();
+        }
+        for (action, end) in split_at_commas(c, last.index) {
+            self.items.push(action.index..end);
+            self.action(action, action.index..end);
+        }
+        Some(())
+    }
+
+    /// Parses definitions in parentheses, and returns their token ranges.
+    fn definitions(&mut self, c: Cursor<'_>) -> Option<Vec<Range<usize>>> {
+        let mut after = c;
+        c.is_op(Op::LParen).then(|| after.skip_group())??;
+        let mut items = Vec::new();
+        for (item, end) in split_at_commas(c.at(c.index + 1), after.index - 1) {
+            items.push(item.index..end);
+            self.definition(item, item.index..end);
+        }
+        Some(items)
+    }
+
+    fn action(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let verb = c.eat_one(&["ADD", "DROP", "MODIFY", "CHANGE", "RENAME"])?;
+        if verb == "DROP" && (c.eat_all(&["FOREIGN", "KEY"]) || c.eat("CONSTRAINT")) {
+            eat_condition(&mut c);
+            let name = c.spelling()?;
+            self.dropped.push((name, item.start..c.index));
+            return Some(());
+        }
+        let is_column = c.eat("COLUMN");
+        eat_condition(&mut c);
+        let others = ["INDEX", "KEY", "PRIMARY", "CHECK", "PARTITION"];
+        match verb {
+            "ADD" if c.is_op(Op::LParen) => drop(self.definitions(c)?),
+            "ADD" => self.definition(c, item)?,
+            "MODIFY" => self.column(c, item)?,
+            "CHANGE" => {
+                let old = c.spelling()?;
+                self.renamed_columns.push((old, c.at(c.index).spelling()?));
+                self.column(c, item)?;
+            }
+            "RENAME" if is_column => {
+                let old = c.spelling()?;
+                c.eat("TO");
+                self.renamed_columns.push((old, c.spelling()?));
+            }
+            "DROP" if c.eat_one(&others).is_none() => self.dropped_columns.push(c.spelling()?),
+            _ => {}
+        }
+        Some(())
+    }
+
+    fn definition(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let (start, mut name) = (c.index, None);
+        let kinds = ["FOREIGN", "UNIQUE", "PRIMARY", "CHECK"];
+        if c.eat("CONSTRAINT") && !kinds.iter().any(|kind| c.is_word(kind)) {
+            eat_condition(&mut c);
+            name = c.spelling();
+        }
+        let keyword = Some(c.index);
+        if c.eat_all(&["FOREIGN", "KEY"]) {
+            let if_not_exists = eat_condition(&mut c);
+            let index_name = c.spelling();
+            let columns = c.key_columns()?;
+            let clause = references(&mut c, columns)?;
+            self.added.push(AddedForeignKey {
+                clause,
+                name,
+                index_name,
+                if_not_exists,
+                tokens: start..c.index,
+                keyword,
+                item,
+            });
+        } else if let Some(kind) = c.eat_one(&["PRIMARY", "UNIQUE", "KEY", "INDEX"]) {
+            let open = (c.index..item.end).find(|i| c.at(*i).is_op(Op::LParen))?;
+            let columns = c.at(open).fully_indexed_columns()?;
+            if kind == "PRIMARY" {
+                self.not_null.extend(columns.clone());
+            }
+            let is_unique = matches!(kind, "PRIMARY" | "UNIQUE");
+            self.indexes.push(DeclaredIndex { columns, is_unique });
+        } else if c.eat_one(&["CHECK", "FULLTEXT", "SPATIAL"]).is_none() {
+            self.column(c, item)?;
+        }
+        Some(())
+    }
+
+    fn column(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let column = c.spelling()?;
+        self.columns.push(column.clone());
+        while c.index < item.end {
+            let start = c.index;
+            let is_unique = c.eat_all(&["UNIQUE", "KEY"]) || c.eat("UNIQUE");
+            let is_primary = c.eat_one(&["KEY", "SERIAL"]).is_some();
+            if is_unique || is_primary {
+                let (columns, is_unique) = (vec![column.clone()], true);
+                self.indexes.push(DeclaredIndex { columns, is_unique });
+            }
+            if is_primary || c.eat_all(&["NOT", "NULL"]) || c.eat("AUTO_INCREMENT") {
+                self.not_null.push(column.clone());
+            }
+            if c.index > start {
+                continue;
+            }
+            let is_named = c.eat("CONSTRAINT") && !c.is_word("REFERENCES");
+            let name = is_named.then(|| c.spelling()).flatten();
+            if let Some(clause) = references(&mut c, vec![column.clone()]) {
+                self.added.push(AddedForeignKey {
+                    clause,
+                    name,
+                    index_name: None,
+                    if_not_exists: false,
+                    tokens: start..c.index,
+                    keyword: None,
+                    item: item.clone(),
+                });
+            } else if c.is_op(Op::LParen) {
+                c.skip_group()?;
+            } else {
+                c.next()?;
+            }
+        }
+        Some(())
+    }
+}
+
+/// Consumes IF EXISTS or IF NOT EXISTS.
+fn eat_condition(c: &mut Cursor<'_>) -> bool {
+    c.eat_all(&["IF", "EXISTS"]) || c.eat_all(&["IF", "NOT", "EXISTS"])
+}

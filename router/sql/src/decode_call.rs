@@ -1,0 +1,84 @@
+//! Parser for the calls with which applications write binary keys: `UNHEX(x)`, `UNHEX(REPLACE(x, '-', ''))`
+//! and `UUID_TO_BIN(x[, swap])`, with literals or parameters as arguments.
+
+use crate::cursor::Cursor;
+use crate::lexer::{Op, TokenKind};
+
+/// The position of a [`DecodeCall`] in a statement. It is the same for all statements with one digest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct DecodeCallSite {
+    /// The index of the token with the function's name.
+    pub token: u32,
+    /// The number of parameters before the call.
+    pub params_before: u16,
+}
+
+/// A constant argument of a function or operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum ConstantArgument {
+    /// The literal with this token index.
+    Literal(u32),
+    /// The parameter with this zero-based index.
+    Param(u16),
+    /// TRUE or FALSE.
+    Boolean(bool),
+}
+
+/// A call that converts a string of hexadecimal digits to bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DecodeCall {
+    /// `UNHEX(x)`.
+    Unhex(ConstantArgument),
+    /// `UNHEX(REPLACE(x, from, to))`.
+    UnhexReplace([ConstantArgument; 3]),
+    /// `UUID_TO_BIN(x, swap)`.
+    UuidToBin(ConstantArgument, ConstantArgument),
+}
+
+impl DecodeCall {
+    /// Consumes a call. `param` is the index of the next parameter.
+    pub fn parse(c: &mut Cursor<'_>, mut param: u16) -> Option<Self> {
+        let param = &mut param;
+        let call = if opens(c, "UUID_TO_BIN") {
+            let text = argument(c, param)?;
+            let swap = if c.eat_op(Op::Comma) {
+                argument(c, param)?
+            } else {
+                ConstantArgument::Boolean(false)
+            };
+            Self::UuidToBin(text, swap)
+        } else if !opens(c, "UNHEX") {
+            return None;
+        } else if opens(c, "REPLACE") {
+            let mut before = |op| argument(c, param).filter(|_| c.eat_op(op));
+            Self::UnhexReplace([before(Op::Comma)?, before(Op::Comma)?, before(Op::RParen)?])
+        } else {
+            Self::Unhex(argument(c, param)?)
+        };
+        c.eat_op(Op::RParen).then_some(call)
+    }
+}
+
+/// Consumes the name of a function and its opening parenthesis.
+fn opens(c: &mut Cursor<'_>, function: &str) -> bool {
+    let is_call = c
+        .peek_at(1)
+        .is_some_and(|t| t.kind == TokenKind::Op(Op::LParen));
+    is_call && c.eat(function) && c.eat_op(Op::LParen)
+}
+
+fn argument(c: &mut Cursor<'_>, param: &mut u16) -> Option<ConstantArgument> {
+    if let Some(word) = c.eat_one(&["TRUE", "FALSE"]) {
+        return Some(ConstantArgument::Boolean(word == "TRUE"));
+    }
+    let (index, token) = (c.index as u32, c.next()?);
+    if token.kind == TokenKind::Param {
+        let n = *param;
+        *param = n.checked_add(1)?;
+        Some(ConstantArgument::Param(n))
+    } else {
+        token
+            .is_literal()
+            .then_some(ConstantArgument::Literal(index))
+    }
+}

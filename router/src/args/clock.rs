@@ -1,0 +1,60 @@
+//! Times relative to the servers' clocks, such as `NOW() - INTERVAL 7 DAY`, for range pruning.
+
+use super::Args;
+use catalog::temporal::{DAY_MICROS, DateTime, SECOND_MICROS};
+use sql::decode_call::ConstantArgument;
+
+/// How far a shard's NOW() may be from the proxy's time in UTC. Time zones account for up to 14 hours; the
+/// rest covers clock skew and statements that wait.
+const MARGIN_MICROS: i64 = DAY_MICROS;
+
+/// The current time or date, plus or minus an interval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ClockValue {
+    /// The function returns the date only, like CURDATE().
+    pub is_date: bool,
+    /// The number of units to add, and their length, which is negative for a subtraction.
+    pub interval: Option<(ConstantArgument, IntervalUnit)>,
+}
+
+/// The length of one unit of an INTERVAL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum IntervalUnit {
+    /// A number of seconds.
+    Seconds(i32),
+    /// A number of calendar months.
+    Months(i32),
+}
+
+impl Args<'_> {
+    /// The earliest and the latest local time that a shard may compute for `value`, in epoch microseconds.
+    pub(super) fn clock_range(&self, value: ClockValue) -> Option<(i64, i64)> {
+        let now = self.context.now_s?.checked_mul(SECOND_MICROS)?;
+        let midnight = |time: i64| time - time.rem_euclid(DAY_MICROS);
+        let (mut low, mut high) = (
+            now.checked_sub(MARGIN_MICROS)?,
+            now.checked_add(MARGIN_MICROS)?,
+        );
+        if value.is_date {
+            (low, high) = (midnight(low), midnight(high));
+        }
+        let Some((count, unit)) = value.interval else {
+            return Some((low, high));
+        };
+        let count = i64::from(self.integer_argument(count)?);
+        match unit {
+            IntervalUnit::Seconds(seconds) => {
+                let shift = (count * i64::from(seconds)).checked_mul(SECOND_MICROS)?;
+                Some((low.checked_add(shift)?, high.checked_add(shift)?))
+            }
+            // Several days can map to the last day of a month, so only the order of the dates is preserved.
+            IntervalUnit::Months(months) => {
+                let day = |time: i64| {
+                    let date = DateTime::from_epoch_micros(midnight(time))?;
+                    Some(date.plus_months(count * i64::from(months))?.epoch_micros())
+                };
+                Some((day(low)?, day(high)? + DAY_MICROS - 1))
+            }
+        }
+    }
+}

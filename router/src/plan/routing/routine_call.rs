@@ -1,0 +1,369 @@
+//! Routes CALL, and queries that call stored functions, by the arguments that give the sharding key.
+
+use crate::Refusal;
+use crate::analyze::unknown_call::stored_calls;
+use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
+use crate::plan::{KeyedTable, Plan, Planner, QueryPlan, Shards, Target};
+use crate::routine::{KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting};
+use crate::routine::{calls, kind_of, routing};
+use catalog::routine::RoutineId;
+use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, TableName, Unroutable};
+use errors::{InsertError, ReadError};
+use sql::cursor::Cursor;
+use sql::ddl::Ddl;
+use sql::decode_call::{DecodeCall, DecodeCallSite};
+use sql::set::{Set, SetTarget};
+use sql::user_variable::user_variable_name;
+use sql::{Op, Statement, TokenKind};
+use std::collections::BTreeSet;
+
+/// The effects of the routines in the catalog that a statement calls.
+#[derive(Debug, Clone, Default)]
+pub struct CalledRoutines {
+    /// The tables that they use, and their own barrier names.
+    pub objects: BTreeSet<TableName>,
+    /// The tables that the statement may modify, if they are known and an undo log can record the changes.
+    pub written: Option<BTreeSet<TableName>>,
+    /// The routines are known not to commit or roll back.
+    pub preserves_transaction: bool,
+}
+
+/// The target of a statement that must run on the shard of its routines' arguments.
+#[derive(Debug, Clone)]
+pub struct RoutineTarget {
+    /// The first routine with a sharding key, for messages.
+    routine: RoutineId,
+    /// The statement's own sharded tables.
+    tables: Vec<KeyedTable>,
+    calls: Vec<KeyedCall>,
+}
+
+/// A call whose key is given by values.
+#[derive(Debug, Clone)]
+struct KeyedCall {
+    id: RoutineId,
+    key: RoutineKey,
+    /// The value of each of the key's arguments.
+    values: Vec<ArgumentValue>,
+}
+
+#[derive(Debug, Clone)]
+enum ArgumentValue {
+    Constant(ValueSource),
+    /// A user variable, by its name with the `@`.
+    Variable(String),
+}
+
+/// Returns the literal that reproduces a user variable, or `None` if only a server knows its value.
+pub type UserVariables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+impl Planner<'_> {
+    /// Adjusts a plan to the routines in the catalog that the statement calls.
+    pub(crate) fn with_routines(self, statement: &Statement, plan: Plan) -> (Plan, CalledRoutines) {
+        let (ctx, mut effects) = (self.ctx, CalledRoutines::default());
+        if ctx.catalog.routines.is_empty() || !self.may_call(statement) {
+            return (plan, effects);
+        }
+        let mut routed = Vec::new();
+        for call in calls((self.text, self.tokens), ctx.database, (ctx.flavor, ctx.mode)) {
+            let Some(routine) = call.routine(ctx.catalog) else {
+                continue;
+            };
+            let found = if routine.id == call.id {
+                routing(ctx.catalog, ctx.flavor, routine)
+            } else {
+                Err(RoutineObstacle::Unsupported(format!("it may be the {}", routine.id)))
+            };
+            match found {
+                Ok(found) => routed.push((call, found)),
+                Err(why) => return (Plan::Refuse(why.refusal(&call.id)), effects),
+            }
+        }
+        for (_, found) in &routed {
+            effects.objects.extend(found.tables.iter().cloned());
+            effects.objects.extend(found.routines.iter().map(RoutineId::barrier_name));
+        }
+        // The inner statement, or a query for the values, is planned and routed when the SET runs.
+        let is_planned_again = match statement {
+            Statement::Set(Set::Session(list)) => list.iter().all(|a| matches!(a.target, SetTarget::UserVariable(_))),
+            other => matches!(other, Statement::Set(Set::Statement(_))),
+        };
+        if is_planned_again {
+            return (plan, effects);
+        }
+        let plan = self.routed_by(statement, plan, &routed).unwrap_or_else(Plan::Refuse);
+        if let ([(_, only)], true) = (&routed[..], self.has_one_call(statement))
+            && only.key.is_some()
+        {
+            let is_known = !only.may_bypass_undo && !crate::stored_code::views_call(ctx, self.names);
+            effects.written = is_known.then(|| only.written.clone());
+            effects.preserves_transaction = !only.may_end_transaction;
+        }
+        (plan, effects)
+    }
+
+    /// False if the statement neither calls routines nor defines an object that would call them unrouted.
+    fn may_call(self, statement: &Statement) -> bool {
+        match statement {
+            Statement::Ddl(ddl) => match &**ddl {
+                Ddl::Routine(_) => kind_of(self.text, self.tokens).is_none(),
+                Ddl::CreateTable(table) => table.query.is_some(),
+                other => matches!(other, Ddl::CreateView { .. }),
+            },
+            Statement::ExplainShard(_) | Statement::Rule(_) => false,
+            _ => true,
+        }
+    }
+
+    /// True if the statement's text calls just one routine.
+    fn has_one_call(self, statement: &Statement) -> bool {
+        let count = stored_calls(self.text, self.tokens, self.ctx.flavor).count();
+        count == 1 || count == 0 && *statement == Statement::Call
+    }
+
+    fn routed_by(
+        self,
+        statement: &Statement,
+        plan: Plan,
+        routed: &[(RoutineCall, RoutineRouting)],
+    ) -> Result<Plan, Refusal> {
+        let needs_route = |r: &RoutineRouting| match statement {
+            Statement::Ddl(_) => r.needs_proxy(),
+            _ => r.key.is_some(),
+        };
+        let Some((first, _)) = routed.iter().find(|(_, r)| needs_route(r)) else {
+            return Ok(plan);
+        };
+        let may_route = matches!(statement, Statement::Call | Statement::Query | Statement::Do)
+            && !(self.flags.named_locks || self.flags.sequences);
+        let f = match plan {
+            Plan::Refuse(refusal) => return Err(refusal),
+            Plan::Query(f) if may_route => f,
+            _ => return Err(not_local(&first.id)),
+        };
+        let tables = match &f.target {
+            Target::Fixed(_) if f.tables.is_empty() => Vec::new(),
+            Target::Any => Vec::new(),
+            Target::Keyed {
+                tables,
+                unsharded_on: None,
+                ..
+            } => tables.clone(),
+            _ => return Err(not_local(&first.id)),
+        };
+        let (mut keyed, mut names) = (Vec::new(), f.tables.clone());
+        for (call, found) in routed {
+            names.extend(found.tables.iter().cloned());
+            if let Some(key) = found.key.as_ref().filter(|k| !self.passes_own_key(call, k, &tables)) {
+                keyed.push(self.keyed_call(statement, call, key)?);
+            }
+        }
+        names.sort();
+        names.dedup();
+        Ok(Plan::Query(QueryPlan {
+            target: Target::Routine(Box::new(RoutineTarget {
+                routine: first.id.clone(),
+                tables,
+                calls: keyed,
+            })),
+            tables: names,
+            lookup: None,
+            cross_shard: None,
+            ..f
+        }))
+    }
+
+    /// True for a call in the select list of a query on one table that passes the table's sharding key.
+    fn passes_own_key(self, call: &RoutineCall, key: &RoutineKey, tables: &[KeyedTable]) -> bool {
+        let c = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let places = |word| (0..self.tokens.len()).filter(move |at| c.is_word_at(*at, word));
+        let is_selected = places("SELECT").count() == 1 && places("FROM").all(|at| call.at < at);
+        let ([only], true) = (tables, is_selected && self.names.tables.len() == 1) else {
+            return false;
+        };
+        let columns = only.table.sharding().into_iter().flat_map(|s| &s.key);
+        let mut pairs = key.arguments.iter().zip(columns);
+        !key.inserts
+            && key.is_placed_like(&only.table)
+            && pairs.all(|(argument, column)| {
+                let range = call.arguments.get(argument.position).cloned().unwrap_or_default();
+                let mut c = c.at(range.start);
+                let name = c.object_name().filter(|_| c.index == range.end);
+                name.is_some_and(|n| n.name.is_name(&column.name))
+                    && argument.types.iter().all(|kind| kind.covers(&column.kind))
+            })
+    }
+
+    fn keyed_call(
+        self,
+        statement: &Statement,
+        call: &RoutineCall,
+        key: &RoutineKey,
+    ) -> Result<KeyedCall, Refusal> {
+        // Other code could assign a variable before the call reads it.
+        let variables_are_stable = self.has_one_call(statement)
+            && self.names.tables.is_empty()
+            && self.tokens.iter().all(|t| t.kind != TokenKind::Op(Op::Assign));
+        let value = |argument: &KeyArgument| {
+            let refused = |why| argument_error(&call.id, argument, Unroutable(why));
+            let range = call.arguments.get(argument.position);
+            let range = range.ok_or_else(|| refused("the call has too few arguments"))?;
+            match self.argument_value(range.start, range.len()) {
+                Some(ArgumentValue::Variable(_)) if !variables_are_stable => {
+                    Err(refused("the statement may assign the variable"))
+                }
+                Some(value) => Ok(value),
+                None => Err(refused("it is an expression")),
+            }
+        };
+        Ok(KeyedCall {
+            id: call.id.clone(),
+            key: key.clone(),
+            values: key.arguments.iter().map(value).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Classifies the argument of `len` tokens that starts at token `at`.
+    fn argument_value(self, at: usize, len: usize) -> Option<ArgumentValue> {
+        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode).at(at);
+        let before = self.tokens[..at].iter().filter(|t| t.kind == TokenKind::Param);
+        let params_before = u16::try_from(before.count()).ok()?;
+        let mut call = c;
+        if DecodeCall::parse(&mut call, params_before).is_some() && call.index == at + len {
+            return Some(ArgumentValue::Constant(ValueSource::Decoded(DecodeCallSite {
+                token: at as u32,
+                params_before,
+            })));
+        }
+        let negated = c.eat_op(Op::Minus);
+        let (token, first) = (c.index as u32, c.peek()?);
+        (len == 1 + usize::from(negated)).then_some(())?;
+        Some(ArgumentValue::Constant(match first.kind {
+            TokenKind::Int | TokenKind::Decimal => ValueSource::Literal { token, negated },
+            _ if negated => return None,
+            TokenKind::Str | TokenKind::Hex => ValueSource::Literal { token, negated },
+            TokenKind::Param => ValueSource::Param(params_before),
+            TokenKind::UserVar => {
+                let name = user_variable_name(c.bytes(first))?;
+                return Some(ArgumentValue::Variable(format!("@{name}")));
+            }
+            _ if c.is_word("NULL") => ValueSource::Null,
+            _ => return None,
+        }))
+    }
+}
+
+impl RoutineTarget {
+    /// The shard of this execution. Fails unless the calls and the statement's own rows are all on it.
+    pub fn shard(&self, args: &Args<'_>, variables: UserVariables<'_>) -> Result<ShardId, Refusal> {
+        let mut shards = Shards::new();
+        for table in &self.tables {
+            shards.extend(table.at_least_one(args));
+        }
+        for call in &self.calls {
+            shards.push(call.shard(args, variables)?);
+        }
+        let only = shards.first().filter(|first| shards.iter().all(|s| s == *first));
+        only.copied().ok_or_else(|| not_local(&self.routine))
+    }
+}
+
+impl KeyedCall {
+    fn shard(&self, args: &Args<'_>, variables: UserVariables<'_>) -> Result<ShardId, Refusal> {
+        let mut key = Vec::new();
+        for (argument, value) in self.key.arguments.iter().zip(&self.values) {
+            let value = match value {
+                ArgumentValue::Constant(source) => converted(args, *source, argument),
+                ArgumentValue::Variable(name) => variables(name)
+                    .ok_or(Unroutable("only a shard knows the value of the variable"))
+                    .and_then(|literal| of_variable(args, &literal, argument)),
+            };
+            let value = value.and_then(|value| match value {
+                KeyValue::Null if self.key.inserts => Err(Unroutable("it is NULL")),
+                value => Ok(value),
+            });
+            key.push(value.map_err(|why| argument_error(&self.id, argument, why))?);
+        }
+        let sharding = self.key.table.sharding();
+        // No row has a key without a partition, so any shard finds none.
+        let any = sharding.and_then(|s| s.shards().first().copied());
+        let shard = sharding.and_then(|s| s.shard(&key).ok());
+        shard.or(any.filter(|_| !self.key.inserts)).ok_or_else(|| {
+            let shown = |value: &ArgumentValue| match value {
+                ArgumentValue::Constant(source) => args.show(*source),
+                ArgumentValue::Variable(name) => name.clone(),
+            };
+            let values = self.values.iter().map(shown).collect();
+            let table = self.key.table.name.to_string();
+            InsertError::NoPartition { table, values }.into()
+        })
+    }
+}
+
+/// The value that the parameter receives, if no later conversion changes it.
+fn converted(
+    args: &Args<'_>,
+    source: ValueSource,
+    argument: &KeyArgument,
+) -> Result<KeyValue, Unroutable> {
+    let changed = Unroutable("the routine would round, pad or truncate it");
+    let mut first = None;
+    for kind in &argument.types {
+        let value = args.key_value(source, kind, KeyUsage::Store)?;
+        // The routine has its own sql_mode, which decides how fractional seconds are rounded.
+        let is_rounded = matches!(kind, KeyType::DateTime { .. })
+            && args.key_value(source, kind, KeyUsage::Compare)? != value;
+        if is_rounded || *first.get_or_insert_with(|| value.clone()) != value {
+            return Err(changed);
+        }
+    }
+    first.ok_or(changed)
+}
+
+/// Like [`converted`], for the literal with which a session restores a user variable.
+fn of_variable(args: &Args<'_>, literal: &str, argument: &KeyArgument) -> Result<KeyValue, Unroutable> {
+    let unknown = Unroutable("the variable has an unsupported type or character set");
+    let words: Vec<&str> = literal.split([' ', '(', '\'']).collect();
+    let bytes: Vec<u8>;
+    let param = match words[..] {
+        ["NULL"] | ["CAST" | "CONVERT", "NULL", ..] => ParamRef::Null,
+        [number] | ["CAST", number, "AS", _] => match number.parse() {
+            Ok(integer) => ParamRef::Int(integer),
+            Err(_) if number.contains('e') => ParamRef::Double(number.parse().map_err(|_| unknown)?),
+            Err(_) => ParamRef::Decimal(number.as_bytes()),
+        },
+        [charset, "x", hex, ..] => {
+            let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+            let decoded: Option<Vec<u8>> = (0..hex.len()).step_by(2).map(byte).collect();
+            bytes = decoded.ok_or(unknown)?;
+            match charset {
+                "_binary" => ParamRef::Binary(&bytes),
+                "_utf8mb4" | "_utf8mb3" | "_utf8" => ParamRef::Bytes(&bytes),
+                "_latin1" | "_ascii" if bytes.is_ascii() => ParamRef::Bytes(&bytes),
+                _ => return Err(unknown),
+            }
+        }
+        _ => return Err(unknown),
+    };
+    let params = [param];
+    let args = Args {
+        params: &params,
+        strings: StringEncoding::Utf8mb4,
+        ..*args
+    };
+    converted(&args, ValueSource::Param(0), argument)
+}
+
+fn argument_error(routine: &RoutineId, argument: &KeyArgument, why: Unroutable) -> Refusal {
+    ReadError::RoutineArgument {
+        routine: routine.to_string(),
+        parameter: argument.name.clone(),
+        why: why.0,
+    }
+    .into()
+}
+
+fn not_local(routine: &RoutineId) -> Refusal {
+    let routine = routine.to_string();
+    ReadError::RoutineNotLocal { routine }.into()
+}

@@ -1,0 +1,247 @@
+//! How a change of a table's definition affects its unique keys and global indexes.
+
+use super::obstacles::check_key;
+use crate::{column, key};
+use catalog::column_type::TypeParts;
+use catalog::definition::{Action, ForeignKey, UniqueKey};
+use catalog::global_index::{IndexState, Uniqueness};
+use catalog::{Catalog, SameName, Table, TableDefinition, TableName};
+use errors::RuleObstacle;
+use shard::commands::ddl_validation::ShownColumn;
+use sql::Op;
+use sql::cursor::Cursor;
+use sql::ddl::{AlterAction, ReferenceAction};
+use sql::ident::{quote_name, quote_names};
+use std::sync::Arc;
+
+/// Common storage engines without transactions.
+const OTHER_ENGINES: [&str; 7] = [
+    "MyISAM",
+    "Aria",
+    "MEMORY",
+    "HEAP",
+    "CSV",
+    "ARCHIVE",
+    "BLACKHOLE",
+];
+
+/// An ALTER TABLE, CREATE INDEX or DROP INDEX statement.
+#[derive(Clone, Copy)]
+pub struct Alteration<'a> {
+    /// The parsed actions.
+    pub actions: &'a [AlterAction],
+    /// The start of the statement.
+    pub statement: Cursor<'a>,
+}
+
+impl Alteration<'_> {
+    /// Returns true if the statement may change the type or collation of a key column. Index entries
+    /// could then be truncated or compare differently from their rows, and distinct values become equal.
+    pub fn outdates(&self, table: &Table, columns: &[String]) -> bool {
+        let redefines = self.has_word("MODIFY") || self.has_word("CHANGE");
+        let converts = self.actions.contains(&AlterAction::Converted);
+        let mut columns = columns.iter().filter_map(|c| table.definition.column(c));
+        columns.any(|c| {
+            // The index proves these ids unique until the sequence replaces it.
+            let is_id = self.makes_id(&c.name) && TypeParts::of(c).integer_bounds().is_some();
+            redefines && self.names(&c.name) && !is_id || converts && !c.collation.is_empty()
+        })
+    }
+
+    /// Returns `table` with the new names of its columns in its options and unique keys.
+    pub fn with_new_names(&self, table: &Table) -> Table {
+        let rename = |known: &mut String| {
+            let new = self.actions.iter().find_map(|action| match action {
+                AlterAction::Renamed { column, name } if column.is_name(known) => Some(name),
+                _ => None,
+            });
+            if let Some(new) = new {
+                known.clone_from(new);
+            }
+        };
+        let mut table = table.clone();
+        let keys = &mut Arc::make_mut(&mut table.definition).unique_keys;
+        keys.iter_mut()
+            .flat_map(|key| &mut key.columns)
+            .for_each(rename);
+        Arc::make_mut(&mut table.options)
+            .columns_mut()
+            .for_each(rename);
+        table
+    }
+
+    /// Marks as incomplete the indexes of `altered` on columns that the statement has changed. While the
+    /// shards were applying it, a writer could take a new column name or default for another value.
+    pub fn reopen_indexes(&self, altered: &mut Table) {
+        let is_new_name = |column: &str| {
+            let mut actions = self.actions.iter();
+            actions.any(|a| matches!(a, AlterAction::Renamed { name, .. } if name.is_name(column)))
+        };
+        for index in &mut Arc::make_mut(&mut altered.options).global_indexes {
+            if index
+                .columns
+                .iter()
+                .any(|c| self.names(c) || is_new_name(c))
+            {
+                index.state = IndexState::Building;
+            }
+        }
+    }
+
+    /// Returns true if the statement, which has turned table `old` into `new`, may have left duplicates on
+    /// different shards. Other incomplete indexes are built in the background.
+    pub fn needs_verification(&self, old: &Table, new: &Table) -> bool {
+        let renamed = self.with_new_names(old);
+        let known = Vec::from_iter(old.indexed_keys().zip(renamed.indexed_keys()));
+        new.incomplete_keys().any(|key| {
+            let same = known
+                .iter()
+                .find(|(_, renamed)| renamed.columns == key.columns);
+            same.is_none_or(|(before, _)| self.outdates(old, &before.columns))
+        })
+    }
+
+    /// Returns the table as the statement would leave it, as far as that is certain: keys and columns that
+    /// may be dropped or changed are left out. `redefined` has the new definitions of some columns.
+    pub fn predict(&self, table: &Table, redefined: &[(&str, ShownColumn)]) -> Table {
+        let mut new = TableDefinition::clone(&table.definition);
+        new.non_transactional =
+            self.sets_other_engine() || new.non_transactional && !self.has_word("ENGINE");
+        if self.has_word("DROP") {
+            new.unique_keys.clear();
+            new.foreign_keys.clear();
+        }
+        new.columns
+            .retain(|c| !self.names(&c.name) || c.auto_increment && self.makes_id(&c.name));
+        new.columns.extend(
+            redefined
+                .iter()
+                .map(|(name, shown)| column::from_shown(name, shown)),
+        );
+        for action in self.actions {
+            match action {
+                AlterAction::UniqueKey(columns) => new.unique_keys.push(new_key(columns)),
+                AlterAction::ForeignKey(key) if key.on_update == ReferenceAction::Cascade => {
+                    let database = key.table.database.as_ref().unwrap_or(&table.name.database);
+                    new.foreign_keys.push(ForeignKey {
+                        name: String::new(),
+                        columns: key.columns.clone(),
+                        table: TableName::new(database, &key.table.name),
+                        referred: key.referred.clone(),
+                        on_update: Action::Cascade,
+                        on_delete: Action::Restrict,
+                    });
+                }
+                _ => {}
+            }
+        }
+        Table {
+            auto_increment: key::auto_increment(&new),
+            definition: new.into(),
+            ..table.clone()
+        }
+    }
+
+    /// Returns true if the statement makes the column AUTO_INCREMENT, or keeps it so.
+    pub fn makes_id(&self, name: &str) -> bool {
+        let mut actions = self.actions.iter();
+        actions.any(
+            |a| matches!(a, AlterAction::MakeAutoIncrement { column, .. } if column.is_name(name)),
+        )
+    }
+
+    fn names(&self, name: &str) -> bool {
+        let mut actions = self.actions.iter();
+        actions.any(|a| matches!(a, AlterAction::Column(column) if column.is_name(name)))
+    }
+
+    fn has_word(&self, word: &str) -> bool {
+        (0..self.statement.rest().len()).any(|at| self.statement.is_word_at(at, word))
+    }
+
+    fn sets_other_engine(&self) -> bool {
+        (0..self.statement.rest().len()).any(|at| {
+            let mut c = self.statement.at(at);
+            let is_option = c.eat("ENGINE");
+            c.eat_op(Op::Eq);
+            is_option && c.eat_one(&OTHER_ENGINES).is_some()
+        })
+    }
+}
+
+/// A key that a statement adds, given the columns that it indexes in full.
+fn new_key(columns: &[String]) -> UniqueKey {
+    let partial = columns
+        .is_empty()
+        .then(|| "a prefix or an expression".to_string());
+    UniqueKey {
+        name: format!(
+            "({})",
+            if columns.is_empty() {
+                "...".into()
+            } else {
+                columns.join(", ")
+            }
+        ),
+        columns: columns.to_vec(),
+        partial: Vec::from_iter(partial),
+    }
+}
+
+/// Returns the unique keys that cannot be enforced after table `before` has become `after`, each with the
+/// reason.
+pub fn unenforceable_keys(
+    catalog: &Catalog,
+    before: &Table,
+    after: &Table,
+) -> Vec<(String, RuleObstacle)> {
+    let obstacle = |key: &UniqueKey| match after.uniqueness(key) {
+        Uniqueness::Local | Uniqueness::Trusted => None,
+        Uniqueness::Sequence if is_known_unique(before, key) => None,
+        Uniqueness::Sequence => Some(RuleObstacle::UnverifiedIds {
+            key: key.name.clone(),
+            column: after.sequence_key()?.to_string(),
+        }),
+        Uniqueness::Indexed(_) | Uniqueness::Unindexed => check_key(catalog, after, key).err(),
+    };
+    let keys = after.definition.unique_keys.iter();
+    keys.filter_map(|key| Some((key.name.clone(), obstacle(key)?)))
+        .collect()
+}
+
+/// Returns true if a key that `table` enforces across shards implies that the values of `key` are unique.
+fn is_known_unique(table: &Table, key: &UniqueKey) -> bool {
+    table.definition.unique_keys.iter().any(|known| {
+        let is_implied = known.columns.iter().all(|c| key.has(c))
+            && known.partial.iter().all(|part| key.partial.contains(part));
+        match table.uniqueness(known) {
+            Uniqueness::Sequence => is_implied,
+            Uniqueness::Indexed(index) => is_implied && index.state == IndexState::Public,
+            Uniqueness::Local | Uniqueness::Trusted | Uniqueness::Unindexed => false,
+        }
+    })
+}
+
+/// Returns the names of the unique keys that `after` has in addition to `before`; empty if the definitions
+/// differ in any other way.
+pub fn added_keys(before: &TableDefinition, after: &TableDefinition) -> Vec<String> {
+    let mut rest = after.clone();
+    let is_new = |key: &mut UniqueKey| !before.unique_keys.contains(key);
+    let added = Vec::from_iter(rest.unique_keys.extract_if(.., is_new).map(|key| key.name));
+    if rest == *before { added } else { Vec::new() }
+}
+
+/// Returns the ALTER TABLE clause that drops a unique key. With `keeps_index`, a plain index replaces it, for
+/// a foreign key or an AUTO_INCREMENT column that needs one.
+pub fn drop_key_clause(key: &UniqueKey, keeps_index: bool) -> String {
+    let drop = if key.name.is_name("PRIMARY") {
+        "DROP PRIMARY KEY".to_string()
+    } else {
+        format!("DROP KEY {}", quote_name(&key.name))
+    };
+    if keeps_index {
+        format!("{drop}, ADD KEY ({})", quote_names(&key.columns))
+    } else {
+        drop
+    }
+}

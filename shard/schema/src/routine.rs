@@ -1,0 +1,389 @@
+//! Reads stored procedures and functions from the shards, and installs them on all shards.
+//!
+//! A routine's definition on its database's default shard is authoritative. The catalog must have it before a
+//! table that it names is sharded, and must then have its callers and callees too.
+
+use crate::dependents::{SearchScope, StoredObject, search};
+use catalog::routine::{DefinerPrivileges, RoutineDefinition, RoutineId, RoutineKind, StoredRoutine};
+use catalog::{Catalog, ShardId};
+use errors::AvailabilityError;
+use router::routine::{calls, has_dynamic_sql};
+use shard::account::{Definer, ManagementConn, lock_name};
+use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
+use sql::cursor::Cursor;
+use sql::ident::{quote_name, quote_string};
+use sql::{Flavor, LexMode, Lexed, Op};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// Timeout for the lock that serializes installations, in seconds.
+const LOCK_WAIT_S: u32 = 30;
+/// ER_SP_DOES_NOT_EXIST.
+const NO_ROUTINE: u16 = 1305;
+
+/// Collects the routines that the catalog lacks, and installs them. Changes nothing before
+/// [`RoutineSync::install`].
+pub struct RoutineSync<'a> {
+    shards: &'a ShardDirectory,
+    catalog: &'a Catalog,
+    conns: BTreeMap<ShardId, ServerConn>,
+    /// The routines found, each with the shard that it was read from.
+    found: BTreeMap<RoutineId, (StoredRoutine, ShardId)>,
+    /// The routines whose callers have been searched on a shard.
+    searched: BTreeSet<(RoutineId, ShardId)>,
+    /// Descriptions of the objects that use a table or routine and cannot be routed or copied.
+    pub blockers: BTreeSet<String>,
+}
+
+fn unavailable(catalog: &Catalog, shard: ShardId, why: &str) -> ShardError {
+    let (shard, why) = (catalog.shard_name(shard).to_string(), why.to_string());
+    AvailabilityError::Unreachable { shard, why }.into()
+}
+
+fn handle(shards: &ShardDirectory, catalog: &Catalog, shard: ShardId) -> Result<ShardHandle, ShardError> {
+    let handle = shards.shard_or_external(catalog.shard_name(shard));
+    handle.ok_or_else(|| unavailable(catalog, shard, "this proxy has no account for it"))
+}
+
+async fn connect(login: &Login) -> Result<ServerConn, ShardError> {
+    ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await
+}
+
+async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
+    let response = conn.run(sql).await?;
+    response.text_rows().map_err(|e| conn.broken(e))
+}
+
+/// Acquires the cluster-wide lock for changing the routines of the catalog. The returned connection holds it.
+pub async fn lock(shards: &ShardDirectory, catalog: &Catalog) -> Result<ServerConn, ShardError> {
+    let shard = catalog.named_lock_shard().unwrap_or(ShardId(0));
+    let mut conn = connect(handle(shards, catalog, shard)?.privileged_login()).await?;
+    let sql = format!("SELECT GET_LOCK({}, {LOCK_WAIT_S})", lock_name("routines"));
+    if conn.run(&sql).await?.number() == Some(1) {
+        Ok(conn)
+    } else {
+        Err(unavailable(catalog, shard, "another session is installing routines"))
+    }
+}
+
+impl StoredObject {
+    /// The id, if the object is a procedure or function.
+    pub fn routine_id(&self) -> Option<RoutineId> {
+        let mut kinds = [RoutineKind::Procedure, RoutineKind::Function].into_iter();
+        let kind = kinds.find(|k| k.keyword().eq_ignore_ascii_case(&self.kind))?;
+        Some(RoutineId::new(kind, &self.name.database, &self.name.table))
+    }
+
+    /// Applies `test` to the tokenized definition; true if that cannot be read.
+    fn may_satisfy(&self, flavor: Flavor, test: impl FnOnce(&[u8], &Lexed) -> bool) -> bool {
+        // The checks skip the first token.
+        let text = self.definition.as_ref().map(|d| format!("; {d}"));
+        text.is_none_or(|text| {
+            let lexed = Lexed::new(text.as_bytes(), self.mode, flavor);
+            lexed.ok().is_none_or(|lexed| test(text.as_bytes(), &lexed))
+        })
+    }
+}
+
+impl<'a> RoutineSync<'a> {
+    /// Starts with no routines.
+    pub fn new(shards: &'a ShardDirectory, catalog: &'a Catalog) -> Self {
+        Self {
+            shards,
+            catalog,
+            conns: BTreeMap::new(),
+            found: BTreeMap::new(),
+            searched: BTreeSet::new(),
+            blockers: BTreeSet::new(),
+        }
+    }
+
+    /// The routines found so far.
+    pub fn routines(&self) -> Vec<StoredRoutine> {
+        self.found.values().map(|(routine, _)| routine.clone()).collect()
+    }
+
+    /// The routines that use a table or were added as callers, including those that the catalog has.
+    pub fn dependent_routines(&self) -> impl Iterator<Item = &RoutineId> {
+        self.searched.iter().map(|(id, _)| id)
+    }
+
+    /// A privileged connection to a shard.
+    pub async fn conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ShardError> {
+        Ok(match self.conns.entry(shard) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(free) => {
+                let handle = handle(self.shards, self.catalog, shard)?;
+                free.insert(connect(handle.privileged_login()).await?)
+            }
+        })
+    }
+
+    /// Adds objects on `shard` that use a table, and all that call them. Those that are not routines of the
+    /// cluster's databases become blockers.
+    pub async fn add_dependents(
+        &mut self,
+        shard: ShardId,
+        mut pending: Vec<StoredObject>,
+    ) -> Result<(), ShardError> {
+        while let Some(object) = pending.pop() {
+            let id = object.routine_id();
+            match id.filter(|id| self.catalog.databases.contains_key(&id.name.database)) {
+                Some(id) if self.searched.contains(&(id.clone(), shard)) => {}
+                Some(id) => {
+                    self.add_routines(shard, vec![id.clone()]).await?;
+                    pending.extend(self.callers(shard, &id).await?);
+                }
+                None => drop(self.blockers.insert(object.to_string())),
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the objects on `shard` that call a routine.
+    pub async fn callers(
+        &mut self,
+        shard: ShardId,
+        id: &RoutineId,
+    ) -> Result<Vec<StoredObject>, ShardError> {
+        self.searched.insert((id.clone(), shard));
+        let scope = SearchScope::from_catalog(self.catalog, &id.name);
+        let flavor = self.flavor(shard).await?;
+        let mut found = search(self.conn(shard).await?, &id.name.table, &scope).await?;
+        found.retain(|object| {
+            object.may_satisfy(flavor, |text, lexed| {
+                let database = Some(object.name.database.as_str());
+                let all = calls((text, &lexed.tokens), database, (flavor, object.mode));
+                all.iter().any(|call| call.may_name(id))
+            })
+        });
+        Ok(found)
+    }
+
+    /// Lists the procedures of a database on `shard` that have dynamic SQL, and so may use any table.
+    pub async fn dynamic_procedures(
+        &mut self,
+        shard: ShardId,
+        database: &str,
+    ) -> Result<Vec<StoredObject>, ShardError> {
+        let (flavor, scope) = (self.flavor(shard).await?, SearchScope::Databases(BTreeMap::new()));
+        let mut found = search(self.conn(shard).await?, "execute", &scope).await?;
+        found.retain(|object| {
+            (object.kind == "procedure" && object.name.database == database)
+                && object.may_satisfy(flavor, |text, lexed| has_dynamic_sql(text, &lexed.tokens))
+        });
+        Ok(found)
+    }
+
+    /// The flavor of a shard's server.
+    pub async fn flavor(&mut self, shard: ShardId) -> Result<Flavor, ShardError> {
+        let flavor = Flavor::from_version(&self.conn(shard).await?.version);
+        Ok(flavor.with_lower_case_names(self.catalog.lower_case_names))
+    }
+
+    /// Adds those of the routines that exist, and all that they call. A routine that its default shard lacks
+    /// is read from `shard`.
+    pub async fn add_routines(
+        &mut self,
+        shard: ShardId,
+        mut pending: Vec<RoutineId>,
+    ) -> Result<(), ShardError> {
+        let mut seen = BTreeSet::new();
+        while let Some(id) = pending.pop() {
+            let known = self.catalog.routines.get(&id);
+            let is_known = known.is_some_and(|r| r.definition.is_some()) || self.found.contains_key(&id);
+            let database = self.catalog.databases.get(&id.name.database);
+            let Some(database) = database.filter(|_| !is_known && seen.insert(id.clone())) else {
+                continue;
+            };
+            let mut sources = vec![database.default_shard, shard];
+            sources.dedup();
+            for source in sources {
+                let Some(definition) = self.read(source, &id).await? else {
+                    continue;
+                };
+                pending.extend(callees(&id, &definition, self.flavor(source).await?));
+                let routine = StoredRoutine {
+                    id: id.clone(),
+                    definition: Some(definition),
+                };
+                self.found.insert(id, (routine, source));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a routine's definition, with the definer that its copies get.
+    async fn read(&mut self, shard: ShardId, id: &RoutineId) -> Result<Option<RoutineDefinition>, ShardError> {
+        let conn = self.conn(shard).await?;
+        let Some(mut definition) = show_create(conn, id).await? else {
+            return Ok(None);
+        };
+        let current = conn.database_collation(&id.name.database).await?;
+        if current.as_ref() != Some(&definition.database_collation) {
+            // The copies get the database's current collation.
+            definition.database_collation.clear();
+        }
+        let flavor = self.flavor(shard).await?;
+        let has_manager = handle(self.shards, self.catalog, shard)?.manager.is_some();
+        let Some((range, user, host)) = definer_clause(&definition, flavor).filter(|_| has_manager) else {
+            return Ok(Some(definition));
+        };
+        definition.definer = format!("{user}@{host}");
+        if let Some(definer) = Definer::read(&definition.definer) {
+            definition.privileges = privileges_of(&definer);
+            return Ok(Some(definition));
+        }
+        // The account exists on this server only, so the copies need one that the cluster manages.
+        let from_config = is_superuser(self.conn(shard).await?, &user, &host).await?;
+        if !from_config && !self.catalog.users.contains_key(&user) {
+            let why = format!("{id} (its definer {user}@{host} is not a user of the cluster)");
+            self.blockers.insert(why);
+        }
+        let definer = Definer { user, from_config };
+        definition.definer = definer.account_name();
+        definition.create.replace_range(range, &definer.to_string());
+        Ok(Some(definition))
+    }
+
+    /// Creates the routines found on every shard, including those that are joining.
+    pub async fn install(&mut self) -> Result<(), ShardError> {
+        let (catalog, found) = (self.catalog, self.found.clone());
+        for shard in all_shards(catalog).filter(|_| !found.is_empty()) {
+            if let Some(manager) = handle(self.shards, catalog, shard)?.manager {
+                let definitions = found.values().filter_map(|(r, _)| r.definition.as_ref());
+                let definers = definitions.filter_map(|d| Definer::read(&d.definer));
+                create_definers(&manager, (catalog, shard), definers.collect()).await?;
+            }
+            for (routine, _) in found.values().filter(|(_, source)| *source != shard) {
+                create(self.conn(shard).await?, routine).await?;
+            }
+        }
+        // Creating a routine changes the session's settings.
+        self.conns.clear();
+        Ok(())
+    }
+
+    /// Drops a routine from every shard.
+    pub async fn uninstall(&mut self, id: &RoutineId) -> Result<(), ShardError> {
+        for shard in all_shards(self.catalog) {
+            self.conn(shard).await?.run(&drop_sql(id)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn all_shards(catalog: &Catalog) -> impl Iterator<Item = ShardId> {
+    catalog.shards.keys().chain(catalog.joining.keys()).copied()
+}
+
+/// What a definer account may access.
+pub fn privileges_of(definer: &Definer) -> DefinerPrivileges {
+    if definer.from_config {
+        DefinerPrivileges::AllDatabases
+    } else {
+        DefinerPrivileges::OfUser(definer.user.clone())
+    }
+}
+
+/// The routines that a definition may call.
+pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -> Vec<RoutineId> {
+    let (text, mode) = (definition.create.as_bytes(), LexMode::from_sql_mode(&definition.sql_mode));
+    let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
+    let all = calls((text, &tokens), Some(&id.name.database), (flavor, mode));
+    all.into_iter().map(|call| call.id).collect()
+}
+
+/// Reads a definition without its definer; `None` if the routine does not exist.
+async fn show_create(conn: &mut ServerConn, id: &RoutineId) -> Result<Option<RoutineDefinition>, ShardError> {
+    let sql = format!("SHOW CREATE {} {}", id.kind.keyword(), id.name.quoted());
+    let row = match rows(conn, &sql).await {
+        Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => return Ok(None),
+        rows => rows?.into_iter().next().unwrap_or_default(),
+    };
+    let cell = |at: usize| row.get(at).cloned().unwrap_or_default();
+    Ok(Some(RoutineDefinition {
+        sql_mode: cell(1),
+        create: cell(2),
+        collation: cell(4),
+        database_collation: cell(5),
+        ..RoutineDefinition::default()
+    }))
+}
+
+/// The byte range, user and host of the account in `CREATE DEFINER=user@host`.
+fn definer_clause(
+    definition: &RoutineDefinition,
+    flavor: Flavor,
+) -> Option<(std::ops::Range<usize>, String, String)> {
+    let (text, mode) = (definition.create.as_bytes(), LexMode::from_sql_mode(&definition.sql_mode));
+    let lexed = Lexed::new(text, mode, flavor).ok()?;
+    let mut c = Cursor::new(text, &lexed.tokens, mode);
+    (c.eat_all(&["CREATE", "DEFINER"]) && c.eat_op(Op::Eq)).then_some(())?;
+    let (start, user) = (c.position(), c.name_or_string()?);
+    let host = c.next().and_then(|t| c.bytes(t).strip_prefix(b"@"))?;
+    let host = String::from_utf8_lossy(host).trim_matches(['`', '"']).to_string();
+    Some((start..c.end_of_last(), user, host))
+}
+
+/// Returns true if a server's account may read and change the rows of all databases.
+async fn is_superuser(conn: &mut ServerConn, user: &str, host: &str) -> Result<bool, ShardError> {
+    let sql = format!(
+        "SELECT COUNT(*) FROM mysql.user WHERE User = {} AND Host = {} AND Select_priv = 'Y' \
+         AND Insert_priv = 'Y' AND Update_priv = 'Y' AND Delete_priv = 'Y' AND Execute_priv = 'Y'",
+        quote_string(user, false),
+        quote_string(host, false)
+    );
+    Ok(conn.run(&sql).await?.number() == Some(1))
+}
+
+/// Creates the definer accounts that a shard lacks.
+async fn create_definers(
+    manager: &Login,
+    (catalog, shard): (&Catalog, ShardId),
+    mut missing: Vec<Definer>,
+) -> Result<(), ShardError> {
+    let mut conn = ManagementConn::connect(manager).await?;
+    let existing = conn.definers().await?;
+    missing.retain(|definer| !existing.contains(definer));
+    missing.dedup();
+    if !missing.is_empty() && !conn.lock_definers().await? {
+        return Err(unavailable(catalog, shard, "definer accounts are being updated"));
+    }
+    for definer in missing {
+        let privileges = definer.privileges(catalog, catalog.databases.keys());
+        conn.put_definer(&definer, &privileges).await?;
+    }
+    Ok(())
+}
+
+fn drop_sql(id: &RoutineId) -> String {
+    format!("DROP {} IF EXISTS {}", id.kind.keyword(), id.name.quoted())
+}
+
+/// Creates or replaces a routine on a server, unless it has the same definition. Changes the connection's
+/// database and settings.
+pub async fn create(conn: &mut ServerConn, routine: &StoredRoutine) -> Result<(), ShardError> {
+    let (id, Some(definition)) = (&routine.id, &routine.definition) else {
+        return Ok(());
+    };
+    let is_same = |old: RoutineDefinition| {
+        (old.create, old.sql_mode) == (definition.create.clone(), definition.sql_mode.clone())
+            && old.database_collation == definition.database_collation
+    };
+    if show_create(conn, id).await?.is_some_and(is_same) {
+        return Ok(());
+    }
+    let settings = format!(
+        "SET SESSION sql_mode = {}, collation_connection = {}",
+        quote_string(&definition.sql_mode, false),
+        quote_string(&definition.collation, false)
+    );
+    let database = format!("USE {}", quote_name(&id.name.database));
+    for sql in [&database, &settings, &drop_sql(id), &definition.create] {
+        conn.run(sql).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,105 @@
+//! Real applications, installed from their own migrations with nothing but a rules file.
+//!
+//! The drivers and rules are in `tests/applications`. They need downloads, so only
+//! `make soak PARTS=applications` runs these tests, once in each transaction mode.
+
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
+use crate::operation::admin_api::get;
+use mysql_async::prelude::Queryable;
+use std::process::Command;
+
+const DRIVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/applications");
+const SHARDS: u16 = 3;
+
+/// Starts a cluster, declares the rules of the application `name`, and runs its driver.
+async fn drive(name: &str) -> Cluster {
+    let installed = std::env::var("SHARDWRIGHT_APPLICATIONS");
+    let installed = installed.expect("run make soak PARTS=applications");
+    let (cluster, work) = (Cluster::start(name, SHARDS, &[]), TestDir::new(name));
+    let rules = std::fs::read_to_string(format!("{DRIVERS}/{name}/rules.sql")).unwrap();
+    let mut c = connect(cluster.port).await;
+    let create = format!("CREATE DATABASE {name}");
+    c.query_drop(create).await.unwrap();
+    c.query_drop(&rules).await.unwrap();
+    let out = Command::new("python3")
+        .arg(format!("{DRIVERS}/{name}/driver.py"))
+        .envs([("PYTHONPATH", DRIVERS), ("APPLICATIONS", &installed)])
+        .env("WORK", work.as_os_str())
+        .env("PORT", cluster.port.to_string())
+        .env("HTTP_PORT", free_port().to_string())
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&out.stdout);
+    let errors = String::from_utf8_lossy(&out.stderr);
+    assert!(
+        out.status.success() && text.contains("all fine"),
+        "{name}:\n{text}\n{errors}"
+    );
+    let words = rules.split_whitespace();
+    let tables = Vec::from_iter(words.filter(|w| w.starts_with(&format!("{name}."))));
+    assert!(tables.len() >= 3, "{tables:?}");
+    for table in tables {
+        assert_spread(&cluster, table).await;
+    }
+    cluster
+}
+
+/// Checks on the servers themselves that several of them store rows of `table`, and that no row is on two.
+async fn assert_spread(cluster: &Cluster, table: &str) {
+    let count = async |port: u16| {
+        let mut c = connect(port).await;
+        let rows = c.query_first(format!("SELECT COUNT(*) FROM {table}"));
+        rows.await.unwrap().unwrap()
+    };
+    let mut counts: Vec<u64> = Vec::new();
+    for shard in 1..=SHARDS {
+        let port = std::fs::read_to_string(cluster.dir.join(format!("shards/s{shard}/port")));
+        counts.push(count(port.unwrap().trim().parse().unwrap()).await);
+    }
+    let used = counts.iter().filter(|rows| **rows > 0).count();
+    assert!(used > 1, "{table}: {counts:?}");
+    let total: u64 = counts.iter().sum();
+    assert_eq!(total, count(cluster.port).await, "{table}");
+}
+
+/// Runs an application, which may hide failed statements from its driver.
+async fn runs_without_refusals(name: &str) {
+    let cluster = drive(name).await;
+    let metrics = get(cluster.admin, "/metrics");
+    let is_counter = |line: &&str| line.starts_with("shardwright_statements_refused_total");
+    // A single server also reports mistakes, such as the duplicate names.
+    let counters = metrics.lines().filter(is_counter);
+    let counters = Vec::from_iter(counters.filter(|line| !line.contains("mistake")));
+    assert!(
+        !counters.is_empty() && counters.iter().all(|line| line.ends_with(" 0")),
+        "{counters:#?}"
+    );
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn gitea_installs_and_works() {
+    runs_without_refusals("gitea").await;
+}
+
+#[tokio::test]
+async fn mediawiki_installs_and_works() {
+    runs_without_refusals("mediawiki").await;
+}
+
+#[tokio::test]
+async fn django_auth_installs_and_works() {
+    runs_without_refusals("django").await;
+}
+
+/// These tools also try statements on the binlog, and continue when they are refused.
+#[tokio::test]
+async fn dump_and_archive_tools_copy_rows_with_their_ids() {
+    let cluster = drive("tools").await;
+    for table in ["restored.purchase", "loaded.purchase"] {
+        assert_spread(&cluster, table).await;
+    }
+    cluster.stop();
+}

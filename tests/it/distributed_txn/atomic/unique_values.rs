@@ -1,0 +1,202 @@
+//! Writers on two proxies race for a few unique values and explicit ids, while proxies and shards are killed
+//! during COMMIT, an index build and resharding. No value may exist twice, or without its index entry.
+
+use super::testbed::log_in;
+use super::{FaultAction, FaultRule, Testbed, rounds};
+use crate::harness::cluster::{connect, error_of};
+use crate::harness::tier::by_tier;
+use crate::harness::wait::eventually;
+use crate::operation::peers::signal;
+use crate::operation::shardctl::{ctl_at, ctl_ok};
+use crate::query::global_keys::check_emails;
+use crate::query::random::Rng;
+use mysql_async::prelude::Queryable;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+const TABLE: &str = "CREATE TABLE member (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(20), \
+                     UNIQUE KEY uq_email (email)) SHARD BY HASH (k)";
+
+fn statement(rng: &mut Rng) -> String {
+    let (id, k) = (1 + rng.below(30), rng.below(12));
+    let email = format!("'{}{}'", rng.pick(&["m", "M"]), rng.below(25));
+    match rng.below(12) {
+        0 | 1 => format!("INSERT INTO member (k, email) VALUES ({k}, {email})"),
+        2 => format!("INSERT INTO member VALUES ({id}, {k}, {email})"),
+        3 => format!("INSERT IGNORE INTO member VALUES ({id}, {k}, {email})"),
+        4 => format!("REPLACE INTO member VALUES ({id}, {k}, {email})"),
+        5 => format!("INSERT INTO member VALUES ({id}, {k}, {email}) ON DUPLICATE KEY UPDATE email = {email}"),
+        6 => format!("UPDATE member SET email = {email} WHERE id = {id}"),
+        7 => format!("UPDATE member SET k = {k} WHERE email = {email}"),
+        8 => format!("DELETE FROM member WHERE id = {id}"),
+        9 => format!("DELETE FROM member WHERE email = {email}"),
+        _ => format!("DELETE FROM member WHERE k = {k} AND id < 1000000"),
+    }
+}
+
+/// Runs transactions of one or two statements until `goes_on` says no, or its proxy dies.
+async fn client(port: u16, seed: u64, mut goes_on: impl FnMut() -> bool) {
+    let (Some(mut c), mut rng) = (log_in(port).await, Rng::new(seed)) else {
+        return;
+    };
+    while goes_on() {
+        let mut all = vec![statement(&mut rng)];
+        if rng.chance(30) {
+            all = vec!["BEGIN".into(), all.remove(0), statement(&mut rng), "COMMIT".into()];
+        }
+        for sql in all {
+            match c.query_drop(&sql).await {
+                Ok(()) => {}
+                Err(mysql_async::Error::Server(e)) => {
+                    assert!(e.code != 1064 && e.code != 1054, "{sql}: {e}");
+                    let _ = c.query_drop("ROLLBACK").await;
+                    break;
+                }
+                Err(_) => return,
+            }
+        }
+    }
+}
+
+async fn check(bed: &mut Testbed) {
+    bed.settled().await;
+    check_emails(&mut bed.direct, "bank", &["member"]).await;
+    let mut ids = BTreeSet::new();
+    for shard in &mut bed.direct {
+        for id in shard.query::<u64, _>("SELECT id FROM bank.member FOR UPDATE").await.unwrap() {
+            assert!(ids.insert(id), "id {id} exists twice");
+        }
+    }
+}
+
+async fn kills_during_commit(mut bed: Testbed) {
+    bed.cluster.set("fence_after_ms", "5000");
+    bed.cluster.set("undo_log_setup", if bed.mode == "xa" { "auto" } else { "ahead" });
+    bed.set_up(&[TABLE.to_string()]).await;
+    let survivor = bed.proxy();
+    let mut seed = 0;
+    for round in 0..rounds() {
+        for text in &bed.steps()[..2] {
+            for which in by_tier(&[1, 5][..], &[0, 1, 2, 3, 4, 5]) {
+                let victim = bed.proxy();
+                let (action, after) = (Testbed::fault(*which, &victim), 2 + (round + which) % 5);
+                seed += 4;
+                let clients = (0..4).map(|n| {
+                    let mut left = 0..25;
+                    client([victim.port, survivor.port][n % 2], seed + n as u64, move || left.next().is_some())
+                });
+                bed.run(FaultRule { text, after, action }, clients).await;
+                check(&mut bed).await;
+            }
+        }
+    }
+    drop(survivor);
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_stay_unique_despite_kills_during_commit_with_xa() {
+    kills_during_commit(Testbed::with("unique-xa", "xa", 3, &[]).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_stay_unique_despite_kills_during_commit_without_xa() {
+    kills_during_commit(Testbed::with("unique-undo", "compensating", 3, &[]).await).await;
+}
+
+/// A generated id has no entry whose global row lock could protect it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn id_of_a_provisionally_deleted_row_is_not_free() {
+    let mut bed = Testbed::with("unique-in-doubt", "compensating", 3, &[]).await;
+    bed.cluster.set("undo_log_setup", "ahead");
+    let [first, second, third] = bed.keys[..].try_into().unwrap();
+    let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
+    bed.set_up(&[table.to_string(), format!("INSERT INTO o (k) VALUES ({second})")]).await;
+    let (victim, survivor) = (bed.proxy(), bed.proxy());
+    let (mut c, mut other) = (log_in(victim.port).await.unwrap(), log_in(survivor.port).await.unwrap());
+    let id: u32 = c.query_first("SELECT id FROM o").await.unwrap().unwrap();
+    let change = format!("BEGIN; INSERT INTO moves VALUES ({first}, 1); DELETE FROM o WHERE k = {second}");
+    eventually("the undo log is set up", async || c.query_drop(&change).await.is_ok() && c.ping().await.is_ok()).await;
+    // The coordinator's decision is delayed, so the delete stays provisional.
+    let action = FaultAction::Cut(std::time::Duration::from_secs(3));
+    bed.faults.arm([FaultRule { text: "'committed'", after: 0, action }]);
+    let commit = tokio::spawn(async move { c.query_drop("COMMIT").await });
+    assert!(bed.faults.fired(super::RECOVERY_TIMEOUT).await);
+    signal("-9", victim.pid());
+    let insert = format!("INSERT INTO o VALUES ({id}, {third})");
+    let _ = other.query_drop(&insert).await;
+    let _ = commit.await;
+    let is_committed = !bed.settled().await[0].is_empty();
+    let rows: Vec<u32> = other.query("SELECT k FROM o").await.unwrap();
+    assert!(is_committed && rows.len() <= 1 || rows == [second], "{rows:?}");
+    drop(survivor);
+    bed.cluster.stop();
+}
+
+/// Runs `work` while writers race on two proxies, one of which is killed meanwhile.
+async fn under_load(bed: &mut Testbed, seed: u64, work: impl AsyncFnOnce(&mut Testbed, u16, i32)) {
+    let (victim, survivor, stops) = (bed.proxy(), bed.proxy(), Arc::new(AtomicBool::new(false)));
+    let clients = Vec::from_iter((0..4).map(|n| {
+        let (port, stops) = ([victim.port, survivor.port][n % 2], stops.clone());
+        tokio::spawn(client(port, seed + n as u64, move || !stops.load(Ordering::Relaxed)))
+    }));
+    work(bed, victim.port, victim.pid()).await;
+    stops.store(true, Ordering::Relaxed);
+    for client in clients {
+        client.await.unwrap();
+    }
+    check(bed).await;
+}
+
+async fn has_index(bed: &Testbed, key: &str, state: &str) -> bool {
+    let indexes = "SHOW GLOBAL INDEXES FROM bank";
+    let rows: Vec<mysql_async::Row> = connect(bed.cluster.port).await.query(indexes).await.unwrap();
+    let mut rows = rows.into_iter().map(|row| format!("{:?}", row.unwrap()).to_lowercase());
+    rows.any(|row| row.contains(key) && row.contains(state))
+}
+
+async fn kills_during_build_and_resharding(mode: &'static str) {
+    let mut bed = Testbed::without_relays(&format!("unique-moves-{mode}"), mode, 3, &[]).await;
+    bed.cluster.set("fence_after_ms", "5000");
+    bed.cluster.set("transaction_mode", mode);
+    // The first resharding job creates the index, and the second changes the owners of its entries.
+    let fill = "INSERT INTO member (id, k, email) WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n \
+                WHERE i < 69) SELECT 1000000 + a.i * 70 + b.i, 100 + a.i, CONCAT('old', a.i, '.', b.i) FROM n a, n b";
+    bed.set_up(&[TABLE.replace("HASH (k)", "HASH (email)"), fill.to_string()]).await;
+    for (seed, rule) in [(0, "HASH (k)"), (10, "HASH (id)")] {
+        under_load(&mut bed, seed, async |bed, _, victim| {
+            ctl_ok(&bed.cluster, &["reshard", "start", "--auto", "--rule", "bank.member", rule]);
+            signal("-9", victim);
+            let is_cut_over = async || ctl_at(bed.cluster.admin, &["reshard", "status", "--output", "json"]).1;
+            eventually("the cutover is done", async || is_cut_over().await.contains("\"cut_over\"")).await;
+            crate::reshard::finish(&bed.cluster);
+            eventually("the index is built", async || has_index(bed, "uq_email", "public").await).await;
+        })
+        .await;
+    }
+    // Changing the column rebuilds the index, and its proxy dies in the middle.
+    under_load(&mut bed, 20, async |bed, port, victim| {
+        let mut c = log_in(port).await.unwrap();
+        let alter = "ALTER TABLE member MODIFY email VARCHAR(40)";
+        let altering = tokio::spawn(async move { c.query_drop(alter).await });
+        let is_building = async || altering.is_finished() || has_index(bed, "uq_email", "building").await;
+        eventually("the index is being built", is_building).await;
+        signal("-9", victim);
+        eventually("the index is built", async || has_index(bed, "uq_email", "public").await).await;
+    })
+    .await;
+    let mut c = connect(bed.cluster.port).await;
+    for k in 0..6 {
+        let insert = format!("INSERT INTO bank.member (k, email) VALUES ({k}, 'old7.7')");
+        assert_eq!(error_of(&mut c, &insert).await.0, 1062);
+    }
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn values_stay_unique_despite_kills_during_index_builds_and_resharding() {
+    for mode in by_tier(&["compensating"][..], &["xa", "compensating"]) {
+        kills_during_build_and_resharding(mode).await;
+    }
+}

@@ -1,0 +1,197 @@
+//! `shardctl advise` writes a rules file, and `shardctl reshard` applies it.
+
+use super::{counts, finish, jobs, run, start};
+use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::temp_dir::secret_file;
+use crate::operation::shardctl::{ctl_at, ctl_cluster, ctl_ok, json};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use serde_json::json;
+
+/// An ORM's schema.
+const BANK: [&str; 15] = [
+    "CREATE DATABASE bank CHARACTER SET utf8mb4",
+    "USE bank",
+    "CREATE TABLE countries (id INT AUTO_INCREMENT PRIMARY KEY, code CHAR(3) NOT NULL UNIQUE)",
+    "CREATE TABLE customers (id BIGINT AUTO_INCREMENT PRIMARY KEY, email VARCHAR(190) NOT NULL, \
+     country_id INT NOT NULL, UNIQUE KEY uq_email (email), \
+     CONSTRAINT fk_country FOREIGN KEY (country_id) REFERENCES countries (id))",
+    "CREATE TABLE accounts (id BIGINT AUTO_INCREMENT PRIMARY KEY, customer_id BIGINT NOT NULL, \
+     iban CHAR(22) NOT NULL, balance DECIMAL(14,2) NOT NULL, UNIQUE KEY uq_iban (iban), \
+     CONSTRAINT fk_customer FOREIGN KEY (customer_id) REFERENCES customers (id))",
+    "CREATE TABLE payments (id BIGINT AUTO_INCREMENT PRIMARY KEY, account_id BIGINT NOT NULL, \
+     ref CHAR(32) NOT NULL, UNIQUE KEY uq_ref (ref), \
+     CONSTRAINT fk_account FOREIGN KEY (account_id) REFERENCES accounts (id))",
+    "CREATE TABLE journal (id BIGINT AUTO_INCREMENT, day DATE NOT NULL, PRIMARY KEY (id, day))",
+    "INSERT INTO countries SELECT seq, seq FROM seq_1_to_50",
+    "INSERT INTO customers SELECT seq, CONCAT('u', seq), 1 + seq % 50 FROM seq_1_to_700",
+    "INSERT INTO accounts SELECT seq, 1 + seq % 700, CONCAT('XX', seq), 10 FROM seq_1_to_1400",
+    "INSERT INTO payments SELECT seq, 1 + seq % 1400, MD5(seq) FROM seq_1_to_2000",
+    "INSERT INTO journal SELECT seq, '2026-10-01' FROM seq_1_to_1000",
+    "ANALYZE TABLE countries, customers, accounts, payments, journal",
+    WEALTH,
+    "CREATE PROCEDURE last_payments(a BIGINT) SELECT id FROM payments WHERE account_id = a ORDER BY id",
+];
+const WEALTH: &str = "CREATE OR REPLACE VIEW v_wealth AS SELECT c.id, SUM(a.balance) total FROM customers c \
+    JOIN accounts a ON a.customer_id = c.id GROUP BY c.id";
+
+fn rules_file(cluster: &Cluster, name: &str, text: &str) -> String {
+    secret_file(&cluster.dir, &format!("{name}.sql"), text)
+}
+
+fn assert_has_all(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+async fn database(name: &str, statements: &[&str]) -> Conn {
+    let mut c = connect(ctl_cluster().port).await;
+    run(&mut c, &[&format!("CREATE DATABASE {name}"), &format!("USE {name}")]).await;
+    run(&mut c, statements).await;
+    c
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn advice_for_an_adopted_database_is_applied_unchanged() {
+    let standalone = Cluster::start("advised-old", 1, &[]);
+    run(&mut connect(standalone.shard_port).await, &BANK).await;
+    let cluster = Cluster::start("advised", 2, &[]);
+    let port = standalone.shard_port.to_string();
+    ctl_ok(&cluster, &["shard", "add", "old", "127.0.0.1", "--port", &port, "--force"]);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE IF NOT EXISTS bank DEFAULT SHARD old", "USE bank"]).await;
+    assert_has_all(&ctl_at(cluster.admin, &["advise", "bank"]).1, &["database import bank"]);
+    ctl_ok(&cluster, &["database", "import", "bank", "--from", "old"]);
+    ctl_ok(&cluster, &["shard", "disable", "old"]);
+    run(&mut c, &[WEALTH]).await;
+
+    let advice = ctl_ok(&cluster, &["advise", "bank"]);
+    let expected = [
+        "Obstacles: none",
+        "customers.uq_email (email)",
+        "FOR bank.countries REFERENCE;",
+        "FOR bank.customers HASH (id);",
+        "FOR bank.accounts HASH (customer_id) WITH customers;",
+        "FOR bank.payments HASH (account_id) FOREIGN KEY (account_id) NOT ENFORCED;",
+        "FOR bank.journal HASH (id);",
+    ];
+    assert_has_all(&advice, &expected);
+    let later = "CREATE SHARDING RULE FOR cards HASH (customer_id) WITH customers;\n\
+        CREATE SHARDING RULE FOR DATABASE bank FOREIGN KEYS NOT ENFORCED;";
+    let file = rules_file(&cluster, "bank", &(advice + later));
+    let epoch = json(&cluster, &["version"]);
+    let plan = ctl_ok(&cluster, &["reshard", "plan", "bank", "--rules", &file]);
+    assert_has_all(&plan, &["bank.payments: about", "when they are created: cards"]);
+    assert_eq!(json(&cluster, &["version"]), epoch);
+
+    start(&cluster, &["bank", "--rules", &file]);
+    assert_eq!(jobs(&cluster).len(), 1);
+    let spread = counts(&cluster, 2, "bank.payments").await;
+    assert!(spread[0] > 500 && spread[0] + spread[1] == 2000, "{spread:?}");
+    assert_eq!(counts(&cluster, 2, "bank.countries").await, [50, 50]);
+    for (sql, code) in [
+        ("INSERT INTO customers (email, country_id) VALUES ('u7', 1)", 1062),
+        ("INSERT INTO customers (email, country_id) VALUES ('new', 99)", 1452),
+        ("INSERT INTO accounts (customer_id, iban, balance) VALUES (9999, 'new', 0)", 1452),
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, code, "{sql}");
+    }
+    let total: Option<u32> = c.query_first("SELECT SUM(total) DIV 1 FROM v_wealth").await.unwrap();
+    assert_eq!(total, Some(14_000));
+    assert_eq!(c.query::<u32, _>("CALL last_payments(2)").await.unwrap(), [1, 1401]);
+    finish(&cluster);
+    let cards = "CREATE TABLE cards (customer_id BIGINT PRIMARY KEY, account_id BIGINT, \
+        FOREIGN KEY (account_id) REFERENCES accounts (id))";
+    run(&mut c, &[cards, "INSERT INTO cards VALUES (1, 9999)"]).await;
+
+    let again = ctl_ok(&cluster, &["reshard", "start", "bank", "--rules", &file, "--wait"]);
+    assert_has_all(&again, &["already placed as the file says: countries"]);
+    assert_has_all(&ctl_ok(&cluster, &["advise", "bank"]), &["Keeps its current rule", expected[5]]);
+    assert!(jobs(&cluster).is_empty());
+    cluster.stop();
+    standalone.stop();
+}
+
+#[tokio::test]
+async fn all_obstacles_are_listed_at_once() {
+    let schema = [
+        "CREATE TABLE inexact (id INT PRIMARY KEY, k DOUBLE)",
+        "CREATE TABLE keyless (id INT)",
+        "CREATE TABLE keyless2 (id INT)",
+        "CREATE TABLE prefixed (id INT PRIMARY KEY, a TEXT, b TEXT, UNIQUE ka (a(9)), UNIQUE kb (b(9)))",
+        "CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES prefixed (id))",
+        "CREATE TRIGGER logs AFTER INSERT ON child FOR EACH ROW DELETE FROM inexact",
+        "CREATE PROCEDURE purge_all() DELETE FROM child",
+    ];
+    database("obstructed", &schema).await;
+    let cluster = ctl_cluster();
+    let by_id = ["keyless", "keyless2", "prefixed", "child", "later"].map(|t| format!("{t} HASH (id)"));
+    let others = ["inexact HASH (k)", "nowhere SINGLE ON s9"].map(String::from);
+    let rules = by_id.iter().chain(&others).map(|rule| format!("CREATE SHARDING RULE FOR {rule};\n"));
+    let file = rules_file(cluster, "obstructed", &rules.collect::<String>());
+    let expected = [
+        "obstructed.inexact: ",
+        "obstructed.keyless: ",
+        "obstructed.keyless2: ",
+        "a(9)",
+        "b(9)",
+        "NOT ENFORCED",
+        "trigger logs",
+        "purge_all",
+        "s9",
+    ];
+    for verb in ["plan", "start"] {
+        let (code, text) = ctl_at(cluster.admin, &["reshard", verb, "obstructed", "--rules", &file]);
+        assert_eq!(code, 1, "{text}");
+        assert_has_all(&text, &expected);
+    }
+    let advice = json(cluster, &["advise", "obstructed", "--rules", &file]);
+    assert_has_all(&advice["obstacles"].to_string(), &expected);
+    assert!(!ctl_ok(cluster, &["rule", "list"]).contains("obstructed"));
+
+    let wrong = "-- Rules\nCREATE SHARDING RULE FOR a HASH id;\n\nDROP TABLE child;";
+    let file = rules_file(cluster, "wrong", wrong);
+    let (code, text) = ctl_at(cluster.admin, &["reshard", "plan", "obstructed", "--rules", &file]);
+    assert_eq!(code, 1, "{text}");
+    assert_has_all(&text, &["line 2: syntax error", "line 4: "]);
+    for args in [&["--rules", file.as_str()][..], &["obstructed"], &["obstructed", "--spread"]] {
+        assert_eq!(ctl_at(cluster.admin, &[&["reshard", "plan"], args].concat()).0, 2, "{args:?}");
+    }
+}
+
+#[tokio::test]
+async fn advice_uses_the_recorded_statements_and_samples_foreign_keys() {
+    let columns = "id INT PRIMARY KEY, tenant_id INT NOT NULL";
+    let child = |name: &str| {
+        format!("CREATE TABLE {name} ({columns}, o INT, FOREIGN KEY (o) REFERENCES orders (id))")
+    };
+    let schema: [&str; 6] = [
+        &format!("CREATE TABLE orders ({columns})"),
+        &child("items"),
+        &child("referrals"),
+        "INSERT INTO orders VALUES (1, 1), (2, 2)",
+        "INSERT INTO items VALUES (1, 1, 1), (2, 2, 2)",
+        "INSERT INTO referrals VALUES (1, 1, 1), (2, 1, 2)",
+    ];
+    let mut c = database("tenants", &schema).await;
+    let join = "SELECT * FROM orders o JOIN items i ON i.o = o.id AND i.tenant_id = o.tenant_id \
+        WHERE o.tenant_id = 1";
+    run(&mut c, &[join; 6]).await;
+    run(&mut c, &["SELECT COUNT(*) FROM referrals WHERE tenant_id IN (1, 2)"]).await;
+    let advice = json(ctl_cluster(), &["advise", "tenants"]);
+    let text = advice["rules_file"].as_str().unwrap();
+    let expected = [
+        "tenants.items HASH (tenant_id) FOREIGN KEY (o) COLOCATED;",
+        "tenants.referrals HASH (tenant_id) WITH items FOREIGN KEY (o) NOT ENFORCED;",
+        "60.0% would stay on one shard",
+        "10.0% SELECT COUNT(*) FROM referrals",
+    ];
+    assert_has_all(text, &expected);
+    assert_eq!(advice["obstacles"], json!([]));
+
+    let own = "CREATE SHARDING RULE FOR orders HASH (id); CREATE SHARDING RULE FOR items HASH (o);";
+    let file = rules_file(ctl_cluster(), "tenants", own);
+    let advice = json(ctl_cluster(), &["advise", "tenants", "--rules", &file]);
+    assert_eq!(advice["workload"]["busiest"][0]["count"], 6, "{advice:#}");
+}

@@ -1,0 +1,53 @@
+//! Finds rows that a provisional commit has deleted, or whose values it has replaced. No lock shows them, but
+//! an undo would bring them back, so their unique values are not free yet.
+
+use super::lock_records::{COMMITTED, NO_SUCH_TABLE, signal_name};
+use super::name::{PROVISIONAL, undo_table};
+use catalog::TableName;
+use shard::{ServerConn, ShardError};
+
+/// ER_BAD_FIELD_ERROR: the undo table is left over from an older definition, and no longer written.
+const NO_SUCH_COLUMN: u16 = 1054;
+
+/// Whether a shard has rows that satisfy a condition, at one instant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RowPresence {
+    /// There is none, and no undo can restore one.
+    Absent,
+    /// A committed row exists.
+    Present,
+    /// An undecided or aborted transaction has removed one.
+    InDoubt,
+}
+
+/// Searches the undo log of `table` and, if `reads_table`, the table in the same snapshot, so that a row
+/// cannot slip from one to the other. `conn` must come from [`super::driver::connect`]. A table without an
+/// undo log is not read at all.
+pub async fn row_presence(
+    conn: &mut ServerConn,
+    table: &TableName,
+    condition: &str,
+    reads_table: bool,
+) -> Result<RowPresence, ShardError> {
+    let (log, committed) = (undo_table(table), signal_name(COMMITTED, "undo_gid"));
+    let in_table = if reads_table {
+        format!("EXISTS (SELECT 1 FROM {} WHERE {condition})", table.quoted())
+    } else {
+        "0".to_string()
+    };
+    let sql = format!(
+        "SELECT IF(EXISTS (SELECT 1 FROM {log} WHERE undo_op IN ('delete', 'before') AND ({condition}) \
+         AND undo_gid IN (SELECT gid FROM {PROVISIONAL}) AND IS_FREE_LOCK({committed})), 2, {in_table})"
+    );
+    match conn.run(&sql).await {
+        Ok(result) => Ok(match result.number() {
+            Some(0) => RowPresence::Absent,
+            Some(1) => RowPresence::Present,
+            _ => RowPresence::InDoubt,
+        }),
+        Err(ShardError::Server { err, .. }) if [NO_SUCH_TABLE, NO_SUCH_COLUMN].contains(&err.code) => {
+            Ok(RowPresence::Absent)
+        }
+        Err(e) => Err(e),
+    }
+}
