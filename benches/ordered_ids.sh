@@ -18,6 +18,7 @@ trap stop EXIT
 "$bin" quickstart --meta 1 --shards 2 --dir "$dir/q" --mysql-port $first --admin-port 23980 --no-demo \
   --detach >/dev/null
 sql() { mariadb --no-defaults -h127.0.0.1 -P"${2:-$first}" -uroot -Ne "$1"; }
+sql "CREATE USER bench IDENTIFIED BY 'bench'; GRANT ALL ON *.* TO bench"
 
 cat >"$dir/second.toml" <<END
 [proxy]
@@ -28,26 +29,26 @@ listen = "127.0.0.1:23981"
 endpoints = ["127.0.0.1:$(cat "$dir/q/meta/n1/port")"]
 token_file = "$dir/q/token"
 dir = "$dir/second"
-[[users]]
-name = "root"
 END
 for shard in s1 s2; do
   port=$(cat "$dir/q/shards/$shard/port")
-  printf '[[shards]]\nname = "%s"\nhost = "127.0.0.1"\nport = %s\nuser = "root"\n' "$shard" "$port"
+  printf '[[shards]]\nname = "%s"\nhost = "127.0.0.1"\nport = %s\nmanager_user = "root"\n' "$shard" "$port"
   # Waiting for the disk would hide the cost of the ids.
   sql "SET GLOBAL innodb_flush_log_at_trx_commit = 2, sync_binlog = 0" "$port"
 done >>"$dir/second.toml"
 "$bin" proxy --config "$dir/second.toml" 2>"$dir/second.log" & pid=$!
-until sql "SELECT 1" $second >/dev/null 2>&1; do
+until mariadb --no-defaults -h127.0.0.1 -P$second -ubench -pbench -e "DO 1" 2>/dev/null; do
   kill -0 $pid 2>/dev/null || { cat "$dir/second.log"; exit 1; }
   sleep 0.2
 done
 
 bench() { # database seconds command
-  sysbench oltp_insert --mysql-host=127.0.0.1 --mysql-port=$first,$second --mysql-user=root \
-    --mysql-db="$1" --tables=1 --table-size=0 --threads=32 --time="$2" "$3"
+  sysbench oltp_insert --mysql-host=127.0.0.1 --mysql-port=$first,$second --mysql-user=bench \
+    --mysql-password=bench --mysql-db="$1" --tables=1 --table-size=1000 --threads=32 --time="$2" "$3"
 }
-rate() { bench "$1" "$2" run | awk '/queries:/ { gsub(/[()]/, ""); print $3 }'; }
+rate() {
+  bench "$1" "$2" run | awk '/FATAL/ { print >"/dev/stderr" } /queries:/ { gsub(/[()]/, ""); print $3 }'
+}
 sql "CREATE DATABASE ordered; CREATE SHARDING RULE FOR ordered.sbtest1 HASH (id);
      CREATE DATABASE blocks; CREATE SHARDING RULE FOR blocks.sbtest1 HASH (id) AUTO_INCREMENT PER PROXY"
 for database in ordered blocks; do

@@ -169,7 +169,7 @@ impl PlannedStatement {
         let all = referenced_tables(ctx.catalog, ctx.database, text, tokens);
         let used = routing::unused_views::without(ctx, (text, tokens), &statement, &all);
         let names = used.as_ref().unwrap_or(&all);
-        let flags = statement_flags(ctx, (text, tokens), &statement, names, calls);
+        let mut flags = statement_flags(ctx, (text, tokens), &statement, names, calls);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, flags);
         let planner = Planner {
             ctx,
@@ -186,6 +186,7 @@ impl PlannedStatement {
                 .unwrap_or_else(|r| planner.refused(r, &statement)),
         };
         let (plan, routines) = planner.with_routines(&statement, plan);
+        flags.preserves_session = routines.preserves_session;
         let privileges = match &plan {
             // Virtual tables need no privilege. Other tables are checked after these are replaced by rows.
             Plan::Local(local) if reads_virtual_tables(local) => RequiredPrivileges::default(),

@@ -65,6 +65,8 @@ pub struct StatementFlags {
     pub sequences: bool,
     /// A procedure, function or trigger may run, and change more session state than the text shows.
     pub stored_code: bool,
+    /// The stored code is known to leave no session state other than the user variables in the statement.
+    pub preserves_session: bool,
     /// Can never modify a row: a query without stored code.
     pub changes_nothing: bool,
     /// ANALYZE of an UPDATE or other DML, which executes the statement.

@@ -130,6 +130,11 @@ impl StoredFunction {
     }
 }
 
+/// False if a routine may assign anything but its own variables. `tokens` start at its parameter list.
+pub(crate) fn sets_own_variables(text: &[u8], tokens: &[Token]) -> bool {
+    Words { text, tokens }.sets_own_variables()
+}
+
 #[derive(Clone, Copy)]
 struct Words<'a> {
     text: &'a [u8],

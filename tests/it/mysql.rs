@@ -7,6 +7,7 @@ mod external_servers;
 mod failover;
 mod foreign_key_rules;
 mod hints;
+mod index_ddl;
 mod json;
 mod locks;
 mod name_case;

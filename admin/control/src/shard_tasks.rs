@@ -350,10 +350,8 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
             }
             ShardTask::Sizes { reply } => {
                 // If this outlasts the caller, the result is cached for the next one.
-                let cluster = cluster.clone();
-                tokio::task::spawn_local(async move {
-                    let (shards, catalog) = (cluster.shards.all(), cluster.catalog());
-                    let _ = reply.send(cluster.sizes.of(&shards, &catalog).await);
+                spawn(&cluster, reply, async |c| {
+                    c.sizes.of(&c.shards.all(), &c.catalog()).await
                 });
             }
             ShardTask::VerifyIndexes { table, reply } => {

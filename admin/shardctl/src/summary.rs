@@ -62,13 +62,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             external,
             ..
         } => (ADD, format!("{} {name} ({host}:{port})", kind(*external))),
-        C::DisableShard { name, disabled } => {
-            if *disabled {
-                (("Disabled", "disable"), format!("shard {name}"))
-            } else {
-                (("Enabled", "enable"), format!("shard {name}"))
-            }
-        }
+        C::DisableShard { name, disabled } => (switch(*disabled), format!("shard {name}")),
         C::PutRule {
             database, table, ..
         } => (CREATE, format!("the sharding rule for {database}.{table}")),
@@ -109,11 +103,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             ("Resolved", "resolve"),
             format!("transaction {transaction}"),
         ),
-        C::Reshard {
-            operation: ReshardOperation::RulesFile { database, .. },
-            ..
-        } => (("Accepted", "accept"), format!("the rules for {database}")),
-        C::Reshard { .. } => (("Started", "start"), "resharding".to_string()),
+        C::Reshard { operation, .. } => describe_reshard(operation),
         C::SetReshardGoal { job, goal } => (
             REQUEST,
             format!("that resharding job {job} {}", step(*goal)),
@@ -124,6 +114,24 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
         C::User(command) => describe_user(command),
+    }
+}
+
+fn switch(disabled: bool) -> Verb {
+    if disabled {
+        ("Disabled", "disable")
+    } else {
+        ("Enabled", "enable")
+    }
+}
+
+fn describe_reshard(operation: &ReshardOperation) -> (Verb, String) {
+    match operation {
+        // A rules file may need no job.
+        ReshardOperation::RulesFile { database, .. } => {
+            (("Accepted", "accept"), format!("the rules for {database}"))
+        }
+        _ => (("Started", "start"), "resharding".to_string()),
     }
 }
 

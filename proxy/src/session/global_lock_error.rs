@@ -24,6 +24,18 @@ pub(crate) fn rewrite_error(err: &mut ErrPacket) {
     }
 }
 
+/// Returns true if the statement met a table whose trigger the server failed to parse, as happens when a
+/// deadlock victim is killed at that moment.
+pub(super) fn met_broken_trigger(done: &Result<Outcome, ExecError>) -> bool {
+    const PARSE_ERROR: u16 = 1064;
+    let err = match done {
+        Ok(outcome) => outcome.error.as_deref(),
+        Err(ExecError::Server(err)) => Some(err),
+        Err(_) => None,
+    };
+    err.is_some_and(|err| err.code == PARSE_ERROR && err.message.starts_with("Trigger '"))
+}
+
 /// Returns true if the lock check rejected the statement. Rewrites the error if it has not been sent to the
 /// client yet.
 pub(super) fn was_rejected(done: &mut Result<Outcome, ExecError>) -> bool {

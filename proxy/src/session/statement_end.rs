@@ -29,6 +29,9 @@ impl Session {
             self.branches.rollback_all().await;
             self.worker.shared.recovery.purge_queue.sweep_soon();
         }
+        if super::global_lock_error::met_broken_trigger(&done) && self.worker.flavor.get().mariadb {
+            self.worker.shared.recovery.purge_queue.flush_tables_soon();
+        }
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.statement_time.take();

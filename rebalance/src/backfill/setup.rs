@@ -96,7 +96,9 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             None => check_constraints::for_shadow_table(&create, table, flavor),
         };
         // The cutover has no time to build the indexes of colocated keys.
-        let create = with_indexes(&create, &table.parent_keys, &table.colocated_keys).unwrap_or(create);
+        let (unique, keys) = (&table.key_changes.parent_keys, table.colocated_keys());
+        let unique = if plan.serving == Layout::Old { &unique[..] } else { &[] };
+        let create = with_indexes(&create, unique, &keys).unwrap_or(create);
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;
             if conn.is_external {

@@ -166,7 +166,8 @@ pub(crate) async fn violated_colocated_keys(
 ) -> Result<Vec<String>, ReshardError> {
     let mut found = Vec::new();
     for table in &plan.tables {
-        let checks = table.colocated_keys.iter();
+        let keys = table.colocated_keys();
+        let checks = keys.iter();
         for (key, shard) in checks.flat_map(|key| table.sources.iter().map(move |s| (key, *s))) {
             let mut conn = servers.connect(shard).await?;
             let orphans = conn.has_orphans((&table.name, &key.columns), (&key.table, &key.referred));

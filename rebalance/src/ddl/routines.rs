@@ -53,7 +53,8 @@ pub(crate) async fn find_obstacles(
     moves: &[TableMove],
 ) -> Result<Vec<String>, ReshardError> {
     let (mut sync, mut obstacles) = search(servers, catalog, moves).await?;
-    let (Ok(mut later), Some(shard)) = (catalog.after_moves(moves), catalog.default_shard(None)) else {
+    let (Ok(mut later), Some(shard)) = (catalog.after_moves(moves), catalog.default_shard(None))
+    else {
         return Ok(obstacles);
     };
     later.put_routines(sync.routines());
@@ -62,7 +63,8 @@ pub(crate) async fn find_obstacles(
         let Err(why) = routing(&later, flavor, routine) else {
             continue;
         };
-        let was_refused = catalog.routines.contains_key(&routine.id) && routing(catalog, flavor, routine).is_err();
+        let was_refused = catalog.routines.contains_key(&routine.id)
+            && routing(catalog, flavor, routine).is_err();
         if !was_refused && !matches!(why, RoutineObstacle::Changing(_)) {
             obstacles.push(format!("after the move, the {} {why}", routine.id));
         }
@@ -79,7 +81,10 @@ pub(crate) async fn install(
     let current = || servers.meta.watch().borrow().clone();
     let catalog = current();
     let (sync, _) = search(servers, &catalog, moves).await?;
-    let names = sync.dependent_routines().map(|id| id.name.clone()).collect();
+    let names = sync
+        .dependent_routines()
+        .map(|id| id.name.clone())
+        .collect();
     if sync.routines().is_empty() {
         return Ok(names);
     }

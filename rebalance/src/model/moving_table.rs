@@ -6,6 +6,7 @@ use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_gener
 use crate::model::primary_key::PrimaryKey;
 use crate::model::table_names::{Layout, quoted};
 use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
+use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::reshard::TableMove;
 use catalog::{Catalog, JobId, Placement, SameName, ShardId, TableId, TableName};
 use sql::ident::quote_name;
@@ -48,10 +49,8 @@ pub(crate) struct MovingTable {
     pub foreign_keys: Vec<ForeignKey>,
     /// The foreign keys that the shadow table gets when it is renamed in.
     pub target_keys: Vec<ForeignKey>,
-    /// The keys among `target_keys` that become colocated.
-    pub colocated_keys: Vec<ForeignKey>,
-    /// The unique keys that only the shadow table has, because colocated keys reference them.
-    pub parent_keys: Vec<UniqueKey>,
+    /// How the foreign keys from and to the table differ in the new layout.
+    pub key_changes: ForeignKeyChanges,
     /// The triggers, which only the serving table has.
     pub triggers: Vec<Trigger>,
     /// The foreign keys through which changes to this table cascade to others.
@@ -101,6 +100,18 @@ fn sources(placement: &Placement, holders: &[ShardId]) -> Vec<ShardId> {
     }
 }
 
+/// Returns the positions of a placement's sharding key columns among the `stored` columns.
+fn sharding_columns(placement: &Placement, stored: &[&str]) -> Result<Vec<usize>, String> {
+    let Placement::Sharded(sharding) = placement else {
+        return Ok(Vec::new());
+    };
+    let position = |name: &str| {
+        let found = stored.iter().position(|c| c.is_name(name));
+        found.ok_or_else(|| format!("the sharding column {name} is not a stored column"))
+    };
+    sharding.key.iter().map(|k| position(&k.name)).collect()
+}
+
 /// Describes one table's move, given the serving layout and the joining shards. Fails if it cannot be copied.
 pub(crate) fn moving_table(
     catalog: &Catalog,
@@ -133,15 +144,7 @@ pub(crate) fn moving_table(
     let stored = definition.columns.iter().filter(|c| c.generated.is_none());
     let selected = Vec::from_iter(stored.clone().map(|c| selected(c, cross_engine.is_some())));
     let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
-    let sharding = match &to {
-        Placement::Sharded(s) => &s.key[..],
-        _ => &[],
-    };
-    let column = |name: &str| {
-        let found = stored.iter().position(|c| c.is_name(name));
-        found.ok_or_else(|| of(format!("the sharding column {name} is not a stored column")))
-    };
-    let sharding_columns = sharding.iter().map(|k| column(&k.name));
+    let key_changes = moved.foreign_keys.clone();
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
     Ok(MovingTable {
         name: name.clone(),
@@ -154,13 +157,10 @@ pub(crate) fn moving_table(
         stored_generated: stored_generated(definition),
         has_loose_key: has_loose_key(&from, definition),
         cross_engine,
-        sharding_columns: sharding_columns.collect::<Result<_, _>>()?,
+        sharding_columns: sharding_columns(&to, &stored).map_err(of)?,
         foreign_keys: definition.foreign_keys.clone(),
-        target_keys: moved.foreign_keys.enforced(&definition.foreign_keys, !is_rollback),
-        colocated_keys: (moved.foreign_keys.converted.iter())
-            .filter_map(|c| c.after.clone().filter(|_| !is_rollback))
-            .collect(),
-        parent_keys: moved.foreign_keys.parent_keys.iter().filter(|_| !is_rollback).cloned().collect(),
+        target_keys: key_changes.enforced(&definition.foreign_keys, !is_rollback),
+        key_changes,
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),
         can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
@@ -179,6 +179,13 @@ pub(crate) fn moving_table(
 }
 
 impl MovingTable {
+    /// Returns the keys that the shadow table gets with the sharding key added.
+    pub(crate) fn colocated_keys(&self) -> Vec<ForeignKey> {
+        let converted = self.key_changes.converted.iter();
+        let widened = converted.filter_map(|conversion| conversion.after.clone());
+        widened.filter(|key| self.target_keys.contains(key)).collect()
+    }
+
     /// True if the table has foreign keys on the shards in either layout.
     pub(crate) fn has_foreign_keys(&self) -> bool {
         !self.foreign_keys.is_empty() || !self.target_keys.is_empty()

@@ -91,15 +91,7 @@ pub async fn run_preflight(
         Ok(plan) => plan,
         Err(why) => {
             out.obstacles.push(why);
-            // Report the problems of the other tables and of the servers in the same run.
-            let moving = asked.tables.iter().filter(|moved| moved.before != moved.after);
-            let moving = moving.filter_map(|moved| catalog.tables.get(&moved.name));
-            out.obstacles.extend(moving.filter(|t| !t.is_view()).flat_map(|t| definition_obstacles(t)));
-            for shard in catalog.shard_ids() {
-                check_server((&servers, shard), &asked.tables, &mut out).await?;
-            }
-            let found = dependent_objects(&servers, &catalog, &asked.tables).await;
-            out.obstacles.extend(found.unwrap_or_else(|e| vec![e.to_string()]));
+            check_without_plan(&servers, &catalog, &asked.tables, &mut out).await?;
             return Ok(out);
         }
     };
@@ -124,6 +116,28 @@ pub async fn run_preflight(
     out.obstacles.sort();
     out.obstacles.dedup();
     Ok(out)
+}
+
+/// Runs the checks that need no copy plan, so that one obstacle does not hide the others.
+async fn check_without_plan(
+    servers: &Servers,
+    catalog: &Catalog,
+    moves: &[TableMove],
+    out: &mut PreflightReport,
+) -> Result<(), ReshardError> {
+    for moved in moves.iter().filter(|moved| moved.before != moved.after) {
+        if let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) {
+            out.obstacles.extend(definition_obstacles(table));
+        }
+    }
+    for shard in catalog.shard_ids() {
+        check_server((servers, shard), moves, out).await?;
+    }
+    match dependent_objects(servers, catalog, moves).await {
+        Ok(found) => out.obstacles.extend(found),
+        Err(e) => out.obstacles.push(e.to_string()),
+    }
+    Ok(())
 }
 
 /// Checks that the pause suffices: foreign keys are moved table by table while statements are buffered.

@@ -25,6 +25,7 @@ struct GivenTime {
     micros: i64,
     /// The seventh fractional digit, if any digit after the sixth is not zero.
     excess: Option<u8>,
+    is_param: bool,
 }
 
 /// The inclusive bounds of a range of keys; `None` is unbounded.
@@ -67,15 +68,21 @@ impl Args<'_> {
         if !is_exact {
             // An index lookup rounds the value and a scan does not, so a comparison has no single key.
             let mariadb = self.context.mariadb.filter(|_| usage == KeyUsage::Store);
+            let carry = i64::from(given.excess >= Some(5));
             if mariadb.ok_or(TOO_PRECISE)? == self.mode.inverts_time_rounding {
                 // Servers round twice: to microseconds, and then to the column's precision.
-                time += i64::from(given.excess >= Some(5)) + tick / 2;
+                time += carry + tick / 2;
+            } else if mariadb == Some(false) && given.is_param && time.rem_euclid(tick) + carry == tick {
+                // Even when it truncates, MySQL may first round a parameter to microseconds.
+                return Err(TOO_PRECISE);
             }
             time = floor(time, tick);
         }
         if matches!(kind, KeyType::Timestamp { .. }) {
-            // Rounding may cross a change of the offset.
-            let unambiguous = usage == KeyUsage::Compare || time > given.micros;
+            // Rounding may cross a change of the offset. Under SYSTEM, the instant that an ambiguous time
+            // means can depend on the season in which a server was started.
+            let may_differ = self.context.zone.is_system() && self.strings != StringEncoding::Stored;
+            let unambiguous = usage == KeyUsage::Compare || time > given.micros || may_differ;
             let offset = self.context.zone.offset(time, unambiguous, self.text_keys);
             time -= offset.ok_or(OFFSET_UNKNOWN)?;
             if usage == KeyUsage::Store && !TIMESTAMP_RANGE.contains(&time) {
@@ -89,6 +96,7 @@ impl Args<'_> {
         let of = |time: DateTime, excess| GivenTime {
             micros: time.epoch_micros(),
             excess,
+            is_param: matches!(source, ValueSource::Param(_)),
         };
         if let ValueSource::Param(n) = source
             && let Some(ParamRef::DateTime(time)) = self.params.get(usize::from(n))

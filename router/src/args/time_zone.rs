@@ -47,6 +47,11 @@ impl SessionZone {
         }
     }
 
+    /// True for the zone of the servers' operating system.
+    pub(super) fn is_system(&self) -> bool {
+        matches!(self, Self::Named(name) if name.starts_with(b"SYSTEM\0"))
+    }
+
     /// Returns the name of the zone if a miss of a [`TextKeyCache`] is for a zone instead of a collation. The
     /// miss's string is then a local time, and its canonical form is the offset from UTC in decimal seconds.
     pub fn of_cache_key(key: &str) -> Option<&str> {

@@ -4,9 +4,10 @@
 //! apply to the whole body.
 
 use super::declaration::list_items;
+use crate::stored_function::sets_own_variables;
 use catalog::SameName;
 use sql::cursor::Cursor;
-use sql::{Op, TokenKind};
+use sql::{LexMode, Op, Token, TokenKind};
 use std::ops::Range;
 
 /// Keywords after which `name = value` is a comparison.
@@ -56,7 +57,8 @@ impl RoutineBody {
         }
         for at in start.index..c.index {
             let targets = into_list(c.at(at)).unwrap_or_default();
-            body.assigned.extend(targets.skip(1).filter_map(|i| c.at(i).name()));
+            body.assigned
+                .extend(targets.skip(1).filter_map(|i| c.at(i).name()));
         }
         body
     }
@@ -65,6 +67,23 @@ impl RoutineBody {
     pub(super) fn may_change(&self, parameter: &str) -> bool {
         let mut names = self.declared.iter().chain(&self.assigned);
         names.any(|name| name.is_name(parameter))
+    }
+
+    /// True if the routine, given by all its tokens, may set a system or user variable or open a HANDLER.
+    pub(super) fn may_change_session(&self, text: &[u8], tokens: &[Token]) -> bool {
+        let c = Cursor::new(text, tokens, LexMode::default());
+        let keyword = super::kind_of(text, tokens).map_or(0, |(_, at)| at);
+        let from_list = (keyword..tokens.len()).skip_while(|at| !c.at(*at).is_op(Op::LParen));
+        let is_control = |at: &usize| !self.statements.iter().any(|s| s.contains(at));
+        let control = Vec::from_iter(from_list.filter(is_control).map(|at| tokens[at]));
+        tokens[keyword..]
+            .iter()
+            .any(|t| t.kind == TokenKind::UserVar)
+            || !self
+                .statements
+                .iter()
+                .all(|s| starts_statement(c.at(s.start)))
+            || !sets_own_variables(text, &control)
     }
 
     /// Records a declaration or assignment that starts at `c`.

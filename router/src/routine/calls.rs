@@ -88,7 +88,11 @@ pub fn is_called(catalog: &Catalog, flavor: Flavor, id: &RoutineId) -> bool {
         named.is_some_and(|d| {
             let (text, mode) = (d.create.as_bytes(), LexMode::from_sql_mode(&d.sql_mode));
             let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
-            let all = calls((text, &tokens), Some(&caller.id.name.database), (flavor, mode));
+            let all = calls(
+                (text, &tokens),
+                Some(&caller.id.name.database),
+                (flavor, mode),
+            );
             all.iter().any(|call| call.may_name(id))
         })
     })

@@ -1,9 +1,9 @@
 //! The head of a CREATE PROCEDURE or CREATE FUNCTION statement: its parameters and their types.
 
+use catalog::KeyType;
 use catalog::column_type::TypeParts;
 use catalog::definition::Column;
 use catalog::routine::RoutineKind;
-use catalog::KeyType;
 use sql::cursor::Cursor;
 use sql::{LexMode, Op, Token, TokenKind};
 use std::ops::Range;
@@ -90,11 +90,20 @@ impl Parameter {
     pub(super) fn key_type(&self, key: &KeyType, database_collation: &str) -> Option<KeyType> {
         let (base, rest) = self.data_type.split_first()?;
         let numbers: Vec<u32> = rest.iter().map_while(|n| n.parse().ok()).collect();
-        let options: Vec<&str> = rest.iter().skip(numbers.len()).map(String::as_str).collect();
+        let options: Vec<&str> = rest
+            .iter()
+            .skip(numbers.len())
+            .map(String::as_str)
+            .collect();
         let number = |at: usize| numbers.get(at).copied();
         let own = match (key, base.as_str()) {
             (KeyType::Integer { .. }, _) => integer_type(base, &options)?,
-            (KeyType::Text { rule, collation, .. }, "char" | "varchar" | "text") => {
+            (
+                KeyType::Text {
+                    rule, collation, ..
+                },
+                "char" | "varchar" | "text",
+            ) => {
                 let own = declared_collation(&options, database_collation)?;
                 // With another collation of the character set, a comparison fails or is binary. It can
                 // then differ from the column's only in trailing spaces, as CHAR does.

@@ -40,6 +40,8 @@ pub struct RoutineRouting {
     pub is_dynamic: bool,
     /// It may commit or roll back.
     pub may_end_transaction: bool,
+    /// It may change the state of the session.
+    pub may_change_session: bool,
     /// It may set a variable on which the undo log depends.
     pub may_bypass_undo: bool,
     /// A feature that it uses which rules out sharded tables.
@@ -111,7 +113,9 @@ impl Proof<'_> {
             });
         }
         if self.callers.len() == DEPTH_MAX {
-            return Err(unsupported(format!("calls are nested more than {DEPTH_MAX} deep")));
+            return Err(unsupported(format!(
+                "calls are nested more than {DEPTH_MAX} deep"
+            )));
         }
         let definition = routine.definition.as_ref();
         let definition = definition.ok_or_else(|| RoutineObstacle::Changing(id.clone()))?;
@@ -135,7 +139,9 @@ impl Proof<'_> {
             mode: LexMode::from_sql_mode(&definition.sql_mode),
             flavor: self.flavor,
         };
-        let tokens = &Lexed::new(text, ctx.mode, ctx.flavor).map_err(unsupported)?.tokens;
+        let tokens = &Lexed::new(text, ctx.mode, ctx.flavor)
+            .map_err(unsupported)?
+            .tokens;
         let refused = |error| unsupported(crate::Refusal::from(error));
         super::check(text, tokens).map_err(refused)?;
         crate::stored_locks::check(ctx.catalog, ctx.database, (text, tokens)).map_err(refused)?;
@@ -153,6 +159,7 @@ impl Proof<'_> {
         let mut out = RoutineRouting::of_tokens(ctx, text, tokens);
         out.routines.insert(id.clone());
         out.parameters.clone_from(&parameters);
+        out.may_change_session = body.may_change_session(text, tokens);
         if out.is_dynamic {
             check_confined(ctx, definition, start)?;
         }
@@ -166,18 +173,17 @@ impl Proof<'_> {
             let Some(callee) = self.callee(&call)? else {
                 continue;
             };
-            let passed = |at: usize| scope.parameter(&start.rest()[call.arguments.get(at)?.clone()]);
-            let outputs = callee.parameters.iter().enumerate().filter(|(_, p)| p.is_output);
+            let passed =
+                |at: usize| scope.parameter(&start.rest()[call.arguments.get(at)?.clone()]);
+            let outputs = callee
+                .parameters
+                .iter()
+                .enumerate()
+                .filter(|(_, p)| p.is_output);
             passed_out.extend(outputs.filter_map(|(at, _)| passed(at)));
             out.add_callee(callee, passed, &definition.database_collation)?;
         }
-        let is_changed = |a: &&KeyArgument| {
-            let is_output = parameters[a.position].is_output || passed_out.contains(&a.position);
-            is_output || body.may_change(&a.name)
-        };
-        if let Some(changed) = out.key.iter().flat_map(|k| &k.arguments).find(is_changed) {
-            return Err(RoutineObstacle::ChangedParameter(changed.name.clone()));
-        }
+        out.check_unchanged(&body, &passed_out)?;
         out.check_shard(ctx)?;
         Ok(out)
     }
@@ -188,7 +194,10 @@ impl Proof<'_> {
             return Ok(None);
         };
         if routine.id != call.id {
-            return Err(unsupported(format!("the {} may be the {}", call.id, routine.id)));
+            return Err(unsupported(format!(
+                "the {} may be the {}",
+                call.id, routine.id
+            )));
         }
         self.visit(routine).map(Some).map_err(|why| match why {
             RoutineObstacle::Changing(_) => why,
@@ -254,7 +263,11 @@ impl RoutineRouting {
         let inserts = kind == AccessKind::Inserts;
         let stored = |kind: &KeyType| Vec::from_iter(inserts.then(|| kind.clone()));
         let types = sharding.key.iter().map(|column| stored(&column.kind));
-        self.add_key((&table, inserts), key.into_iter().zip(types).collect(), collation)
+        self.add_key(
+            (&table, inserts),
+            key.into_iter().zip(types).collect(),
+            collation,
+        )
     }
 
     /// Adds a nested call. `passed` maps the position of an argument to the parameter that it consists of.
@@ -269,6 +282,7 @@ impl RoutineRouting {
         self.routines.extend(callee.routines);
         self.is_dynamic |= callee.is_dynamic;
         self.may_end_transaction |= callee.may_end_transaction;
+        self.may_change_session |= callee.may_change_session;
         self.may_bypass_undo |= callee.may_bypass_undo;
         self.default_shard_feature = self.default_shard_feature.or(callee.default_shard_feature);
         let Some(key) = callee.key else {
@@ -322,6 +336,24 @@ impl RoutineRouting {
         Ok(())
     }
 
+    /// Checks that the key parameters keep their values. `passed_out` are the positions of the parameters
+    /// that other routines may assign.
+    fn check_unchanged(
+        &self,
+        body: &RoutineBody,
+        passed_out: &[usize],
+    ) -> Result<(), RoutineObstacle> {
+        let is_changed = |a: &&KeyArgument| {
+            let is_output =
+                self.parameters[a.position].is_output || passed_out.contains(&a.position);
+            is_output || body.may_change(&a.name)
+        };
+        match self.key.iter().flat_map(|k| &k.arguments).find(is_changed) {
+            Some(changed) => Err(RoutineObstacle::ChangedParameter(changed.name.clone())),
+            None => Ok(()),
+        }
+    }
+
     /// Checks that the shard on which the routine runs has everything else that it uses.
     fn check_shard(&self, ctx: PlanContext<'_>) -> Result<(), RoutineObstacle> {
         if let (Some(_), Some(feature)) = (&self.key, self.default_shard_feature) {
@@ -329,7 +361,10 @@ impl RoutineRouting {
         }
         let shard = ctx.catalog.default_shard(ctx.database);
         let shard = shard.filter(|_| self.key.is_none());
-        let mut tables = self.tables.iter().filter_map(|name| ctx.catalog.tables.get(name));
+        let mut tables = self
+            .tables
+            .iter()
+            .filter_map(|name| ctx.catalog.tables.get(name));
         let is_missing = |t: &&Arc<Table>| match t.placement {
             Placement::Sharded(_) | Placement::Reference => false,
             Placement::Single(_) | Placement::View(_) => !is_only_on(ctx.catalog, t, shard),
@@ -364,7 +399,9 @@ fn check_confined(
 ) -> Result<(), RoutineObstacle> {
     let catalog = ctx.catalog;
     let is_invoker = |at: usize| start.at(start.index + at).eat_all(&["SECURITY", "INVOKER"]);
-    if definition.privileges == DefinerPrivileges::Unknown || (0..start.rest().len()).any(is_invoker) {
+    if definition.privileges == DefinerPrivileges::Unknown
+        || (0..start.rest().len()).any(is_invoker)
+    {
         return Err(RoutineObstacle::DynamicSql("any table".to_string()));
     }
     let may_access = |database: &str| match &definition.privileges {
@@ -375,8 +412,12 @@ fn check_confined(
         _ => true,
     };
     let shard = catalog.default_shard(ctx.database);
-    let is_elsewhere = |t: &Arc<Table>| !is_only_on(catalog, t, shard) || is_cross_shard_view(catalog, t);
-    let mut tables = catalog.tables.values().filter(|t| may_access(&t.name.database));
+    let is_elsewhere =
+        |t: &Arc<Table>| !is_only_on(catalog, t, shard) || is_cross_shard_view(catalog, t);
+    let mut tables = catalog
+        .tables
+        .values()
+        .filter(|t| may_access(&t.name.database));
     if let Some(table) = tables.find(|t| is_elsewhere(t)) {
         return Err(RoutineObstacle::DynamicSql(table.name.to_string()));
     }
@@ -385,8 +426,13 @@ fn check_confined(
         let Some(other) = &routine.definition else {
             return false;
         };
-        let (text, mode) = (other.create.as_bytes(), LexMode::from_sql_mode(&other.sql_mode));
-        let tokens = Lexed::new(text, mode, ctx.flavor).unwrap_or_default().tokens;
+        let (text, mode) = (
+            other.create.as_bytes(),
+            LexMode::from_sql_mode(&other.sql_mode),
+        );
+        let tokens = Lexed::new(text, mode, ctx.flavor)
+            .unwrap_or_default()
+            .tokens;
         let database = Some(routine.id.name.database.as_str());
         let called = calls((text, &tokens), database, (ctx.flavor, mode));
         let mut called = called.iter().filter_map(|call| call.routine(catalog));
@@ -395,7 +441,10 @@ fn check_confined(
             || called.any(|r| !may_access(&r.id.name.database))
             || other.privileges != definition.privileges && super::has_dynamic_sql(text, &tokens)
     };
-    let mut routines = catalog.routines.values().filter(|r| may_access(&r.id.name.database));
+    let mut routines = catalog
+        .routines
+        .values()
+        .filter(|r| may_access(&r.id.name.database));
     match routines.find(leaves_databases) {
         Some(routine) => Err(RoutineObstacle::DynamicSql(format!("the {}", routine.id))),
         None => Ok(()),

@@ -90,7 +90,11 @@ impl RoutineScope<'_> {
             let changes = super::changes(self.text, tokens, &table.name.table);
             Ok(TableAccess {
                 table: table.clone(),
-                kind: if changes { AccessKind::Changes } else { AccessKind::Reads },
+                kind: if changes {
+                    AccessKind::Changes
+                } else {
+                    AccessKind::Reads
+                },
                 key: Vec::new(),
             })
         };
@@ -149,7 +153,11 @@ impl RoutineScope<'_> {
         let into = (0..tokens.len()).find_map(|at| into_list(c.at(at)));
         let into = into.unwrap_or_default();
         let (mut out, mut placeholders) = (Vec::new(), Vec::new());
-        for (at, token) in tokens.iter().enumerate().filter(|(at, _)| !into.contains(at)) {
+        for (at, token) in tokens
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| !into.contains(at))
+        {
             let parameter = self.parameter(&tokens[at..=at]);
             let is_local = |name: String| self.body.declared.iter().any(|d| d.is_name(&name));
             let is_variable = parameter.is_some() || c.at(at).name().is_some_and(is_local);
@@ -182,7 +190,8 @@ impl RoutineScope<'_> {
             c.next();
         }
         let database = insert.table.database.as_deref().or(self.ctx.database);
-        let Some(table) = database.and_then(|d| self.ctx.catalog.table(d, &insert.table.name)) else {
+        let Some(table) = database.and_then(|d| self.ctx.catalog.table(d, &insert.table.name))
+        else {
             return Ok(out);
         };
         let needs_proxy = table.auto_increment.is_some() || table.indexed_keys().next().is_some();
@@ -213,7 +222,11 @@ impl RoutineScope<'_> {
             InsertSource::Values(rows) => rows.iter().map(|row| ranges(&row.values)).collect(),
             InsertSource::Set(values) => vec![ranges(values)],
             InsertSource::Select(start) => {
-                let query = Cursor::new(self.text, tokens.get(..insert.tail as usize)?, self.ctx.mode);
+                let query = Cursor::new(
+                    self.text,
+                    tokens.get(..insert.tail as usize)?,
+                    self.ctx.mode,
+                );
                 vec![select_list(query.at(*start as usize))?]
             }
         };
@@ -223,7 +236,9 @@ impl RoutineScope<'_> {
         (is_complete && !columns.iter().any(|c| c.is_name(ROW_ID))).then_some(())?;
         let of_column = |name: &str| {
             let at = columns.iter().position(|c| c.is_name(name))?;
-            let mut values = rows.iter().map(|row| self.parameter(&tokens[row[at].clone()]));
+            let mut values = rows
+                .iter()
+                .map(|row| self.parameter(&tokens[row[at].clone()]));
             let first = values.next()?;
             first.filter(|_| values.all(|other| other == first))
         };
@@ -251,7 +266,11 @@ fn is_operand(c: Cursor<'_>, tokens: &[Token], at: usize) -> bool {
 }
 
 /// The parameters that equal the sharding key columns of a table instance; empty if it is not sharded.
-fn key_parameters(a: &Analysis<'_>, i: usize, placeholders: &[Option<usize>]) -> Option<Vec<usize>> {
+fn key_parameters(
+    a: &Analysis<'_>,
+    i: usize,
+    placeholders: &[Option<usize>],
+) -> Option<Vec<usize>> {
     let points = a.constraints.points(i, a.key_width(i))?;
     let parameter = |source: &ValueSource| match source {
         ValueSource::Param(n) => *placeholders.get(usize::from(*n))?,
@@ -261,7 +280,8 @@ fn key_parameters(a: &Analysis<'_>, i: usize, placeholders: &[Option<usize>]) ->
         .iter()
         .map(|point| point.iter().map(parameter).collect::<Option<Vec<usize>>>());
     let first = keys.next()??;
-    keys.all(|other| other.as_ref() == Some(&first)).then_some(first)
+    keys.all(|other| other.as_ref() == Some(&first))
+        .then_some(first)
 }
 
 /// The items of a query that is one SELECT whose rows have exactly these values.
@@ -270,7 +290,9 @@ fn select_list(mut c: Cursor<'_>) -> Option<Vec<Range<usize>>> {
     c.eat("DISTINCT");
     let (mut items, mut start, mut end) = (Vec::new(), c.index, None);
     while c.peek().is_some() {
-        let has_more_rows = ["UNION", "EXCEPT", "INTERSECT", "ROLLUP"].iter().any(|w| c.is_word(w));
+        let has_more_rows = ["UNION", "EXCEPT", "INTERSECT", "ROLLUP"]
+            .iter()
+            .any(|w| c.is_word(w));
         let next = c.at(c.index + 1);
         let is_star = c.is_op(Op::Star) && (next.is_op(Op::Comma) || next.is_word("FROM"));
         (!has_more_rows && !is_star).then_some(())?;
@@ -295,10 +317,16 @@ fn check_assignment(table: &Table, column: &str) -> Result<(), RoutineObstacle> 
     let Some(sharding) = table.sharding() else {
         return Ok(());
     };
-    let is_id = table.auto_increment.as_ref().is_some_and(|id| id.column.is_name(column));
+    let is_id = table
+        .auto_increment
+        .as_ref()
+        .is_some_and(|id| id.column.is_name(column));
     let is_key = sharding.key_index(column).is_some() || column.is_name(ROW_ID);
     if is_id || is_key || table.is_globally_unique_column(column) {
-        Err(RoutineObstacle::Assigns(column.to_string(), table.name.clone()))
+        Err(RoutineObstacle::Assigns(
+            column.to_string(),
+            table.name.clone(),
+        ))
     } else {
         Ok(())
     }

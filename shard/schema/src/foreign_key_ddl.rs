@@ -235,9 +235,8 @@ impl<'a> KeyRewrite<'a> {
             }
             match decision {
                 KeyDecision::Keep => {
-                    if let Some(at) = added.keyword.filter(|_| is_unnamed && needs_names) {
-                        let head = format!("CONSTRAINT {} FOREIGN", quote_name(&key.name));
-                        self.replace(added.tokens.start..at + 1, head);
+                    if is_unnamed && needs_names {
+                        self.add_name(added, &key);
                     }
                     self.plan.enforced.push(key);
                 }
@@ -310,6 +309,31 @@ impl<'a> KeyRewrite<'a> {
 
     fn has_index(&self, columns: &[String]) -> bool {
         self.indexed.iter().any(|index| starts_with(index, columns))
+    }
+
+    /// Names a key in the statement. Its index would take that name, so it is defined separately.
+    fn add_name(&mut self, added: &AddedForeignKey, key: &ForeignKey) {
+        let Some(at) = added.keyword else { return };
+        let mut head = Vec::from_iter(self.implicit_index(added, &key.columns));
+        head.push(format!("CONSTRAINT {} FOREIGN", quote_name(&key.name)));
+        self.replace(added.tokens.start..at + 1, head.join(self.separator(added)));
+    }
+
+    /// Returns the index that a server would create for a key, unless the table has one.
+    fn implicit_index(&mut self, added: &AddedForeignKey, columns: &[String]) -> Option<String> {
+        let name = added.name.as_deref().or(added.index_name.as_deref());
+        let implicit = (!self.has_index(columns)).then(|| index(name, columns));
+        self.indexed.push(columns.to_vec());
+        implicit
+    }
+
+    /// Returns the text between two definitions that stand where the key is.
+    fn separator(&self, added: &AddedForeignKey) -> &'static str {
+        if !self.is_new && self.statement.clauses.items.contains(&added.item) {
+            ", ADD "
+        } else {
+            ", "
+        }
     }
 
     fn colocate(&mut self, added: &AddedForeignKey, key: ForeignKey, widened: ForeignKey) {
@@ -386,9 +410,7 @@ impl<'a> KeyRewrite<'a> {
         let referred = parent.map(|p| spell(p, &key.referred)).transpose()?;
         key.columns = columns;
         key.referred = referred.unwrap_or(key.referred);
-        let name = added.name.as_deref().or(added.index_name.as_deref());
-        let implicit = (!self.has_index(&key.columns)).then(|| index(name, &key.columns));
-        self.indexed.push(key.columns.clone());
+        let implicit = self.implicit_index(added, &key.columns);
         self.replace_key(added, implicit.as_slice());
         self.plan.unenforced.push(key);
         Ok(())
@@ -397,7 +419,7 @@ impl<'a> KeyRewrite<'a> {
     /// Replaces a foreign key in the statement by any number of definitions.
     fn replace_key(&mut self, added: &AddedForeignKey, definitions: &[String]) {
         let is_listed = self.statement.clauses.items.contains(&added.item);
-        let separator = if is_listed && !self.is_new { ", ADD " } else { ", " };
+        let separator = self.separator(added);
         let text = definitions.join(separator);
         if added.keyword.is_none() {
             self.replace(added.tokens.clone(), String::new());

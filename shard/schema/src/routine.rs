@@ -4,7 +4,9 @@
 //! table that it names is sharded, and must then have its callers and callees too.
 
 use crate::dependents::{SearchScope, StoredObject, search};
-use catalog::routine::{DefinerPrivileges, RoutineDefinition, RoutineId, RoutineKind, StoredRoutine};
+use catalog::routine::{
+    DefinerPrivileges, RoutineDefinition, RoutineId, RoutineKind, StoredRoutine,
+};
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
 use router::routine::{calls, has_dynamic_sql};
@@ -41,7 +43,11 @@ fn unavailable(catalog: &Catalog, shard: ShardId, why: &str) -> ShardError {
     AvailabilityError::Unreachable { shard, why }.into()
 }
 
-fn handle(shards: &ShardDirectory, catalog: &Catalog, shard: ShardId) -> Result<ShardHandle, ShardError> {
+fn handle(
+    shards: &ShardDirectory,
+    catalog: &Catalog,
+    shard: ShardId,
+) -> Result<ShardHandle, ShardError> {
     let handle = shards.shard_or_external(catalog.shard_name(shard));
     handle.ok_or_else(|| unavailable(catalog, shard, "this proxy has no account for it"))
 }
@@ -63,7 +69,11 @@ pub async fn lock(shards: &ShardDirectory, catalog: &Catalog) -> Result<ServerCo
     if conn.run(&sql).await?.number() == Some(1) {
         Ok(conn)
     } else {
-        Err(unavailable(catalog, shard, "another session is installing routines"))
+        Err(unavailable(
+            catalog,
+            shard,
+            "another session is installing routines",
+        ))
     }
 }
 
@@ -101,7 +111,10 @@ impl<'a> RoutineSync<'a> {
 
     /// The routines found so far.
     pub fn routines(&self) -> Vec<StoredRoutine> {
-        self.found.values().map(|(routine, _)| routine.clone()).collect()
+        self.found
+            .values()
+            .map(|(routine, _)| routine.clone())
+            .collect()
     }
 
     /// The routines that use a table or were added as callers, including those that the catalog has.
@@ -167,7 +180,10 @@ impl<'a> RoutineSync<'a> {
         shard: ShardId,
         database: &str,
     ) -> Result<Vec<StoredObject>, ShardError> {
-        let (flavor, scope) = (self.flavor(shard).await?, SearchScope::Databases(BTreeMap::new()));
+        let (flavor, scope) = (
+            self.flavor(shard).await?,
+            SearchScope::Databases(BTreeMap::new()),
+        );
         let mut found = search(self.conn(shard).await?, "execute", &scope).await?;
         found.retain(|object| {
             (object.kind == "procedure" && object.name.database == database)
@@ -192,7 +208,8 @@ impl<'a> RoutineSync<'a> {
         let mut seen = BTreeSet::new();
         while let Some(id) = pending.pop() {
             let known = self.catalog.routines.get(&id);
-            let is_known = known.is_some_and(|r| r.definition.is_some()) || self.found.contains_key(&id);
+            let is_known =
+                known.is_some_and(|r| r.definition.is_some()) || self.found.contains_key(&id);
             let database = self.catalog.databases.get(&id.name.database);
             let Some(database) = database.filter(|_| !is_known && seen.insert(id.clone())) else {
                 continue;
@@ -216,7 +233,11 @@ impl<'a> RoutineSync<'a> {
     }
 
     /// Reads a routine's definition, with the definer that its copies get.
-    async fn read(&mut self, shard: ShardId, id: &RoutineId) -> Result<Option<RoutineDefinition>, ShardError> {
+    async fn read(
+        &mut self,
+        shard: ShardId,
+        id: &RoutineId,
+    ) -> Result<Option<RoutineDefinition>, ShardError> {
         let conn = self.conn(shard).await?;
         let Some(mut definition) = show_create(conn, id).await? else {
             return Ok(None);
@@ -228,7 +249,8 @@ impl<'a> RoutineSync<'a> {
         }
         let flavor = self.flavor(shard).await?;
         let has_manager = handle(self.shards, self.catalog, shard)?.manager.is_some();
-        let Some((range, user, host)) = definer_clause(&definition, flavor).filter(|_| has_manager) else {
+        let Some((range, user, host)) = definer_clause(&definition, flavor).filter(|_| has_manager)
+        else {
             return Ok(Some(definition));
         };
         definition.definer = format!("{user}@{host}");
@@ -290,14 +312,20 @@ pub fn privileges_of(definer: &Definer) -> DefinerPrivileges {
 
 /// The routines that a definition may call.
 pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -> Vec<RoutineId> {
-    let (text, mode) = (definition.create.as_bytes(), LexMode::from_sql_mode(&definition.sql_mode));
+    let (text, mode) = (
+        definition.create.as_bytes(),
+        LexMode::from_sql_mode(&definition.sql_mode),
+    );
     let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
     let all = calls((text, &tokens), Some(&id.name.database), (flavor, mode));
     all.into_iter().map(|call| call.id).collect()
 }
 
 /// Reads a definition without its definer; `None` if the routine does not exist.
-async fn show_create(conn: &mut ServerConn, id: &RoutineId) -> Result<Option<RoutineDefinition>, ShardError> {
+async fn show_create(
+    conn: &mut ServerConn,
+    id: &RoutineId,
+) -> Result<Option<RoutineDefinition>, ShardError> {
     let sql = format!("SHOW CREATE {} {}", id.kind.keyword(), id.name.quoted());
     let row = match rows(conn, &sql).await {
         Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => return Ok(None),
@@ -318,13 +346,18 @@ fn definer_clause(
     definition: &RoutineDefinition,
     flavor: Flavor,
 ) -> Option<(std::ops::Range<usize>, String, String)> {
-    let (text, mode) = (definition.create.as_bytes(), LexMode::from_sql_mode(&definition.sql_mode));
+    let (text, mode) = (
+        definition.create.as_bytes(),
+        LexMode::from_sql_mode(&definition.sql_mode),
+    );
     let lexed = Lexed::new(text, mode, flavor).ok()?;
     let mut c = Cursor::new(text, &lexed.tokens, mode);
     (c.eat_all(&["CREATE", "DEFINER"]) && c.eat_op(Op::Eq)).then_some(())?;
     let (start, user) = (c.position(), c.name_or_string()?);
     let host = c.next().and_then(|t| c.bytes(t).strip_prefix(b"@"))?;
-    let host = String::from_utf8_lossy(host).trim_matches(['`', '"']).to_string();
+    let host = String::from_utf8_lossy(host)
+        .trim_matches(['`', '"'])
+        .to_string();
     Some((start..c.end_of_last(), user, host))
 }
 
@@ -350,7 +383,11 @@ async fn create_definers(
     missing.retain(|definer| !existing.contains(definer));
     missing.dedup();
     if !missing.is_empty() && !conn.lock_definers().await? {
-        return Err(unavailable(catalog, shard, "definer accounts are being updated"));
+        return Err(unavailable(
+            catalog,
+            shard,
+            "definer accounts are being updated",
+        ));
     }
     for definer in missing {
         let privileges = definer.privileges(catalog, catalog.databases.keys());

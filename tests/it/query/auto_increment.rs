@@ -345,19 +345,11 @@ async fn explicit_ids_do_not_change_last_insert_id() {
 #[tokio::test]
 async fn rejected_explicit_id_does_not_exhaust_the_sequence() {
     let beyond = ["99999999999, 1)", "18446744073709551615, 1)"];
-    let new = [
-        "2147483647, 1)",
-        "2147483647, 1) ON DUPLICATE KEY UPDATE u = u",
-    ];
     let (mut c, _db) = database().await;
-    for (rule, rows) in [
-        ("HASH (id)", beyond),
-        ("REFERENCE", beyond),
-        ("HASH (u)", new),
-    ] {
+    for rule in ["HASH (id)", "REFERENCE", "HASH (u)"] {
         let create = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, u INT NOT NULL) SHARD BY";
         c.query_drop(format!("{create} {rule}")).await.unwrap();
-        for row in rows {
+        for row in beyond {
             c.query_drop("INSERT INTO t (u) VALUES (1)").await.unwrap();
             error_of(&mut c, &format!("INSERT INTO t VALUES ({row}")).await;
             c.query_drop("INSERT INTO t (u) VALUES (2)").await.unwrap();

@@ -278,7 +278,14 @@ impl Pair {
         if self.is_compensating && matches!(&ours, Seen::Error(1235, _, text) if is_undo(text)) {
             return;
         }
-        let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
+        let mut theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
+        if let (Seen::Success { affected: ours, .. }, Seen::Success { affected, .. }) = (&ours, &mut theirs)
+            && self.is_compensating
+            && sql.starts_with("CALL ")
+        {
+            // The count includes the statements of the undo triggers.
+            *affected = *ours;
+        }
         if self.without_errors && matches!(theirs, Seen::Error(..)) {
             return self.different.push(format!("{sql}\n  theirs: {theirs:?}"));
         }

@@ -52,6 +52,22 @@ async fn database(name: &str, statements: &[&str]) -> Conn {
     c
 }
 
+async fn check_sharded_bank(cluster: &Cluster, c: &mut Conn) {
+    let spread = counts(cluster, 2, "bank.payments").await;
+    assert!(spread[0] > 500 && spread[0] + spread[1] == 2000, "{spread:?}");
+    assert_eq!(counts(cluster, 2, "bank.countries").await, [50, 50]);
+    for (sql, code) in [
+        ("INSERT INTO customers (email, country_id) VALUES ('u7', 1)", 1062),
+        ("INSERT INTO customers (email, country_id) VALUES ('new', 99)", 1452),
+        ("INSERT INTO accounts (customer_id, iban, balance) VALUES (9999, 'new', 0)", 1452),
+    ] {
+        assert_eq!(error_of(c, sql).await.0, code, "{sql}");
+    }
+    let total: Option<u32> = c.query_first("SELECT SUM(total) DIV 1 FROM v_wealth").await.unwrap();
+    assert_eq!(total, Some(14_000));
+    assert_eq!(c.query::<u32, _>("CALL last_payments(2)").await.unwrap(), [1, 1401]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn advice_for_an_adopted_database_is_applied_unchanged() {
     let standalone = Cluster::start("advised-old", 1, &[]);
@@ -87,19 +103,7 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
 
     start(&cluster, &["bank", "--rules", &file]);
     assert_eq!(jobs(&cluster).len(), 1);
-    let spread = counts(&cluster, 2, "bank.payments").await;
-    assert!(spread[0] > 500 && spread[0] + spread[1] == 2000, "{spread:?}");
-    assert_eq!(counts(&cluster, 2, "bank.countries").await, [50, 50]);
-    for (sql, code) in [
-        ("INSERT INTO customers (email, country_id) VALUES ('u7', 1)", 1062),
-        ("INSERT INTO customers (email, country_id) VALUES ('new', 99)", 1452),
-        ("INSERT INTO accounts (customer_id, iban, balance) VALUES (9999, 'new', 0)", 1452),
-    ] {
-        assert_eq!(error_of(&mut c, sql).await.0, code, "{sql}");
-    }
-    let total: Option<u32> = c.query_first("SELECT SUM(total) DIV 1 FROM v_wealth").await.unwrap();
-    assert_eq!(total, Some(14_000));
-    assert_eq!(c.query::<u32, _>("CALL last_payments(2)").await.unwrap(), [1, 1401]);
+    check_sharded_bank(&cluster, &mut c).await;
     finish(&cluster);
     let cards = "CREATE TABLE cards (customer_id BIGINT PRIMARY KEY, account_id BIGINT, \
         FOREIGN KEY (account_id) REFERENCES accounts (id))";

@@ -4,18 +4,18 @@ use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
 use crate::harness::configured::servers_of;
 use crate::harness::wait::{IN_TABLE_LOCK_WAIT, eventually, until_statements};
 use crate::operation::peers::{MultiProxy, signal};
-use crate::operation::shardctl::{ctl_ok, json};
+use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-const MEMBERS: [&str; 2] = [
+pub const MEMBERS: [&str; 2] = [
     "CREATE TABLE m (id INT PRIMARY KEY, email VARCHAR(8) COLLATE utf8mb4_bin, n INT) SHARD BY HASH (id)",
     "INSERT INTO m VALUES (1, 'a', 1), (2, 'b', 2), (3, 'c', 3), (4, 'd', 4), (5, 'e', 5), (6, 'f', 6)",
 ];
 
 /// The global indexes of a database, as `table.key(columns) state`.
-async fn indexes(c: &mut Conn, db: &str) -> Vec<String> {
+pub async fn indexes(c: &mut Conn, db: &str) -> Vec<String> {
     let text =
         |(_, table, key, columns, state, _): (String, String, String, String, String, String)| {
             format!("{table}.{key}({columns}) {state}")
@@ -44,7 +44,7 @@ async fn until_indexes(c: &mut Conn, db: &str, expected: &[&str]) {
 }
 
 /// Checks that no row of any shard can take a value. `insert` has a `?` for the sharding key.
-async fn assert_taken(c: &mut Conn, insert: &str) {
+pub async fn assert_taken(c: &mut Conn, insert: &str) {
     for id in 101..107 {
         let sql = insert.replace('?', &id.to_string());
         assert_eq!(error_of(c, &sql).await.0, 1062, "{sql}");
@@ -82,7 +82,7 @@ async fn new_tables_get_hidden_indexes_that_are_dropped_with_them() {
     );
     let setup = [
         "INSERT INTO bill VALUES (1790000000000004096, '100', '2026-01-01'), (2, '200', NULL)",
-        "CREATE TABLE copy (UNIQUE (no)) SHARD BY HASH (phone) SELECT no, phone FROM bill",
+        "CREATE TABLE copy (UNIQUE (no)) COMMENT 'shard by hash(phone)' SELECT no, phone FROM bill",
         "CREATE TABLE doc (id CHAR(36) PRIMARY KEY, t INT NOT NULL, u INT UNIQUE) \
          SHARD BY HASH (t) TRUST UNIQUE (id)",
         "CREATE TABLE twin LIKE doc",
@@ -103,7 +103,7 @@ async fn new_tables_get_hidden_indexes_that_are_dropped_with_them() {
     assert!(
         definition(&mut c, "twin")
             .await
-            .contains("TRUST UNIQUE (`uuid`)")
+            .contains("TRUST UNIQUE (uuid)")
     );
 
     for show in [
@@ -335,7 +335,7 @@ async fn ids_that_an_index_has_verified_can_become_auto_increment() {
     until_indexes(&mut c, &db, &[]).await;
 }
 
-/// Runs ADD UNIQUE on `port`, and returns once its backfill waits for the row locks of the second of `shards`.
+/// Runs ADD UNIQUE on `port`, and returns once its backfill waits for row locks on the second shard.
 async fn start_blocked_build(cluster: &Cluster, port: u16, shards: &mut [Conn]) {
     let hold = ["BEGIN", "SELECT 1 FROM d.m FOR UPDATE"];
     run(&mut shards[1], &hold).await;
@@ -384,8 +384,14 @@ async fn build_can_be_cancelled_and_survives_its_proxy() {
 
     start_blocked_build(cluster, cluster.port, &mut shards).await;
     let job = json(cluster, &["job", "list"])[0]["job"].to_string();
-    ctl_ok(cluster, &["job", "cancel", &job]);
+    let admin = cluster.admin;
+    let cancel = tokio::task::spawn_blocking(move || ctl_at(admin, &["job", "cancel", &job]));
+    eventually("the key has left the catalog", async || {
+        indexes(&mut c, "d").await.is_empty()
+    })
+    .await;
     run(&mut shards[1], &["ROLLBACK"]).await;
+    assert_eq!(cancel.await.unwrap().0, 0);
     eventually("the job has ended", async || is_idle()).await;
     assert!(!definition(&mut c, "m").await.contains("UNIQUE"));
     assert_eq!(on_shard(cluster, "d", "%").await, ["m"]);

@@ -5,8 +5,8 @@ use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, 
 use crate::operation::dumps::{dump, restore};
 use crate::operation::shardctl::{ctl_ok, refused};
 use crate::query::compare::Pair;
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,7 +16,7 @@ pub const CORPUS: &str = "\
     CREATE TABLE entry (id BIGINT, n INT, amount INT, PRIMARY KEY (id, n)) COMMENT 'shard by hash(id)'
     CREATE TABLE kinds (kind INT PRIMARY KEY, fee INT) COMMENT 'shard by reference'
     CREATE TABLE tag (name VARCHAR(9) PRIMARY KEY, n INT) COMMENT 'shard by hash(name)'
-    INSERT INTO acct VALUES (1,100,1), (2,200,1), (3,300,2), (4,400,2), (5,500,1), (6,600,1), (-7,7,1)
+    INSERT INTO acct VALUES (1,100,1), (2,200,1), (3,300,2), (4,400,2), (5,500,1), (6,600,1), (-7,99,1)
     INSERT INTO kinds VALUES (1, 1), (2, 5)
     CREATE PROCEDURE pay(who BIGINT, n INT) BEGIN DECLARE b INT; CALL debit(who, n + fee_of(1), b); \
         IF b < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'overdrawn'; END IF; \
@@ -96,7 +96,10 @@ async fn assert_refused(c: &mut Conn, sql: &str, why: &str) {
 async fn assert_warns(c: &mut Conn, sql: &str, why: &str) {
     run(c, &[sql]).await;
     let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-    assert!(warnings.iter().any(|w| w.2.contains(why)), "{sql}: {warnings:?}");
+    assert!(
+        warnings.iter().any(|w| w.2.contains(why)),
+        "{sql}: {warnings:?}"
+    );
 }
 
 /// Checks that `balance` finds each account on its shard.
@@ -123,15 +126,35 @@ async fn prepared_calls_return_out_parameters_and_need_the_write_privilege() {
     let mut teller = connect_as(shared().port, "teller", "pw").await;
     let call = format!("CALL {db}.debit(?, ?, ?)");
     assert!(teller.exec_drop(&*call, (1, 1, 0)).await.is_err());
-    run(&mut c, &[&grant.replace("SELECT", "INSERT, UPDATE, DELETE")]).await;
+    run(
+        &mut c,
+        &[&grant.replace("SELECT", "INSERT, UPDATE, DELETE")],
+    )
+    .await;
     run(&mut c, &["PREPARE s FROM 'CALL debit(?, 1, ?)'"]).await;
     for id in 1..=8 {
         let left = teller.exec_first(&*call, (id, 10, 0)).await.unwrap();
         assert_eq!(left, Some(90));
-        run(&mut c, &[&format!("SET @id = {id}"), "EXECUTE s USING @id, @left"]).await;
+        run(
+            &mut c,
+            &[&format!("SET @id = {id}"), "EXECUTE s USING @id, @left"],
+        )
+        .await;
         assert_eq!(c.query_first("SELECT @left").await.unwrap(), Some(89));
     }
     assert_balances(&mut c, 89).await;
+    run(&mut c, &["BEGIN"]).await;
+    for id in 1..=8 {
+        run(&mut c, &[&format!("CALL debit({id}, 9, @left)")]).await;
+    }
+    run(&mut c, &["COMMIT"]).await;
+    assert_balances(&mut c, 80).await;
+    let sessions: Vec<Row> = c.query("SHOW PROXY SESSIONS").await.unwrap();
+    let own = sessions
+        .iter()
+        .find(|row| row.get("Id") == Some(c.id()))
+        .unwrap();
+    assert_eq!(own.get("Pinned"), Some(String::new()));
 }
 
 #[tokio::test]
@@ -150,25 +173,49 @@ async fn bodies_that_could_leave_their_shard_are_refused() {
     let read = "SELECT * FROM acct WHERE id = a";
     for (body, why) in [
         ("SELECT * FROM acct", "without equating"),
-        ("SELECT * FROM acct WHERE id = a OR bal = 1", "without equating"),
+        (
+            "SELECT * FROM acct WHERE id = a OR bal = 1",
+            "without equating",
+        ),
         ("SELECT * FROM acct WHERE id IN (a, b)", "without equating"),
-        ("DECLARE id BIGINT; DELETE FROM acct WHERE id = a", "without equating"),
-        ("IF (SELECT COUNT(*) FROM acct) THEN READ; END IF", "without equating"),
-        ("INSERT INTO acct VALUES (a, 1), (a + 1, 1)", "without equating"),
-        ("INSERT INTO acct VALUES (a, (SELECT MAX(n) FROM pay))", "without equating"),
-        ("INSERT INTO acct SELECT a, 1 UNION SELECT 5, 1", "without equating"),
+        (
+            "DECLARE id BIGINT; DELETE FROM acct WHERE id = a",
+            "without equating",
+        ),
+        (
+            "IF (SELECT COUNT(*) FROM acct) THEN READ; END IF",
+            "without equating",
+        ),
+        (
+            "INSERT INTO acct VALUES (a, 1), (a + 1, 1)",
+            "without equating",
+        ),
+        (
+            "INSERT INTO acct VALUES (a, (SELECT MAX(n) FROM pay))",
+            "without equating",
+        ),
+        (
+            "INSERT INTO acct SELECT a, 1 UNION SELECT 5, 1",
+            "without equating",
+        ),
         ("DO balance(a + 1)", "without equating"),
         ("READ; DO balance(b)", "second sharding key"),
         ("SET b = 1, a = 2; READ", "may assign"),
         ("SELECT 1, 2 INTO b, a; READ", "may assign"),
         ("CALL bump(a); READ", "may assign"),
-        ("BEGIN DECLARE b, a BIGINT DEFAULT 1; READ; END", "may assign"),
+        (
+            "BEGIN DECLARE b, a BIGINT DEFAULT 1; READ; END",
+            "may assign",
+        ),
         ("SELECT * FROM acct WHERE id = s", "another type"),
         ("SELECT * FROM tag WHERE name = s", "another type"),
         ("INSERT INTO pay (id) VALUES (a)", "inserts into"),
         ("REPLACE mail VALUES (a, s)", "inserts into"),
         ("UPDATE acct SET id = b WHERE id = a", "assigns"),
-        ("INSERT acct SET id = a ON DUPLICATE KEY UPDATE id = b", "assigns"),
+        (
+            "INSERT acct SET id = a ON DUPLICATE KEY UPDATE id = b",
+            "assigns",
+        ),
         ("UPDATE mail SET address = s WHERE id = a", "assigns"),
         ("READ; DELETE FROM ref", "reference table"),
         ("READ; SELECT * FROM lone", "not stored on the shard"),
@@ -180,7 +227,8 @@ async fn bodies_that_could_leave_their_shard_are_refused() {
         assert_refused(&mut c, &create, why).await;
     }
     assert_eq!(error_of(&mut c, "CALL p(1, 2, 3)").await.0, 1305);
-    let deletes = "CREATE PROCEDURE p(a INT) DELETE m, p FROM mail m JOIN pay p USING (id) WHERE m.id = a";
+    let deletes =
+        "CREATE PROCEDURE p(a INT) DELETE m, p FROM mail m JOIN pay p USING (id) WHERE m.id = a";
     run(&mut c, &[deletes, "CALL p(1)"]).await;
 }
 
@@ -195,21 +243,49 @@ async fn calls_that_are_not_provably_local_are_refused() {
         ("CALL debit('2x', 1, @b)", "Cannot route"),
         ("CALL debit(3000000000, 1, @b)", "out of the column's range"),
         ("CALL debit(@k, @k := 2, @b)", "may assign the variable"),
-        ("SELECT balance(bal) FROM acct WHERE id = 1", "it is an expression"),
+        (
+            "SELECT balance(bal) FROM acct WHERE id = 1",
+            "it is an expression",
+        ),
         ("SELECT balance(1) FROM acct", "shard"),
-        ("SELECT balance(1), balance(2), balance(3), balance(4)", "must run on the shard"),
+        (
+            "SELECT balance(1), balance(2), balance(3), balance(4)",
+            "must run on the shard",
+        ),
         ("SELECT balance(id) FROM lone", "must run on the shard"),
-        ("UPDATE acct SET bal = balance(2) WHERE id = 1", "must run on the shard"),
-        ("SET @b = balance(1) + balance(2) + balance(3) + balance(4)", "must run on the shard"),
-        ("BEGIN NOT ATOMIC CALL debit(2, 1, @b); END", "must run on the shard"),
-        ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO CALL debit(2, 1, @b)", "must run on the shard"),
-        ("CREATE TRIGGER g BEFORE INSERT ON lone FOR EACH ROW DO balance(2)", "must run on the shard"),
-        ("CREATE VIEW v AS SELECT balance(2)", "must run on the shard"),
+        (
+            "UPDATE acct SET bal = balance(2) WHERE id = 1",
+            "must run on the shard",
+        ),
+        (
+            "SET @b = balance(1) + balance(2) + balance(3) + balance(4)",
+            "must run on the shard",
+        ),
+        (
+            "BEGIN NOT ATOMIC CALL debit(2, 1, @b); END",
+            "must run on the shard",
+        ),
+        (
+            "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO CALL debit(2, 1, @b)",
+            "must run on the shard",
+        ),
+        (
+            "CREATE TRIGGER g BEFORE INSERT ON lone FOR EACH ROW DO balance(2)",
+            "must run on the shard",
+        ),
+        (
+            "CREATE VIEW v AS SELECT balance(2)",
+            "must run on the shard",
+        ),
     ] {
         assert_refused(&mut c, sql, why).await;
     }
     let ends = "CREATE PROCEDURE ends(a INT) BEGIN DELETE FROM acct WHERE id = a; COMMIT; END";
-    run(&mut c, &[ends, "BEGIN", "UPDATE acct SET bal = 0 WHERE id > 0"]).await;
+    run(
+        &mut c,
+        &[ends, "BEGIN", "UPDATE acct SET bal = 0 WHERE id > 0"],
+    )
+    .await;
     assert_eq!(error_of(&mut c, "CALL ends(1)").await.0, 1399);
     let event = "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO CALL later(2)";
     run(&mut c, &["ROLLBACK", event]).await;
@@ -229,7 +305,12 @@ async fn routines_are_checked_again_when_their_tables_change() {
     for id in 1..=8 {
         run(&mut c, &[&format!("CALL open_account({id})")]).await;
     }
-    assert_warns(&mut c, "ALTER TABLE acct ADD UNIQUE u (bal)", "open_account").await;
+    assert_warns(
+        &mut c,
+        "ALTER TABLE acct ADD UNIQUE u (bal)",
+        "open_account",
+    )
+    .await;
     assert_refused(&mut c, "CALL open_account(9)", "global unique keys").await;
     let dropped = ["ALTER TABLE acct DROP KEY u", "CALL open_account(9)"];
     run(&mut c, &dropped).await;
@@ -253,6 +334,7 @@ async fn routines_are_checked_again_when_their_tables_change() {
         for call in (1..=8).flat_map(|id| [format!("CALL one({id})"), format!("CALL two({id})")]) {
             assert_eq!(copy.query_first(call).await.unwrap(), Some(100));
         }
+        run(&mut copy, &["DROP VIEW rich"]).await;
     }
 }
 
@@ -278,7 +360,11 @@ async fn dynamic_sql_needs_a_definer_confined_to_unsharded_tables() {
     assert_warns(&mut c, ACCOUNTS[0], "dyn can no longer be called").await;
     assert_refused(&mut c, "CALL dyn()", "could reach").await;
     run(&mut c, &["DROP TABLE acct", "CALL dyn()"]).await;
-    run(&mut c, &[&format!("GRANT SELECT ON {sharded}.* TO confined")]).await;
+    run(
+        &mut c,
+        &[&format!("GRANT SELECT ON {sharded}.* TO confined")],
+    )
+    .await;
     assert_refused(&mut c, "CALL dyn()", "could reach").await;
 }
 
@@ -302,13 +388,38 @@ async fn adopted_routines_follow_their_table_through_resharding() {
     let mut direct = connect(cluster.shard_port).await;
     let table = ACCOUNTS[0].replace(" SHARD BY HASH (id)", "");
     let total = "CREATE PROCEDURE total() SELECT SUM(bal) FROM acct";
-    run(&mut direct, &["CREATE DATABASE bank", "USE bank", &table, total]).await;
+    run(
+        &mut direct,
+        &["CREATE DATABASE bank", "USE bank", &table, total],
+    )
+    .await;
     run(&mut direct, &ACCOUNTS[1..]).await;
     let mut c = connect(cluster.port).await;
-    run(&mut c, &["CREATE DATABASE IF NOT EXISTS bank DEFAULT SHARD s1", "USE bank"]).await;
+    run(
+        &mut c,
+        &[
+            "CREATE DATABASE IF NOT EXISTS bank DEFAULT SHARD s1",
+            "USE bank",
+        ],
+    )
+    .await;
     ctl_ok(&cluster, &["database", "import", "bank", "--from", "s1"]);
-    let start = |rule| ["reshard", "start", "--auto", "--wait", "--rule", "bank.acct", rule];
-    refused(&cluster, &start("HASH (id)"), "procedure bank.total uses bank.acct");
+    let start = |rule| {
+        [
+            "reshard",
+            "start",
+            "--auto",
+            "--wait",
+            "--rule",
+            "bank.acct",
+            rule,
+        ]
+    };
+    refused(
+        &cluster,
+        &start("HASH (id)"),
+        "procedure bank.total uses bank.acct",
+    );
     run(&mut c, &["DROP PROCEDURE total"]).await;
 
     let stop = Arc::new(AtomicBool::new(false));
@@ -317,14 +428,28 @@ async fn adopted_routines_follow_their_table_through_resharding() {
     stop.store(true, Ordering::Relaxed);
     let left = 100 - load.await.unwrap();
     assert_balances(&mut c, left).await;
-    let on_first: Option<u32> = direct.query_first("SELECT COUNT(*) FROM acct").await.unwrap();
+    let on_first: Option<u32> = direct
+        .query_first("SELECT COUNT(*) FROM acct")
+        .await
+        .unwrap();
     assert!(on_first < Some(8));
 
     // A shard that joins later gets the routines too.
     crate::reshard::finish(&cluster);
     let server = Cluster::start("routines-joining", 1, &[]);
     let port = server.shard_port.to_string();
-    ctl_ok(&cluster, &["shard", "add", "s3", "127.0.0.1", "--port", &port, "--force"]);
+    ctl_ok(
+        &cluster,
+        &[
+            "shard",
+            "add",
+            "s3",
+            "127.0.0.1",
+            "--port",
+            &port,
+            "--force",
+        ],
+    );
     ctl_ok(&cluster, &start("HASH (id) ON (s2, s3)"));
     assert_balances(&mut c, left).await;
 }

@@ -14,7 +14,7 @@ use meta_client::MetaService;
 use shard::{Login, ServerConn, ShardDirectory, ShardError};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
@@ -76,6 +76,7 @@ pub struct PurgeQueue {
     queues: Mutex<BTreeMap<ShardId, Arc<ShardQueue>>>,
     has_new_queue: Notify,
     sweep_is_wanted: Notify,
+    flush_is_wanted: AtomicBool,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -117,6 +118,13 @@ impl PurgeQueue {
         self.sweep_is_wanted.notify_one();
     }
 
+    /// Requests that the shards close their unused tables. A KILL QUERY that arrives while MariaDB parses a
+    /// table's triggers leaves that table in the server's cache with a syntax error, which fails every write.
+    pub fn flush_tables_soon(&self) {
+        self.flush_is_wanted.store(true, Ordering::Relaxed);
+        self.sweep_soon();
+    }
+
     /// Runs for the lifetime of the proxy. Failed purges are left to recovery.
     pub async fn run(
         &self,
@@ -151,9 +159,10 @@ impl PurgeQueue {
             let until = every.saturating_sub(swept.elapsed());
             let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= every;
+            let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
             for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
-                match (sweep(handle.privileged_login(), is_due).await, shard) {
+                match (sweep(handle.privileged_login(), is_due, flushes).await, shard) {
                     // The proxy that created the undo tables may be gone.
                     (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}
@@ -311,8 +320,12 @@ async fn purge(
 }
 
 /// Sweeps one shard. Returns true if it still has undo tables afterwards.
-async fn sweep(login: &Login, purge_undo_tables: bool) -> Result<bool, ShardError> {
+async fn sweep(login: &Login, purge_undo_tables: bool, flushes: bool) -> Result<bool, ShardError> {
     let mut conn = connect(login).await?;
+    // Without a table list, the statement waits for no transaction.
+    if flushes && let Err(error) = conn.run("FLUSH LOCAL TABLES").await {
+        tracing::warn!(%error, "cannot close a table with a broken trigger; run FLUSH TABLES on the shard");
+    }
     conn.require_writable().await?;
     lock_records::sweep(&mut conn).await?;
     if purge_undo_tables {

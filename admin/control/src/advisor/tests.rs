@@ -124,7 +124,7 @@ fn foreign_keys_and_sizes_suffice() {
 }
 
 #[test]
-fn column_names_stand_in_for_foreign_keys() {
+fn column_names_suggest_relationships() {
     let tables = [
         ("repository", 9_000, "id language_id"),
         ("issue", 90_000, "id repo_id milestone_id?"),

@@ -166,7 +166,9 @@ fn notes((catalog, later): (&Catalog, &Catalog), file: &RulesFile, plan: &Reshar
     let changed = Vec::from_iter(moves.filter(|one| one.changes_rule()).map(|one| &one.name));
     let named = file.rules.iter().map(|one| &one.table);
     let (existing, missing): (Vec<_>, Vec<_>) = named.partition(|t| catalog.table(database, t).is_some());
-    let is_skipped = |t: &&String| plan.obstacles.is_empty() && !changed.contains(&&TableName::new(database, *t));
+    let is_skipped = |t: &&String| {
+        plan.obstacles.is_empty() && !changed.contains(&&TableName::new(database, *t))
+    };
     let tables = later.tables.values().filter(|t| t.name.database == *database);
     let tables = tables.filter(|t| !t.is_view() && !is_index_table(&t.name.table));
     let (external, others): (Vec<_>, Vec<_>) = tables

@@ -29,7 +29,7 @@ pub(crate) async fn run(client: &Client, database: &str, rules: Option<&Path>) -
     print!("{}", advice.rules_file);
     // Standard output is usually redirected to a file.
     if !advice.obstacles.is_empty() {
-        eprintln!("The rules cannot be applied yet: see the obstacles in the comments.");
+        eprintln!("There are obstacles to these rules: see the comments at the top.");
     }
     Ok(0)
 }

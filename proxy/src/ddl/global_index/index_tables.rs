@@ -1,5 +1,5 @@
-//! Creates index tables, and attaches and detaches them in the catalog. Index jobs drop the detached ones, and
-//! build what a statement leaves incomplete; see [`catalog::index_job`].
+//! Creates index tables, and attaches and detaches them in the catalog. Index jobs drop the detached ones,
+//! and build what a statement leaves incomplete; see [`catalog::index_job`].
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
@@ -14,6 +14,9 @@ use router::plan::ddl::text::SchemaObject;
 use schema::global_index::{plan_job_indexes, tables_of_job};
 use shard::ShardError;
 use std::sync::Arc;
+use txn::undo::driver::init_session;
+use txn::undo::policy::is_set_up_ahead;
+use txn::undo::setup::enable_undo_log;
 
 impl DdlExecutor<'_> {
     /// Creates the index tables that `table` lacks, and adds their indexes to it in this state. Returns their
@@ -24,12 +27,22 @@ impl DdlExecutor<'_> {
         table: &mut Table,
         state: IndexState,
     ) -> Result<Vec<Table>, ExecError> {
-        let planned = plan_job_indexes(&self.worker.catalog(), table, job.id);
+        let catalog = self.worker.catalog();
+        let planned = plan_job_indexes(&catalog, table, job.id);
+        // Writers use the index of an existing table at once, and would block the creation of its triggers.
+        let needs_undo_log =
+            state == IndexState::Building && is_set_up_ahead(&catalog, self.worker.flavor.get());
+        let retention = self.worker.shared.transactions.undo_log_retention();
         let mut created = Vec::new();
         for mut new in planned.map_err(|why| invalid_rule(&table.name, why))? {
             for shard in self.shards_of(&new.table) {
-                new.create(&mut self.connect_privileged(shard).await?)
-                    .await?;
+                let mut conn = self.connect_privileged(shard).await?;
+                new.create(&mut conn).await?;
+                if needs_undo_log {
+                    init_session(&mut conn).await?;
+                    // If the setup lock is busy, the first writer does this instead.
+                    enable_undo_log(&mut conn, &new.table.name, retention, &|_| false).await?;
+                }
             }
             let indexes = &mut Arc::make_mut(&mut table.options).global_indexes;
             indexes.push(GlobalIndex { state, ..new.index });
@@ -67,7 +80,7 @@ impl DdlExecutor<'_> {
         self.await_epoch(epoch, &job.objects).await
     }
 
-    /// Drops some global indexes of a table. Until they are rebuilt, writers search all shards for duplicates.
+    /// Drops some global indexes of a table. Until they are rebuilt, writers search all shards.
     pub(crate) async fn drop_indexes(
         &mut self,
         job: &ActiveJob,

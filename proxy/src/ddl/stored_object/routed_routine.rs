@@ -21,14 +21,21 @@ use wire::reply::OkPacket;
 
 /// Returns the id of the statement's routine if the catalog has it or needs it. `is_local` is true if the
 /// statement names only tables of the default shard.
-pub(super) fn catalog_id(s: &Session, name: &ObjectName, is_local: bool, run: Run<'_>) -> Option<RoutineId> {
+pub(super) fn catalog_id(
+    s: &Session,
+    name: &ObjectName,
+    is_local: bool,
+    run: Run<'_>,
+) -> Option<RoutineId> {
     let (catalog, (text, tokens)) = (&**run.catalog, (run.text, &run.lexed.tokens[..]));
     let (flavor, mode) = (s.worker.flavor.get(), s.client.settings.mode);
     let database = name.database.as_deref().or(s.client.database.name())?;
     let id = RoutineId::new(kind_of(text, tokens)?.0, database, &name.name);
     let called = calls((text, tokens), Some(database), (flavor, mode));
     // A resharding job may have searched for the routines of its tables already.
-    let is_moving = catalog.check_not_resharding(&[TableName::new(database, "")]).is_err();
+    let is_moving = catalog
+        .check_not_resharding(&[TableName::new(database, "")])
+        .is_err();
     let is_needed = !is_local
         || is_moving
         || has_dynamic_sql(text, tokens)
@@ -62,7 +69,10 @@ pub(super) async fn run(
             id: id.clone(),
             definition: None,
         };
-        let epoch = executor.propose(Command::PutRoutines(vec![changing])).await?.epoch;
+        let epoch = executor
+            .propose(Command::PutRoutines(vec![changing]))
+            .await?
+            .epoch;
         let defined = match executor.await_epoch(epoch, &[id.barrier_name()]).await {
             Ok(()) => executor.define_on(default_shard, name, run).await,
             Err(error) => Err(error),
@@ -100,7 +110,10 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let (shards, catalog) = (self.worker.shared.directory.clone(), self.worker.catalog());
-        let (mut sync, flavor) = (RoutineSync::new(&shards, &catalog), self.worker.flavor.get());
+        let (mut sync, flavor) = (
+            RoutineSync::new(&shards, &catalog),
+            self.worker.flavor.get(),
+        );
         let conn = sync.conn(default_shard).await?;
         let database_collation = conn.database_collation(&id.name.database).await?;
         let definer = self.with_definer(run)?.map(|(definer, _)| definer);
@@ -135,7 +148,10 @@ impl DdlExecutor<'_> {
 
     /// Installs the routines that were found, adds them to the catalog, and waits for their unrouted calls.
     /// The caller holds the routine lock.
-    pub(super) async fn install_routines(&mut self, sync: &mut RoutineSync<'_>) -> Result<(), ExecError> {
+    pub(super) async fn install_routines(
+        &mut self,
+        sync: &mut RoutineSync<'_>,
+    ) -> Result<(), ExecError> {
         let routines = sync.routines();
         if routines.is_empty() {
             return Ok(());
@@ -147,7 +163,11 @@ impl DdlExecutor<'_> {
     }
 
     /// Copies a routine, or its absence, from the default shard to the other shards and to the catalog.
-    async fn publish_routine(&mut self, id: &RoutineId, default_shard: ShardId) -> Result<(), ExecError> {
+    async fn publish_routine(
+        &mut self,
+        id: &RoutineId,
+        default_shard: ShardId,
+    ) -> Result<(), ExecError> {
         let (shards, catalog) = (self.worker.shared.directory.clone(), self.worker.catalog());
         let mut sync = RoutineSync::new(&shards, &catalog);
         sync.add_routines(default_shard, vec![id.clone()]).await?;
@@ -167,12 +187,25 @@ impl DdlExecutor<'_> {
 
     /// Warns of each routine in the statement's databases that it has made impossible to call.
     pub(crate) fn warn_of_broken_routines(&mut self, run: Run<'_>) {
-        let (before, now, flavor) = (&self.initial_catalog, self.worker.catalog(), self.worker.flavor.get());
+        let (before, now, flavor) = (
+            &self.initial_catalog,
+            self.worker.catalog(),
+            self.worker.flavor.get(),
+        );
         for (id, routine) in now.routines.iter() {
-            if !run.plan.mentions.may_reference(&TableName::new(&id.name.database, "")) {
+            if !run
+                .plan
+                .mentions
+                .may_reference(&TableName::new(&id.name.database, ""))
+            {
                 continue;
             }
-            let was_refused = || before.routines.get(id).is_some_and(|r| routing(before, flavor, r).is_err());
+            let was_refused = || {
+                before
+                    .routines
+                    .get(id)
+                    .is_some_and(|r| routing(before, flavor, r).is_err())
+            };
             match routing(&now, flavor, routine) {
                 Ok(_) | Err(RoutineObstacle::Changing(_)) => {}
                 Err(_) if was_refused() => {}
@@ -188,8 +221,16 @@ impl DdlExecutor<'_> {
 /// Returns true if the statement names a view without tables. A dump creates such placeholders before its
 /// routines, and the real views after them.
 fn names_placeholder_view(catalog: &Catalog, id: &RoutineId, run: Run<'_>) -> bool {
-    let names = referenced_tables(catalog, Some(&id.name.database), run.text, &run.lexed.tokens);
-    let mut queries = names.tables.iter().filter_map(|t| t.definition.view.as_ref());
+    let names = referenced_tables(
+        catalog,
+        Some(&id.name.database),
+        run.text,
+        &run.lexed.tokens,
+    );
+    let mut queries = names
+        .tables
+        .iter()
+        .filter_map(|t| t.definition.view.as_ref());
     queries.any(|query| !query.contains(" from "))
 }
 

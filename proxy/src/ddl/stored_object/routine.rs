@@ -19,8 +19,8 @@ use sql::ObjectName;
 use std::sync::Arc;
 use wire::reply::ErrPacket;
 
-/// Runs DDL for a stored program. Unless it is a routed routine or the trigger of a sharded table, it lives on
-/// its database's default shard and may use only tables there.
+/// Runs DDL for a stored program. Unless it is a routed routine or the trigger of a sharded table, it lives
+/// on its database's default shard and may use only tables there.
 pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
     if let Some(done) = trigger::run(s, name, run).await {
         return done;

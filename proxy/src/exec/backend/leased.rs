@@ -482,8 +482,12 @@ pub(crate) async fn apply_response(
             // An ERR packet does not report earlier warnings or session changes.
             let conn = s.branches.held(shard)?.conn()?;
             outcome.conditions = diagnostics::fetch(conn).await?.into();
-            state_changes::sync_variables(s, shard, &[]).await?;
-            user_variables::sync_all(s, shard).await?;
+            if flags.preserves_session {
+                state_changes::after_routed_call(s, shard, flags).await?;
+            } else {
+                state_changes::sync_variables(s, shard, &[]).await?;
+                user_variables::sync_all(s, shard).await?;
+            }
         }
         return Ok(outcome);
     }
@@ -533,6 +537,9 @@ async fn sync_session_state(
     end: &RelayEnd,
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
+    if flags.preserves_session {
+        return state_changes::after_routed_call(s, shard, flags).await;
+    }
     let conn = s.branches.held(shard)?.conn()?;
     // MySQL reports state changes after a result set only if it ends in an OK packet.
     let unreported = flags.stored_code && end.ok.is_none() && !conn.tracks_all_variables();
@@ -541,7 +548,7 @@ async fn sync_session_state(
         state_changes::sync_variables(s, shard, &end.session_state).await?;
     }
     if flags.stored_code || changed {
-        after_stored_code(s, shard, flags.stored_code).await?;
+        state_changes::after_stored_code(s, shard, flags.stored_code).await?;
     }
     Ok(())
 }
@@ -557,33 +564,6 @@ async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: Statemen
     }
     let autocommit = s.client.settings.autocommit;
     s.branches.check_after_error(shard, autocommit).await;
-}
-
-/// Updates the session after stored code may have changed the connection's state.
-async fn after_stored_code(
-    s: &mut Session,
-    shard: ShardId,
-    may_run: bool,
-) -> Result<(), ExecError> {
-    user_variables::sync_all(s, shard).await?;
-    if !may_run {
-        return Ok(());
-    }
-    let conn = s.branches.held(shard)?.conn()?;
-    let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
-    if may_hide && conn.has_unreported_changes().await? {
-        conn.mark_state_unknown();
-    }
-    // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
-    // and no server reports it.
-    let branch = s
-        .branches
-        .get(shard)
-        .filter(|b| !b.open && !b.pins.locked_tables);
-    if let Some(branch) = branch {
-        branch.conn()?.forget_next_transaction().await?;
-    }
-    Ok(())
 }
 
 /// Returns FOUND_ROWS() after `SELECT ... INTO @variable`, which is 0 without a table.

@@ -1,9 +1,11 @@
 //! Session state changed by a stored procedure, function or trigger. The session copies the variables that
 //! can be read back, and pins the connection for the rest.
 
+use super::user_variables;
 use crate::session::setting_checks::check_supported;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
+use router::StatementFlags;
 use shard::Settings;
 use shard::commands::variable_literals::system_variables;
 use wire::session_state::{StateEntry, entries};
@@ -76,6 +78,46 @@ pub(crate) async fn sync_variables(
         conn.mark_state_unknown()
     }
     s.client.settings.put(&s.worker, session);
+    Ok(())
+}
+
+/// Updates the session after routines that can have assigned only the statement's user variables.
+pub(crate) async fn after_routed_call(
+    s: &mut Session,
+    shard: ShardId,
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
+    s.branches.held(shard)?.conn()?.mark_state_known();
+    if flags.reads_user_variables {
+        user_variables::sync_all(s, shard).await?;
+    }
+    Ok(())
+}
+
+/// Updates the session after stored code may have changed the connection's state.
+pub(crate) async fn after_stored_code(
+    s: &mut Session,
+    shard: ShardId,
+    may_run: bool,
+) -> Result<(), ExecError> {
+    user_variables::sync_all(s, shard).await?;
+    if !may_run {
+        return Ok(());
+    }
+    let conn = s.branches.held(shard)?.conn()?;
+    let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
+    if may_hide && conn.has_unreported_changes().await? {
+        conn.mark_state_unknown();
+    }
+    // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
+    // and no server reports it.
+    let branch = s
+        .branches
+        .get(shard)
+        .filter(|b| !b.open && !b.pins.locked_tables);
+    if let Some(branch) = branch {
+        branch.conn()?.forget_next_transaction().await?;
+    }
     Ok(())
 }
 

@@ -455,8 +455,9 @@ pub(crate) fn combine_ok(write: &Write, responses: &[ServerResponse]) -> OkPacke
 /// Builds the info string that a server would report for a single row in a multi-row INSERT.
 pub(crate) fn single_row_info(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> {
     let duplicates = match duplicates {
-        Duplicates::Changed => u8::from(ok.affected_rows == 2),
-        Duplicates::Ignored => u8::from(ok.affected_rows == 0),
+        // REPLACE may delete several rows.
+        Duplicates::Changed => ok.affected_rows.saturating_sub(1),
+        Duplicates::Ignored => u64::from(ok.affected_rows == 0),
     };
     format!(
         "Records: 1  Duplicates: {duplicates}  Warnings: {}",

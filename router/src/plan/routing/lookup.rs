@@ -9,7 +9,7 @@ use crate::analyze::dml::changed_columns;
 use crate::args::{Args, ValueSource};
 use crate::global_keys::{GlobalKeys, KeyTuple, TrackedKey};
 use crate::plan::locking::lock_clause::TableLock;
-use crate::plan::{Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards};
+use crate::plan::{Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards, Target};
 use catalog::column_type::TypeParts;
 use catalog::global_index::Uniqueness;
 use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, ShardId, Table};
@@ -92,7 +92,7 @@ impl Planner<'_> {
     /// Adds a row lookup to a query, UPDATE or DELETE, where that may avoid other shards or a gather.
     pub(crate) fn with_lookup(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Plan {
         match (plan, analysis) {
-            (Plan::Query(f), Some(a)) if f.access != Access::Read || has_index(a) => {
+            (Plan::Query(f), Some(a)) if f.access != Access::Read || may_use_index(&f, a) => {
                 let lookup = self.lookup(a, f.access).map(Box::new);
                 Plan::Query(QueryPlan { lookup, ..f })
             }
@@ -164,9 +164,11 @@ impl Planner<'_> {
     }
 }
 
-/// True if the statement reads one table, and that table has a global index.
-fn has_index(a: &Analysis<'_>) -> bool {
-    matches!(&a.instances[..], [i] if i.table().is_some_and(|t| !t.options.global_indexes.is_empty()))
+/// True if a query reads one table, which has a global index, and any shard that has its row can run it.
+fn may_use_index(f: &QueryPlan, a: &Analysis<'_>) -> bool {
+    matches!(f.target, Target::Keyed { .. })
+        && !(f.flags.named_locks || f.flags.sequences)
+        && matches!(&a.instances[..], [i] if i.table().is_some_and(|t| !t.options.global_indexes.is_empty()))
 }
 
 /// The integer column that is unique across all shards although it is not the sharding key.

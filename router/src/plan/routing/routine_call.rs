@@ -26,6 +26,8 @@ pub struct CalledRoutines {
     pub written: Option<BTreeSet<TableName>>,
     /// The routines are known not to commit or roll back.
     pub preserves_transaction: bool,
+    /// See [`StatementFlags::preserves_session`](crate::StatementFlags::preserves_session).
+    pub(crate) preserves_session: bool,
 }
 
 /// The target of a statement that must run on the shard of its routines' arguments.
@@ -65,14 +67,21 @@ impl Planner<'_> {
             return (plan, effects);
         }
         let mut routed = Vec::new();
-        for call in calls((self.text, self.tokens), ctx.database, (ctx.flavor, ctx.mode)) {
+        for call in calls(
+            (self.text, self.tokens),
+            ctx.database,
+            (ctx.flavor, ctx.mode),
+        ) {
             let Some(routine) = call.routine(ctx.catalog) else {
                 continue;
             };
             let found = if routine.id == call.id {
                 routing(ctx.catalog, ctx.flavor, routine)
             } else {
-                Err(RoutineObstacle::Unsupported(format!("it may be the {}", routine.id)))
+                Err(RoutineObstacle::Unsupported(format!(
+                    "it may be the {}",
+                    routine.id
+                )))
             };
             match found {
                 Ok(found) => routed.push((call, found)),
@@ -81,22 +90,29 @@ impl Planner<'_> {
         }
         for (_, found) in &routed {
             effects.objects.extend(found.tables.iter().cloned());
-            effects.objects.extend(found.routines.iter().map(RoutineId::barrier_name));
+            effects
+                .objects
+                .extend(found.routines.iter().map(RoutineId::barrier_name));
         }
         // The inner statement, or a query for the values, is planned and routed when the SET runs.
         let is_planned_again = match statement {
-            Statement::Set(Set::Session(list)) => list.iter().all(|a| matches!(a.target, SetTarget::UserVariable(_))),
+            Statement::Set(Set::Session(list)) => list
+                .iter()
+                .all(|a| matches!(a.target, SetTarget::UserVariable(_))),
             other => matches!(other, Statement::Set(Set::Statement(_))),
         };
         if is_planned_again {
             return (plan, effects);
         }
-        let plan = self.routed_by(statement, plan, &routed).unwrap_or_else(Plan::Refuse);
+        let plan = self
+            .routed_by(statement, plan, &routed)
+            .unwrap_or_else(Plan::Refuse);
         if let ([(_, only)], true) = (&routed[..], self.has_one_call(statement))
             && only.key.is_some()
+            && !crate::stored_code::views_call(ctx, self.names)
         {
-            let is_known = !only.may_bypass_undo && !crate::stored_code::views_call(ctx, self.names);
-            effects.written = is_known.then(|| only.written.clone());
+            effects.written = (!only.may_bypass_undo).then(|| only.written.clone());
+            effects.preserves_session = !only.may_change_session;
             effects.preserves_transaction = !only.may_end_transaction;
         }
         (plan, effects)
@@ -134,8 +150,10 @@ impl Planner<'_> {
         let Some((first, _)) = routed.iter().find(|(_, r)| needs_route(r)) else {
             return Ok(plan);
         };
-        let may_route = matches!(statement, Statement::Call | Statement::Query | Statement::Do)
-            && !(self.flags.named_locks || self.flags.sequences);
+        let may_route = matches!(
+            statement,
+            Statement::Call | Statement::Query | Statement::Do
+        ) && !(self.flags.named_locks || self.flags.sequences);
         let f = match plan {
             Plan::Refuse(refusal) => return Err(refusal),
             Plan::Query(f) if may_route => f,
@@ -154,7 +172,11 @@ impl Planner<'_> {
         let (mut keyed, mut names) = (Vec::new(), f.tables.clone());
         for (call, found) in routed {
             names.extend(found.tables.iter().cloned());
-            if let Some(key) = found.key.as_ref().filter(|k| !self.passes_own_key(call, k, &tables)) {
+            if let Some(key) = found
+                .key
+                .as_ref()
+                .filter(|k| !self.passes_own_key(call, k, &tables))
+            {
                 keyed.push(self.keyed_call(statement, call, key)?);
             }
         }
@@ -186,7 +208,11 @@ impl Planner<'_> {
         !key.inserts
             && key.is_placed_like(&only.table)
             && pairs.all(|(argument, column)| {
-                let range = call.arguments.get(argument.position).cloned().unwrap_or_default();
+                let range = call
+                    .arguments
+                    .get(argument.position)
+                    .cloned()
+                    .unwrap_or_default();
                 let mut c = c.at(range.start);
                 let name = c.object_name().filter(|_| c.index == range.end);
                 name.is_some_and(|n| n.name.is_name(&column.name))
@@ -203,7 +229,10 @@ impl Planner<'_> {
         // Other code could assign a variable before the call reads it.
         let variables_are_stable = self.has_one_call(statement)
             && self.names.tables.is_empty()
-            && self.tokens.iter().all(|t| t.kind != TokenKind::Op(Op::Assign));
+            && self
+                .tokens
+                .iter()
+                .all(|t| t.kind != TokenKind::Op(Op::Assign));
         let value = |argument: &KeyArgument| {
             let refused = |why| argument_error(&call.id, argument, Unroutable(why));
             let range = call.arguments.get(argument.position);
@@ -213,7 +242,9 @@ impl Planner<'_> {
                     Err(refused("the statement may assign the variable"))
                 }
                 Some(value) => Ok(value),
-                None => Err(refused("it is an expression")),
+                None => Err(refused(
+                    "it is an expression, or a column that does not give the same shard",
+                )),
             }
         };
         Ok(KeyedCall {
@@ -226,14 +257,18 @@ impl Planner<'_> {
     /// Classifies the argument of `len` tokens that starts at token `at`.
     fn argument_value(self, at: usize, len: usize) -> Option<ArgumentValue> {
         let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode).at(at);
-        let before = self.tokens[..at].iter().filter(|t| t.kind == TokenKind::Param);
+        let before = self.tokens[..at]
+            .iter()
+            .filter(|t| t.kind == TokenKind::Param);
         let params_before = u16::try_from(before.count()).ok()?;
         let mut call = c;
         if DecodeCall::parse(&mut call, params_before).is_some() && call.index == at + len {
-            return Some(ArgumentValue::Constant(ValueSource::Decoded(DecodeCallSite {
-                token: at as u32,
-                params_before,
-            })));
+            return Some(ArgumentValue::Constant(ValueSource::Decoded(
+                DecodeCallSite {
+                    token: at as u32,
+                    params_before,
+                },
+            )));
         }
         let negated = c.eat_op(Op::Minus);
         let (token, first) = (c.index as u32, c.peek()?);
@@ -263,7 +298,9 @@ impl RoutineTarget {
         for call in &self.calls {
             shards.push(call.shard(args, variables)?);
         }
-        let only = shards.first().filter(|first| shards.iter().all(|s| s == *first));
+        let only = shards
+            .first()
+            .filter(|first| shards.iter().all(|s| s == *first));
         only.copied().ok_or_else(|| not_local(&self.routine))
     }
 }
@@ -321,7 +358,11 @@ fn converted(
 }
 
 /// Like [`converted`], for the literal with which a session restores a user variable.
-fn of_variable(args: &Args<'_>, literal: &str, argument: &KeyArgument) -> Result<KeyValue, Unroutable> {
+fn of_variable(
+    args: &Args<'_>,
+    literal: &str,
+    argument: &KeyArgument,
+) -> Result<KeyValue, Unroutable> {
     let unknown = Unroutable("the variable has an unsupported type or character set");
     let words: Vec<&str> = literal.split([' ', '(', '\'']).collect();
     let bytes: Vec<u8>;
@@ -329,7 +370,9 @@ fn of_variable(args: &Args<'_>, literal: &str, argument: &KeyArgument) -> Result
         ["NULL"] | ["CAST" | "CONVERT", "NULL", ..] => ParamRef::Null,
         [number] | ["CAST", number, "AS", _] => match number.parse() {
             Ok(integer) => ParamRef::Int(integer),
-            Err(_) if number.contains('e') => ParamRef::Double(number.parse().map_err(|_| unknown)?),
+            Err(_) if number.contains('e') => {
+                ParamRef::Double(number.parse().map_err(|_| unknown)?)
+            }
             Err(_) => ParamRef::Decimal(number.as_bytes()),
         },
         [charset, "x", hex, ..] => {

@@ -7,7 +7,7 @@ use crate::harness::cluster::{connect, error_of};
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
 use crate::operation::peers::signal;
-use crate::operation::shardctl::{ctl_at, ctl_ok};
+use crate::operation::shardctl::{ctl_ok, json};
 use crate::query::global_keys::check_emails;
 use crate::query::random::Rng;
 use mysql_async::prelude::Queryable;
@@ -49,7 +49,7 @@ async fn client(port: u16, seed: u64, mut goes_on: impl FnMut() -> bool) {
             match c.query_drop(&sql).await {
                 Ok(()) => {}
                 Err(mysql_async::Error::Server(e)) => {
-                    assert!(e.code != 1064 && e.code != 1054, "{sql}: {e}");
+                    assert!(e.code != 1054 && e.code != 1146, "{sql}: {e}");
                     let _ = c.query_drop("ROLLBACK").await;
                     break;
                 }
@@ -112,24 +112,22 @@ async fn id_of_a_provisionally_deleted_row_is_not_free() {
     bed.cluster.set("undo_log_setup", "ahead");
     let [first, second, third] = bed.keys[..].try_into().unwrap();
     let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
-    bed.set_up(&[table.to_string(), format!("INSERT INTO o (k) VALUES ({second})")]).await;
+    bed.set_up(&[table.to_string()]).await;
     let (victim, survivor) = (bed.proxy(), bed.proxy());
     let (mut c, mut other) = (log_in(victim.port).await.unwrap(), log_in(survivor.port).await.unwrap());
+    // The survivor then holds the sequence, and need not wait for the victim's lease.
+    other.query_drop(format!("INSERT INTO o (k) VALUES ({second})")).await.unwrap();
     let id: u32 = c.query_first("SELECT id FROM o").await.unwrap().unwrap();
     let change = format!("BEGIN; INSERT INTO moves VALUES ({first}, 1); DELETE FROM o WHERE k = {second}");
     eventually("the undo log is set up", async || c.query_drop(&change).await.is_ok() && c.ping().await.is_ok()).await;
-    // The coordinator's decision is delayed, so the delete stays provisional.
-    let action = FaultAction::Cut(std::time::Duration::from_secs(3));
+    // The delete stays provisional until recovery undoes it.
+    let action = FaultAction::KillBefore(victim.pid());
     bed.faults.arm([FaultRule { text: "'committed'", after: 0, action }]);
-    let commit = tokio::spawn(async move { c.query_drop("COMMIT").await });
-    assert!(bed.faults.fired(super::RECOVERY_TIMEOUT).await);
-    signal("-9", victim.pid());
-    let insert = format!("INSERT INTO o VALUES ({id}, {third})");
-    let _ = other.query_drop(&insert).await;
-    let _ = commit.await;
-    let is_committed = !bed.settled().await[0].is_empty();
-    let rows: Vec<u32> = other.query("SELECT k FROM o").await.unwrap();
-    assert!(is_committed && rows.len() <= 1 || rows == [second], "{rows:?}");
+    assert!(c.query_drop("COMMIT").await.is_err());
+    let (code, text) = error_of(&mut other, &format!("INSERT INTO o VALUES ({id}, {third})")).await;
+    assert!([1062, 1213].contains(&code), "{text}");
+    bed.settled().await;
+    assert_eq!(other.query::<u32, _>("SELECT k FROM o").await.unwrap(), [second]);
     drop(survivor);
     bed.cluster.stop();
 }
@@ -168,8 +166,8 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
         under_load(&mut bed, seed, async |bed, _, victim| {
             ctl_ok(&bed.cluster, &["reshard", "start", "--auto", "--rule", "bank.member", rule]);
             signal("-9", victim);
-            let is_cut_over = async || ctl_at(bed.cluster.admin, &["reshard", "status", "--output", "json"]).1;
-            eventually("the cutover is done", async || is_cut_over().await.contains("\"cut_over\"")).await;
+            let phase = || json(&bed.cluster, &["reshard", "status"])[0]["phase"].clone();
+            eventually("the cutover is done", async || phase() == "cut_over").await;
             crate::reshard::finish(&bed.cluster);
             eventually("the index is built", async || has_index(bed, "uq_email", "public").await).await;
         })

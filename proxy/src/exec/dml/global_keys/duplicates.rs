@@ -146,10 +146,11 @@ impl<'a> ClaimedRows<'a> {
         self.release_free(s, |key, position| is_unused.contains(&(key, position))).await?;
         self.check_unindexed(s, &shards, |key, position| !is_unused.contains(&(key, position))).await?;
         let may_have_updated = !self.conflicts.is_empty() || self.may_conflict_locally();
-        if let DuplicateHandling::Update(KeyAssignments { changes_global_key: true, .. }) = self.handling
+        if let DuplicateHandling::Update(effects) = self.handling
+            && effects.changes_global_key
             && may_have_updated
         {
-            self.finish_update(s, &shards).await?;
+            self.finish_update(s, &shards, effects).await?;
         }
         Ok(0)
     }
@@ -222,7 +223,7 @@ impl<'a> ClaimedRows<'a> {
 
     /// Finds the rows that ON DUPLICATE KEY UPDATE may have changed, and corrects their entries. A duplicate
     /// that only its shard knew of leaves its old entries behind.
-    async fn finish_update(&self, s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    async fn finish_update(&self, s: &mut Session, shards: &[ShardId], effects: KeyAssignments) -> Result<(), ExecError> {
         let keys = self.cx.keys;
         let (mut old, mut wanted) = (Vec::new(), BTreeMap::<ShardId, Vec<_>>::new());
         for conflict in self.conflicts.iter().filter(|c| c.existing.shard == shards[c.position]) {
@@ -234,9 +235,13 @@ impl<'a> ClaimedRows<'a> {
             // The updated row still has the new row's value of the key on which they conflicted, or one of
             // the two primary keys.
             let identifying = keys.keys.iter().filter(|key| !key.is_global() || key.name == "PRIMARY");
-            let values = identifying.filter_map(|key| Some((key, key.value(&row.values)?)));
+            // Reading a generated id that was not used would lock the end of the table.
+            let needs_id = effects.sets_primary_key || self.rows.len() > 1;
+            let values = identifying.filter(|key| needs_id || keys.value_to_check(key, row).is_some());
+            let values = values.filter_map(|key| Some((key, key.value(&row.values)?)));
             wanted.entry(*shard).or_default().extend(values);
         }
+        wanted.retain(|_, values| !values.is_empty());
         let selects = Vec::from_iter(wanted.iter().map(|(shard, all)| (*shard, keys.find_rows_by_any(all))));
         let mut new: Vec<RowValues> = Vec::new();
         for ((shard, _), response) in selects.iter().zip(in_transaction(s, keys, None, &selects).await?) {

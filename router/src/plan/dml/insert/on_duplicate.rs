@@ -41,6 +41,8 @@ pub enum DuplicateHandling {
 pub struct KeyAssignments {
     /// The existing row gets the new row's sharding key, or a part of it.
     pub sets_sharding_key: bool,
+    /// The existing row gets the new row's primary key.
+    pub sets_primary_key: bool,
     /// The value of a global key may change.
     pub changes_global_key: bool,
     /// That value may be neither the existing row's nor the new row's.
@@ -84,6 +86,7 @@ impl DuplicateHandling {
         let width = table.sharding().map_or(0, |s| s.key.len());
         let effects = KeyAssignments {
             sets_sharding_key: (0..width).any(|at| how(&at) != Assigned::Itself),
+            sets_primary_key: keys.primary().is_some_and(changes),
             changes_global_key: keys.global().any(changes),
             computes_global_key: keys.global().any(computes),
         };

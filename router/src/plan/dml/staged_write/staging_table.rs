@@ -148,14 +148,16 @@ impl StagingTable {
         format!("SELECT CAST({row} AS BINARY), {list} {new} AND {row} > {after} ORDER BY {row} LIMIT {rows}")
     }
 
-    /// A query for the next `rows` rows after row number `after` that were deleted or whose tracked columns
-    /// changed: the row number, the same again unless the row was deleted, the old values and the new ones.
+    /// A query for the next `rows` rows after row number `after` whose tracked columns changed or, if they
+    /// have index entries, that were deleted: the row number, the same again unless the row was deleted, the
+    /// old values and the new ones.
     pub fn changed_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
         let (row, old, new) = (quote_name(ROW_COLUMN), keys.select_list("b."), keys.select_list("a."));
+        let join = if keys.has_indexed_key() { "LEFT JOIN" } else { "JOIN" };
         format!(
-            "SELECT CAST(b.{row} AS BINARY), a.{row}, {old}, {new} FROM {} b LEFT JOIN {} a \
-             ON a.{row} = b.{row} WHERE b.{row} > {after} AND (a.{row} IS NULL OR NOT (({old}) <=> ({new}))) \
-             ORDER BY b.{row} LIMIT {rows}",
+            "SELECT CAST(b.{row} AS BINARY), a.{row}, {old}, {new} FROM {} b {join} {} a \
+             ON a.{row} = b.{row} WHERE b.{row} > {after} \
+             AND (a.{row} IS NULL OR NOT (({old}) <=> ({new}))) ORDER BY b.{row} LIMIT {rows}",
             self.before().quoted(),
             self.table.name.quoted(),
         )
