@@ -60,8 +60,8 @@ impl AccessRole {
             }
             (
                 _,
-                "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs" | "/alerts"
-                | "/alerts/unsilence",
+                "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs"
+                | "/alerts" | "/alerts/unsilence",
             ) => AccessRole::Operator,
             _ => AccessRole::Admin,
         }

@@ -154,7 +154,10 @@ impl CachedPlan {
         // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
         let mentions = mentions.with(planned.view_base_table.as_ref());
         let changes = WriteSet::of(&planned, text, lexed);
-        let changed = changes.tables.iter().filter_map(|name| ctx.catalog.tables.get(name));
+        let changed = changes
+            .tables
+            .iter()
+            .filter_map(|name| ctx.catalog.tables.get(name));
         let indexes = changed.flat_map(|table| table.index_tables());
         let mentions = indexes.fold(mentions, |all, index| all.with(Some(&index)));
         let mentions = mentions.with_all(&planned.routines.objects);

@@ -235,7 +235,8 @@ impl Worker {
         let defaults = self.shared.defaults();
         self.default_id_steps.set(defaults.id_steps());
         self.default_sort_bytes.set(defaults.sort_bytes());
-        self.default_zone.set(SessionZone::parse(defaults.time_zone()));
+        self.default_zone
+            .set(SessionZone::parse(defaults.time_zone()));
         let mode = defaults.sql_mode();
         self.default_mode.set(LexMode::from_sql_mode(mode));
         self.no_auto_value_on_zero

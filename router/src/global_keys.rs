@@ -105,7 +105,10 @@ impl GlobalKeys {
     }
 
     /// Like [`Self::of`], also for a sharded table none of whose keys the proxy enforces.
-    pub(crate) fn of_any(catalog: &Catalog, table: &Arc<Table>) -> Result<Option<Arc<Self>>, Refusal> {
+    pub(crate) fn of_any(
+        catalog: &Catalog,
+        table: &Arc<Table>,
+    ) -> Result<Option<Arc<Self>>, Refusal> {
         let Some(sharding) = table.sharding() else {
             return Ok(None);
         };
@@ -156,7 +159,11 @@ impl GlobalKeys {
         self.keys.push(TrackedKey {
             name: key.name.clone(),
             columns,
-            enforcement: if is_repeated { Enforcement::None } else { enforcement },
+            enforcement: if is_repeated {
+                Enforcement::None
+            } else {
+                enforcement
+            },
         });
         Ok(())
     }
@@ -214,18 +221,26 @@ impl GlobalKeys {
 
     /// The value of `key` in a row, unless it cannot conflict: a part is NULL, or is an id just generated.
     pub fn value_to_check(&self, key: &TrackedKey, row: &KeyedRow) -> Option<KeyTuple> {
-        let is_new = row.has_generated_id && self.id_position().is_some_and(|id| key.columns.contains(&id));
+        let is_new = row.has_generated_id
+            && self
+                .id_position()
+                .is_some_and(|id| key.columns.contains(&id));
         key.value(&row.values).filter(|_| !is_new)
     }
 
     /// Computes the placement of a row that a server returned. Strings that `text_keys` lacks are recorded
     /// there: resolve them on a server, then call this again.
-    pub fn locate(&self, values: &RowValues, text_keys: &TextKeyCache) -> Result<KeyedRow, Refusal> {
+    pub fn locate(
+        &self,
+        values: &RowValues,
+        text_keys: &TextKeyCache,
+    ) -> Result<KeyedRow, Refusal> {
         let hint = self.owner_hint(values, text_keys)?;
         let shard = hint.shard(&self.table).ok_or_else(|| {
             let width = self.table.sharding().map_or(0, |s| s.key.len());
             let shown = self.columns.iter().zip(values).take(width);
-            let shown = shown.map(|(part, value)| value.as_ref().map_or("NULL".into(), |v| part.show(v)));
+            let shown =
+                shown.map(|(part, value)| value.as_ref().map_or("NULL".into(), |v| part.show(v)));
             InsertError::NoPartition {
                 table: self.table.name.to_string(),
                 values: shown.collect(),
@@ -240,7 +255,11 @@ impl GlobalKeys {
     }
 
     /// Encodes the sharding key of a row. Uses `text_keys` like [`Self::locate`].
-    pub fn owner_hint(&self, row: &RowValues, text_keys: &TextKeyCache) -> Result<OwnerHint, Refusal> {
+    pub fn owner_hint(
+        &self,
+        row: &RowValues,
+        text_keys: &TextKeyCache,
+    ) -> Result<OwnerHint, Refusal> {
         let Some(sharding) = self.table.sharding() else {
             return Ok(OwnerHint::default());
         };

@@ -204,7 +204,8 @@ impl PlannedStatement {
         let is_read =
             |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
         let read_views = names.tables.iter().filter(is_read);
-        let is_routed_call = matches!(&plan, Plan::Query(f) if matches!(f.target, Target::Routine(_)));
+        let is_routed_call =
+            matches!(&plan, Plan::Query(f) if matches!(f.target, Target::Routine(_)));
         let tables = match &plan {
             Plan::Query(f) if is_routed_call => f.tables.clone(),
             _ => names.tables.iter().map(|t| t.name.clone()).collect(),
@@ -368,10 +369,16 @@ impl Planner<'_> {
         }
         let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
         undo_trigger_filter::check(self.ctx.database, start, statement)?;
-        let long = self.tokens.iter().filter(|t| t.range().len() >= INDEX_TABLE_PREFIX.len());
+        let long = self
+            .tokens
+            .iter()
+            .filter(|t| t.range().len() >= INDEX_TABLE_PREFIX.len());
         let mut names = long.filter_map(|t| sql::ident::name_of(self.text, *t));
         if let Some(hidden) = names.find(|name| is_index_table(name)) {
-            return Err(Refusal::no_such_table(self.ctx.database.unwrap_or_default(), &hidden));
+            return Err(Refusal::no_such_table(
+                self.ctx.database.unwrap_or_default(),
+                &hidden,
+            ));
         }
         match internal_database_in(self.text, self.tokens) {
             Some(own) => Err(Refusal::unknown_database(own)),

@@ -55,8 +55,16 @@ struct UnenforcedKey {
 }
 
 /// Returns the corrections that can affect a query's result. Most queries need none.
-pub(crate) fn edits(lookup: &SchemaLookup, catalog: &Catalog, args: &Args<'_>) -> Vec<SchemaTableEdit> {
-    let names = Vec::from_iter(args.tokens.iter().filter_map(|t| spelling_of(args.text, *t)));
+pub(crate) fn edits(
+    lookup: &SchemaLookup,
+    catalog: &Catalog,
+    args: &Args<'_>,
+) -> Vec<SchemaTableEdit> {
+    let names = Vec::from_iter(
+        args.tokens
+            .iter()
+            .filter_map(|t| spelling_of(args.text, *t)),
+    );
     let is_named = |table: &&str| names.iter().any(|name| name.eq_ignore_ascii_case(table));
     let edit = |table: &'static str| {
         let filter = lookup.filter_on(table, args)?;
@@ -64,12 +72,13 @@ pub(crate) fn edits(lookup: &SchemaLookup, catalog: &Catalog, args: &Args<'_>) -
         let shows_sizes = table == "TABLES" && table_sizes::may_be_shown(args.text, args.tokens);
         let sized = admitted().filter(|t| shows_sizes && t.sharding().is_some());
         let sized = Vec::from_iter(sized.map(|t| t.name.clone()));
-        let hides_index_tables = WITH_INDEX_TABLES.contains(&table)
-            && admitted().any(|t| is_index_table(&t.name.table));
+        let hides_index_tables =
+            WITH_INDEX_TABLES.contains(&table) && admitted().any(|t| is_index_table(&t.name.table));
         let lists_keys = WITH_FOREIGN_KEYS.iter().any(|(name, _)| *name == table);
         let keys = catalog.unenforced_keys();
         let keys = keys.filter(|(child, _)| lists_keys && filter.admits(&child.name));
-        let keys = Vec::from_iter(keys.map(|(child, key)| UnenforcedKey::of(catalog, &child.name, key)));
+        let keys =
+            Vec::from_iter(keys.map(|(child, key)| UnenforcedKey::of(catalog, &child.name, key)));
         let is_needed = hides_index_tables || !sized.is_empty() || !keys.is_empty();
         is_needed.then_some(SchemaTableEdit {
             table,
@@ -80,7 +89,9 @@ pub(crate) fn edits(lookup: &SchemaLookup, catalog: &Catalog, args: &Args<'_>) -
             filter,
         })
     };
-    let tables = WITH_INDEX_TABLES.into_iter().chain(["REFERENTIAL_CONSTRAINTS"]);
+    let tables = WITH_INDEX_TABLES
+        .into_iter()
+        .chain(["REFERENTIAL_CONSTRAINTS"]);
     tables.filter(is_named).filter_map(edit).collect()
 }
 
@@ -141,10 +152,14 @@ impl SchemaTableEdit {
         let mut conditions = Vec::new();
         if self.hides_index_tables {
             let length = INDEX_TABLE_PREFIX.len();
-            conditions.push(format!("LEFT(TABLE_NAME, {length}) <> '{INDEX_TABLE_PREFIX}'"));
+            conditions.push(format!(
+                "LEFT(TABLE_NAME, {length}) <> '{INDEX_TABLE_PREFIX}'"
+            ));
         }
         // A union is not merged into the query, so without the query's filters MariaDB would open all tables.
-        let listing = WITH_FOREIGN_KEYS.iter().find(|(name, _)| *name == self.table);
+        let listing = WITH_FOREIGN_KEYS
+            .iter()
+            .find(|(name, _)| *name == self.table);
         if let Some((_, database)) = listing.filter(|_| !self.keys.is_empty()) {
             let NameFilter { databases, tables } = &self.filter;
             for (column, names) in [(*database, databases), ("TABLE_NAME", tables)] {
@@ -179,7 +194,9 @@ impl UnenforcedKey {
             _ => literal(&action.to_string()),
         };
         let text = match column {
-            "ORDINAL_POSITION" | "POSITION_IN_UNIQUE_CONSTRAINT" => return (position + 1).to_string(),
+            "ORDINAL_POSITION" | "POSITION_IN_UNIQUE_CONSTRAINT" => {
+                return (position + 1).to_string();
+            }
             "UPDATE_RULE" => return rule(key.on_update),
             "DELETE_RULE" => return rule(key.on_delete),
             "CONSTRAINT_CATALOG" | "TABLE_CATALOG" | "UNIQUE_CONSTRAINT_CATALOG" => Some("def"),
@@ -190,7 +207,9 @@ impl UnenforcedKey {
             "ENFORCED" => Some("NO"),
             "MATCH_OPTION" => Some("NONE"),
             "COLUMN_NAME" => key.columns.get(position).map(String::as_str),
-            "REFERENCED_TABLE_SCHEMA" | "UNIQUE_CONSTRAINT_SCHEMA" => Some(key.table.database.as_str()),
+            "REFERENCED_TABLE_SCHEMA" | "UNIQUE_CONSTRAINT_SCHEMA" => {
+                Some(key.table.database.as_str())
+            }
             "REFERENCED_TABLE_NAME" => Some(key.table.table.as_str()),
             "REFERENCED_COLUMN_NAME" => key.referred.get(position).map(String::as_str),
             "UNIQUE_CONSTRAINT_NAME" => self.referenced_key.as_deref(),

@@ -408,7 +408,8 @@ fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_work
     if !is_reshard_worker {
         handlers.insert(JobType::Ddl, Rc::new(DdlJobHandler(proxy.clone())));
         handlers.insert(JobType::Import, Rc::new(ImportHandler(cluster.clone())));
-        let indexes = IndexJobHandler::new(meta.clone(), proxy.directory.clone(), proxy.peers.clone());
+        let indexes =
+            IndexJobHandler::new(meta.clone(), proxy.directory.clone(), proxy.peers.clone());
         handlers.insert(JobType::Index, Rc::new(indexes));
         let provision = ha::ProvisionHandler {
             meta: meta.clone(),

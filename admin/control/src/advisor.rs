@@ -76,8 +76,12 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
     }
     let plan = dry_run(cluster, &catalog, &file).await?;
     let later = with_built_indexes(&plan.outcome(&catalog), &database);
-    advice.foreign_keys = file.foreign_key_default.map(|mode| mode.keywords().to_string());
-    advice.global_indexes = base_tables(&later, &database).flat_map(|t| indexes_of(t)).collect();
+    advice.foreign_keys = file
+        .foreign_key_default
+        .map(|mode| mode.keywords().to_string());
+    advice.global_indexes = base_tables(&later, &database)
+        .flat_map(|t| indexes_of(t))
+        .collect();
     advice.obstacles.extend(plan.obstacles);
     advice.notes.extend(plan.notes);
     advice.workload = compute(move || workload.forecast(&later)).await?;
@@ -86,13 +90,21 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
 }
 
 /// Runs the planner off this thread, which also serves health checks.
-async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, MetaError> {
+async fn compute<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, MetaError> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|e| MetaError::Unavailable(format!("the advice could not be computed: {e}")))
 }
 
-fn base_tables<'c>(catalog: &'c Catalog, database: &'c str) -> impl Iterator<Item = &'c Arc<Table>> {
-    let tables = catalog.tables.values().filter(move |t| t.name.database == database);
+fn base_tables<'c>(
+    catalog: &'c Catalog,
+    database: &'c str,
+) -> impl Iterator<Item = &'c Arc<Table>> {
+    let tables = catalog
+        .tables
+        .values()
+        .filter(move |t| t.name.database == database);
     tables.filter(|t| !t.is_view() && !is_index_table(&t.name.table))
 }
 
@@ -106,7 +118,10 @@ fn indexes_of(table: &Table) -> Vec<AdvisedIndex> {
 }
 
 fn rules_of(file: &RulesFile) -> Vec<AdvisedRule> {
-    let rules = file.rules.iter().map(|one| (&one.table, one.rule.to_string()));
+    let rules = file
+        .rules
+        .iter()
+        .map(|one| (&one.table, one.rule.to_string()));
     let keys = file.foreign_keys.iter();
     let keys = keys.map(|(table, key)| (table, declared_rule(&key.columns, key.mode).to_string()));
     let rule = |(table, clause): (&String, String)| AdvisedRule {
@@ -135,7 +150,8 @@ async fn propose(
     let proposal = compute(choose).await?;
     let (mut colocated, until) = (BTreeSet::new(), Instant::now() + SAMPLING_TIME);
     for candidate in proposal.colocation_candidates() {
-        if let Ok(Some(true)) = timeout_at(until, is_colocated(cluster, catalog, &candidate)).await {
+        if let Ok(Some(true)) = timeout_at(until, is_colocated(cluster, catalog, &candidate)).await
+        {
             colocated.insert((candidate.child, candidate.key.name));
         }
     }
@@ -145,7 +161,11 @@ async fn propose(
 
 /// Tells whether a sample of a table's rows have the sharding keys of their parent rows; `None` if no server
 /// can tell.
-async fn is_colocated(cluster: &Cluster, catalog: &Catalog, of: &ColocationCandidate) -> Option<bool> {
+async fn is_colocated(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    of: &ColocationCandidate,
+) -> Option<bool> {
     let server = |name: &TableName| match catalog.tables.get(name)?.placement {
         Placement::Single(server) => Some(server),
         _ => None,
@@ -156,18 +176,35 @@ async fn is_colocated(cluster: &Cluster, catalog: &Catalog, of: &ColocationCandi
     Some(rows.first()?.first()? == "1")
 }
 
-async fn connect_to(cluster: &Cluster, catalog: &Catalog, server: ShardId) -> Result<ServerConn, String> {
+async fn connect_to(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    server: ShardId,
+) -> Result<ServerConn, String> {
     let handle = cluster.shards.shard_or_external(catalog.shard_name(server));
     let handle = handle.ok_or("this proxy has no account for the server")?;
-    connect(handle.privileged_login()).await.map_err(|e| e.to_string())
+    connect(handle.privileged_login())
+        .await
+        .map_err(|e| e.to_string())
 }
 
 /// Asks the servers that have the database's tables, which may be external, for their sizes.
-async fn read_sizes(cluster: &Cluster, catalog: &Catalog, database: &str) -> Result<Sizes, MetaError> {
+async fn read_sizes(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    database: &str,
+) -> Result<Sizes, MetaError> {
     let mut tables: BTreeMap<ShardId, BTreeSet<&TableName>> = BTreeMap::new();
     for table in base_tables(catalog, database) {
-        let copies = if table.placement == Placement::Reference { 1 } else { usize::MAX };
-        for server in shards_with(&table.placement, &catalog.shard_ids()).into_iter().take(copies) {
+        let copies = if table.placement == Placement::Reference {
+            1
+        } else {
+            usize::MAX
+        };
+        for server in shards_with(&table.placement, &catalog.shard_ids())
+            .into_iter()
+            .take(copies)
+        {
             tables.entry(server).or_default().insert(&table.name);
         }
     }
@@ -175,13 +212,19 @@ async fn read_sizes(cluster: &Cluster, catalog: &Catalog, database: &str) -> Res
     for (server, wanted) in tables {
         let read = async {
             let mut conn = connect_to(cluster, catalog, server).await?;
-            database_sizes(&mut conn, database).await.map_err(|e| e.to_string())
+            database_sizes(&mut conn, database)
+                .await
+                .map_err(|e| e.to_string())
         };
         let found = timeout(PROBE_TIMEOUT, read).await;
         let found = found.unwrap_or_else(|_| Err("it did not respond in time".to_string()));
         let name = catalog.shard_name(server);
-        let found = found.map_err(|why| refused(format!("cannot read the table sizes on {name}: {why}")))?;
-        for (table, size) in found.into_iter().filter(|(table, _)| wanted.contains(table)) {
+        let found = found
+            .map_err(|why| refused(format!("cannot read the table sizes on {name}: {why}")))?;
+        for (table, size) in found
+            .into_iter()
+            .filter(|(table, _)| wanted.contains(table))
+        {
             let sum = sums.entry(table.table).or_default();
             *sum = (sum.0 + size.rows, sum.1 + size.bytes);
         }
@@ -197,7 +240,12 @@ async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<Recorde
     };
     let list = cluster.proxies.digests(request).await;
     let missing = list.unreachable.iter();
-    notes.extend(missing.map(|p| format!("the statements of proxy {} are missing: it {}", p.proxy, p.error)));
+    notes.extend(missing.map(|p| {
+        format!(
+            "the statements of proxy {} are missing: it {}",
+            p.proxy, p.error
+        )
+    }));
     let recorded = |digest: stats::DigestView| RecordedDigest {
         count: digest.totals.count.saturating_sub(digest.totals.errors),
         database: digest.database,
@@ -207,7 +255,11 @@ async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<Recorde
 }
 
 /// Runs the checks of `shardctl reshard plan`.
-async fn dry_run(cluster: &Cluster, catalog: &Catalog, file: &RulesFile) -> Result<ReshardPlan, MetaError> {
+async fn dry_run(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    file: &RulesFile,
+) -> Result<ReshardPlan, MetaError> {
     let mut request = ReshardParams {
         operation: ReshardOperation::Rules { tables: Vec::new() },
         rules: Vec::new(),

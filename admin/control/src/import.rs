@@ -6,6 +6,7 @@ mod handler;
 mod rows;
 mod table;
 mod target;
+mod view;
 
 pub(crate) use database::{DatabaseImportParams, import_database};
 pub use handler::ImportHandler;

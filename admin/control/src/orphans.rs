@@ -41,7 +41,10 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
                 let (text, advice) = (format!("not checked: {error}"), "run the inspection again");
                 Finding::new(Severity::Warning, subject, text, advice)
             }
-            Err(_) => Finding::ok(subject, "not checked: the search for orphans ran out of time"),
+            Err(_) => Finding::ok(
+                subject,
+                "not checked: the search for orphans ran out of time",
+            ),
         });
     }
     out
@@ -85,14 +88,23 @@ async fn find_orphans(
             is_complete = false;
             continue;
         };
-        let mut values = conn.highest_values((child, &key.columns), VALUES_MAX).await?;
+        let mut values = conn
+            .highest_values((child, &key.columns), VALUES_MAX)
+            .await?;
         is_complete &= values.len() < VALUES_MAX;
-        for (_, conn) in connections.iter_mut().filter(|(id, _)| parents.contains(id)) {
-            values = conn.missing_values((&parent.name, &key.referred), &values).await?;
+        for (_, conn) in connections
+            .iter_mut()
+            .filter(|(id, _)| parents.contains(id))
+        {
+            values = conn
+                .missing_values((&parent.name, &key.referred), &values)
+                .await?;
         }
         // The children may have been deleted since, before their parent.
         if let Some(conn) = connections.get_mut(&shard) {
-            let deleted = conn.missing_values((&child.name, &key.columns), &values).await?;
+            let deleted = conn
+                .missing_values((&child.name, &key.columns), &values)
+                .await?;
             orphans.extend(values.into_iter().filter(|value| !deleted.contains(value)));
         }
     }
@@ -101,7 +113,12 @@ async fn find_orphans(
     Ok((orphans, is_complete))
 }
 
-fn finding(subject: String, key: &ForeignKey, orphans: &[Vec<String>], is_complete: bool) -> Finding {
+fn finding(
+    subject: String,
+    key: &ForeignKey,
+    orphans: &[Vec<String>],
+    is_complete: bool,
+) -> Finding {
     let scope = if is_complete {
         String::new()
     } else {

@@ -3,8 +3,8 @@
 pub(crate) mod advice;
 mod cross_engine;
 mod forecast;
-mod global_indexes;
 mod foreign_keys;
+mod global_indexes;
 mod partition_move;
 mod partition_weights;
 mod referenced_tables;
@@ -66,7 +66,9 @@ impl ReshardPlan {
     /// Returns the catalog as it would be after the cutovers.
     pub(crate) fn outcome(&self, catalog: &Catalog) -> Catalog {
         let moves = Vec::from_iter(self.jobs.iter().flat_map(|job| job.tables.clone()));
-        catalog.after_moves(&moves).unwrap_or_else(|_| catalog.clone())
+        catalog
+            .after_moves(&moves)
+            .unwrap_or_else(|_| catalog.clone())
     }
 }
 
@@ -107,7 +109,12 @@ async fn examine(
         CrossEngineTables::translate_tables(cluster, catalog, crossing, &request.external).await;
     let cross_engine = cross_engine.map_err(refused)?;
     let mut planning = Vec::new();
-    let jobs = plan_jobs(&cross_engine.catalog, flavor, (request, &weighted), &mut planning);
+    let jobs = plan_jobs(
+        &cross_engine.catalog,
+        flavor,
+        (request, &weighted),
+        &mut planning,
+    );
     let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
     let mut found = Vec::new();
     for job in &jobs {

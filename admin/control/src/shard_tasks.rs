@@ -334,19 +334,29 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
                 let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
             }
             ShardTask::Reshard { params, reply } => {
-                spawn(&cluster, reply, async move |c| reshard::start(c, *params).await);
+                spawn(&cluster, reply, async move |c| {
+                    reshard::start(c, *params).await
+                });
             }
             ShardTask::Import { params, reply } => {
-                spawn(&cluster, reply, async move |c| import::import(c, *params).await);
+                spawn(&cluster, reply, async move |c| {
+                    import::import(c, *params).await
+                });
             }
             ShardTask::ValidateCutover { job, reply } => {
-                spawn(&cluster, reply, async move |c| reshard::validate_cutover(c, job).await);
+                spawn(&cluster, reply, async move |c| {
+                    reshard::validate_cutover(c, job).await
+                });
             }
             ShardTask::ImportDatabase { params, reply } => {
-                spawn(&cluster, reply, async move |c| import::import_database(c, *params).await);
+                spawn(&cluster, reply, async move |c| {
+                    import::import_database(c, *params).await
+                });
             }
             ShardTask::Advise { request, reply } => {
-                spawn(&cluster, reply, async move |c| advisor::advise(c, request).await);
+                spawn(&cluster, reply, async move |c| {
+                    advisor::advise(c, request).await
+                });
             }
             ShardTask::Sizes { reply } => {
                 // If this outlasts the caller, the result is cached for the next one.

@@ -112,12 +112,10 @@ pub(crate) enum Command {
     /// Chooses keys, table groups and reference tables from the schema, the table sizes and the statements
     /// that the proxies have recorded. Comments list the global indexes, the share of the statements that
     /// would stay on one shard, and all obstacles. Changes nothing.
-    #[command(
-        after_help = "Examples:\n  shardctl advise shop >shop.sql\n  \
+    #[command(after_help = "Examples:\n  shardctl advise shop >shop.sql\n  \
         shardctl advise shop --rules shop.sql\n  \
         shardctl advise shop --output json | jq .obstacles\n  \
-        shardctl reshard start shop --rules shop.sql --wait"
-    )]
+        shardctl reshard start shop --rules shop.sql --wait")]
     Advise {
         /// Database name. Import it first if it is on a server that you are adopting.
         database: String,

@@ -96,9 +96,10 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         C::RefreshTable { database, table } => {
             (("Refreshed", "refresh"), format!("{database}.{table}"))
         }
-        C::RebuildIndexes { database, table } => {
-            (REQUEST, format!("a rebuild of the global indexes of {database}.{table}"))
-        }
+        C::RebuildIndexes { database, table } => (
+            REQUEST,
+            format!("a rebuild of the global indexes of {database}.{table}"),
+        ),
         C::ResolveTransaction { transaction, .. } => (
             ("Resolved", "resolve"),
             format!("transaction {transaction}"),

@@ -27,5 +27,7 @@ async fn list_rules(State(app): State<App>) -> ApiResult<Vec<RuleView>> {
     };
     let catalog = app.catalog();
     let declared = catalog.foreign_key_rules.iter().map(declared);
-    Ok(Json(catalog.rules.iter().map(view).chain(declared).collect()))
+    Ok(Json(
+        catalog.rules.iter().map(view).chain(declared).collect(),
+    ))
 }

@@ -336,7 +336,9 @@ impl Command {
             Command::RenameReferencedColumns { .. } => return None,
             Command::PutRoutines(routines) => {
                 let defined = routines.iter().filter(|r| r.definition.is_some());
-                let names = defined.map(|r| r.id.to_string()).reduce(|a, b| a + ", " + &b)?;
+                let names = defined
+                    .map(|r| r.id.to_string())
+                    .reduce(|a, b| a + ", " + &b)?;
                 format!("installed on all shards: {names}")
             }
             Command::DropRoutine(id) => format!("dropped {id}"),

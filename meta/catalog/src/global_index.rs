@@ -180,7 +180,9 @@ impl Catalog {
 
     /// Returns the tables and views that clients see, which excludes index tables.
     pub fn visible_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.tables.values().filter(|t| !is_index_table(&t.name.table))
+        self.tables
+            .values()
+            .filter(|t| !is_index_table(&t.name.table))
     }
 
     /// Returns `table` without the TRUST UNIQUE lists that have lost a column, and without the global indexes

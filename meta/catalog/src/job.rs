@@ -265,10 +265,15 @@ impl Job {
     /// Returns the number of shards on which the job has completed.
     pub fn done_shards(&self) -> usize {
         match &self.kind {
-            JobKind::Ddl(DdlJob { shards, .. }) | JobKind::Index(IndexJob { shards, .. }) => {
-                shards.iter().filter(|(_, p)| *p == ShardProgress::Done).count()
-            }
-            JobKind::Import(i) => i.shards.iter().filter(|(_, c)| *c == ImportCheck::Verified).count(),
+            JobKind::Ddl(DdlJob { shards, .. }) | JobKind::Index(IndexJob { shards, .. }) => shards
+                .iter()
+                .filter(|(_, p)| *p == ShardProgress::Done)
+                .count(),
+            JobKind::Import(i) => i
+                .shards
+                .iter()
+                .filter(|(_, c)| *c == ImportCheck::Verified)
+                .count(),
         }
     }
 

@@ -156,7 +156,11 @@ impl JobHistory {
             if let Some(record) = self.record_mut(job.id) {
                 // A cutover ends the index jobs of its tables.
                 let is_replaced = job.is_index_job() && !completes && record.error.is_empty();
-                let outcome = if is_replaced { JobOutcome::Cancelled } else { outcome };
+                let outcome = if is_replaced {
+                    JobOutcome::Cancelled
+                } else {
+                    outcome
+                };
                 record.ended = Some((at_ms, outcome));
                 if completes {
                     record.error.clear();

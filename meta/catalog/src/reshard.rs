@@ -430,7 +430,11 @@ impl Catalog {
         } else {
             moved.auto_increment_before.clone()
         };
-        let options = if after { &moved.options } else { &moved.options_before };
+        let options = if after {
+            &moved.options
+        } else {
+            &moved.options_before
+        };
         record.options = Arc::new(TableOptions {
             global_indexes: known.options.global_indexes.clone(),
             is_detached: known.options.is_detached,

@@ -45,10 +45,20 @@ impl TableOptions {
 
     /// Returns every mention of a column of the table, for renaming.
     pub fn columns_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let indexed = self.global_indexes.iter_mut().map(|index| &mut index.columns);
-        let declared = self.foreign_key_rules.iter_mut().map(|rule| &mut rule.columns);
+        let indexed = self
+            .global_indexes
+            .iter_mut()
+            .map(|index| &mut index.columns);
+        let declared = self
+            .foreign_key_rules
+            .iter_mut()
+            .map(|rule| &mut rule.columns);
         let unenforced = self.unenforced_keys.iter_mut().map(|key| &mut key.columns);
-        indexed.chain(&mut self.trusted_unique).chain(declared).chain(unenforced).flatten()
+        indexed
+            .chain(&mut self.trusted_unique)
+            .chain(declared)
+            .chain(unenforced)
+            .flatten()
     }
 
     /// Returns true if no option is set.

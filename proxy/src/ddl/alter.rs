@@ -124,14 +124,18 @@ impl DdlExecutor<'_> {
         }
         let mut job = self.start_job(&sql, objects, &shards).await?;
         match self.phase_of(&job) {
-            DdlPhase::Applying => self.apply_alter(&mut job, entry, actions, (&sql, run)).await?,
+            DdlPhase::Applying => {
+                self.apply_alter(&mut job, entry, actions, (&sql, run))
+                    .await?
+            }
             phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await?,
         }
         // A column that their foreign keys reference may have been renamed.
         let children = child_tables(&self.worker.catalog(), std::slice::from_ref(name));
         self.refresh_definitions(&children).await;
         let now = self.find(name);
-        self.raise_auto_increment(now.as_deref().unwrap_or(entry), run).await
+        self.raise_auto_increment(now.as_deref().unwrap_or(entry), run)
+            .await
     }
 
     /// Runs `sql` on the shards that have not applied it, and finishes the job.
@@ -152,7 +156,8 @@ impl DdlExecutor<'_> {
         let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
         self.probe_metadata_locks(job, name, may_wait).await?;
         let change = self.alteration(actions, run);
-        Box::pin(self.drop_indexes(job, name, |index| change.outdates(entry, &index.columns))).await?;
+        Box::pin(self.drop_indexes(job, name, |index| change.outdates(entry, &index.columns)))
+            .await?;
         let before = self.definitions_before(job, name, actions, run).await;
         if let Err(stop) = self.run_job(job, sql).await {
             return Err(self.revert_alter(job, name, &before).await?.unwrap_or(stop));
@@ -169,7 +174,9 @@ impl DdlExecutor<'_> {
     ) -> Result<(), ExecError> {
         // An index job may have changed the entry before this job started.
         let known = self.find(&entry.name);
-        let now = self.altered_entry(known.as_deref().unwrap_or(entry)).await?;
+        let now = self
+            .altered_entry(known.as_deref().unwrap_or(entry))
+            .await?;
         self.finish_job(job, Effect::put_table(&now)).await
     }
 

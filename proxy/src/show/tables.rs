@@ -73,8 +73,11 @@ async fn filter_and_send(
         }
     };
     let name_at = name_column(&set);
-    set.rows
-        .retain(|row| !row.get(name_at).and_then(Option::as_ref).is_some_and(is_hidden));
+    set.rows.retain(|row| {
+        !row.get(name_at)
+            .and_then(Option::as_ref)
+            .is_some_and(is_hidden)
+    });
     if let Some(database) = &list.sizes_of {
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));

@@ -57,7 +57,9 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     };
     let parts = match &routed {
         Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
-        Some(Operator::Track(shards)) if shards.len() == 1 => return leased::run(s, shards[0], None, run).await,
+        Some(Operator::Track(shards)) if shards.len() == 1 => {
+            return leased::run(s, shards[0], None, run).await;
+        }
         Some(Operator::Any | Operator::LockAllShards(_)) => {
             let any = any_shard(s, run.catalog);
             return leased::run(s, any, None, run).await;
@@ -110,9 +112,10 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
     };
     match operator {
         Operator::One(_) | Operator::Any | Operator::LockAllShards(_) => Vec::new(),
-        Operator::Scatter(shards) | Operator::Write(shards) | Operator::Track(shards) | Operator::Replicate(shards) => {
-            same(shards, text, all)
-        }
+        Operator::Scatter(shards)
+        | Operator::Write(shards)
+        | Operator::Track(shards)
+        | Operator::Replicate(shards) => same(shards, text, all),
         Operator::LockByKeys(route) => same(&route.shards, text, all),
         Operator::Merge(route) => same(&route.shards, &route.text, &route.params),
         Operator::Partial(route) => {

@@ -128,7 +128,13 @@ impl Worker {
         condition: &str,
         reads_table: bool,
     ) -> Result<RowPresence, ShardError> {
-        let reader = self.undo_tables.readers.borrow_mut().entry(shard).or_default().clone();
+        let reader = self
+            .undo_tables
+            .readers
+            .borrow_mut()
+            .entry(shard)
+            .or_default()
+            .clone();
         let mut reader = reader.lock().await;
         let catalog = self.catalog();
         if let Some((epoch, mut conn)) = reader.take()

@@ -97,7 +97,11 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
         };
         // The cutover has no time to build the indexes of colocated keys.
         let (unique, keys) = (&table.key_changes.parent_keys, table.colocated_keys());
-        let unique = if plan.serving == Layout::Old { &unique[..] } else { &[] };
+        let unique = if plan.serving == Layout::Old {
+            &unique[..]
+        } else {
+            &[]
+        };
         let create = with_indexes(&create, unique, &keys).unwrap_or(create);
         for shard in &table.targets {
             let mut conn = servers.open(*shard, Role::Prepare).await?;

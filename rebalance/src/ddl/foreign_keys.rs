@@ -147,8 +147,9 @@ pub(crate) async fn inbound_foreign_keys(
     let mut found = Vec::new();
     for shard in plan.affected_shards() {
         let all = references(&mut servers.connect(shard).await?).await?;
-        for ForeignKeyReference { key, child, parent } in
-            all.iter().filter(|r| moves(&r.parent) && !moves(&r.child) && !is_dropped(r))
+        for ForeignKeyReference { key, child, parent } in all
+            .iter()
+            .filter(|r| moves(&r.parent) && !moves(&r.child) && !is_dropped(r))
         {
             found.push(format!(
                 "the foreign key {key} of {child} refers to {parent}, and {child} does not move with it: \
@@ -170,7 +171,8 @@ pub(crate) async fn violated_colocated_keys(
         let checks = keys.iter();
         for (key, shard) in checks.flat_map(|key| table.sources.iter().map(move |s| (key, *s))) {
             let mut conn = servers.connect(shard).await?;
-            let orphans = conn.has_orphans((&table.name, &key.columns), (&key.table, &key.referred));
+            let orphans =
+                conn.has_orphans((&table.name, &key.columns), (&key.table, &key.referred));
             if orphans.await? {
                 found.push(format!(
                     "the foreign key {} of {} cannot be colocated, because some rows have no row in {} with \

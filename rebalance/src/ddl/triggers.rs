@@ -101,7 +101,11 @@ pub(crate) fn obstacles(name: &TableName, triggers: &[Trigger]) -> Vec<String> {
             stays.name
         )
     };
-    triggers.iter().filter(|t| !t.is_row_local()).map(describe).collect()
+    triggers
+        .iter()
+        .filter(|t| !t.is_row_local())
+        .map(describe)
+        .collect()
 }
 
 /// Describes a trigger of another table that needs this table to stay on its server.

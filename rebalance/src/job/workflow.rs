@@ -11,14 +11,14 @@ use crate::catch_up::binlog_reader::{ChangeQueue, read_binlog};
 use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;
+use crate::cutover::drain::wait_for_calls;
 use crate::cutover::operations::Cutover;
 use crate::cutover::table_stages::TableCutover;
 use crate::cutover::{blockers, external_rename};
+use crate::ddl::routines;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::Layout;
-use crate::cutover::drain::wait_for_calls;
-use crate::ddl::routines;
 use crate::preflight::job_checks::server_obstacles;
 use crate::progress::STAGE_READY;
 use crate::server::connections::Role;
@@ -319,7 +319,9 @@ impl<'c> Workflow<'c> {
             return Ok(Some(ReshardError::new(first)));
         }
         let routines = routines::install(&cx.servers, &reshard.spec.tables).await?;
-        Ok(wait_for_calls((&cx.servers, &cx.peers), routines).await.err())
+        Ok(wait_for_calls((&cx.servers, &cx.peers), routines)
+            .await
+            .err())
     }
 
     /// Attempts a cutover; returns false if it was aborted and nothing has changed.

@@ -27,13 +27,20 @@ pub(crate) fn staying_children(
     is_rollback: bool,
 ) -> Vec<StayingChild> {
     let mut out = Vec::new();
-    for moved in moves.iter().filter(|m| !m.foreign_keys.converted.is_empty()) {
+    for moved in moves
+        .iter()
+        .filter(|m| !m.foreign_keys.converted.is_empty())
+    {
         let Some(table) = catalog.tables.get(&moved.name) else {
             continue;
         };
         let serving = &table.definition.foreign_keys;
         let mut shards = shards_with(&table.placement, &catalog.shard_ids());
-        shards.retain(|s| !moving.iter().any(|t| t.id == table.id && t.holders.contains(s)));
+        shards.retain(|s| {
+            !moving
+                .iter()
+                .any(|t| t.id == table.id && t.holders.contains(s))
+        });
         out.extend(shards.into_iter().map(|shard| StayingChild {
             shard,
             name: moved.name.clone(),

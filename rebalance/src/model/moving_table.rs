@@ -183,7 +183,9 @@ impl MovingTable {
     pub(crate) fn colocated_keys(&self) -> Vec<ForeignKey> {
         let converted = self.key_changes.converted.iter();
         let widened = converted.filter_map(|conversion| conversion.after.clone());
-        widened.filter(|key| self.target_keys.contains(key)).collect()
+        widened
+            .filter(|key| self.target_keys.contains(key))
+            .collect()
     }
 
     /// True if the table has foreign keys on the shards in either layout.

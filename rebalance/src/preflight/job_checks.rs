@@ -362,7 +362,9 @@ fn check_definition(
         out.extend(checked.err().map(|why| format!("{name}: {why}")));
         for key in &after.definition.foreign_keys {
             let found = locality(later, after, key);
-            out.extend((found != KeyLocality::Local).then(|| refusal(name, key, &found).to_string()));
+            out.extend(
+                (found != KeyLocality::Local).then(|| refusal(name, key, &found).to_string()),
+            );
         }
     }
     out.extend(column_obstacles(table));

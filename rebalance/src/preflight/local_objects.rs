@@ -46,7 +46,8 @@ pub(crate) async fn find_local_objects(
             is_function && there.contains(&(kind.clone(), database.clone(), name.clone()));
         let mut routines = catalog.routines.keys();
         let is_installed = routines.any(|id| {
-            id.kind.keyword().eq_ignore_ascii_case(kind) && *id == RoutineId::new(id.kind, database, name)
+            id.kind.keyword().eq_ignore_ascii_case(kind)
+                && *id == RoutineId::new(id.kind, database, name)
         });
         is_table || is_there || is_installed
     };

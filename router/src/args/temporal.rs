@@ -72,7 +72,10 @@ impl Args<'_> {
             if mariadb.ok_or(TOO_PRECISE)? == self.mode.inverts_time_rounding {
                 // Servers round twice: to microseconds, and then to the column's precision.
                 time += carry + tick / 2;
-            } else if mariadb == Some(false) && given.is_param && time.rem_euclid(tick) + carry == tick {
+            } else if mariadb == Some(false)
+                && given.is_param
+                && time.rem_euclid(tick) + carry == tick
+            {
                 // Even when it truncates, MySQL may first round a parameter to microseconds.
                 return Err(TOO_PRECISE);
             }
@@ -81,7 +84,8 @@ impl Args<'_> {
         if matches!(kind, KeyType::Timestamp { .. }) {
             // Rounding may cross a change of the offset. Under SYSTEM, the instant that an ambiguous time
             // means can depend on the season in which a server was started.
-            let may_differ = self.context.zone.is_system() && self.strings != StringEncoding::Stored;
+            let may_differ =
+                self.context.zone.is_system() && self.strings != StringEncoding::Stored;
             let unambiguous = usage == KeyUsage::Compare || time > given.micros || may_differ;
             let offset = self.context.zone.offset(time, unambiguous, self.text_keys);
             time -= offset.ok_or(OFFSET_UNKNOWN)?;

@@ -29,7 +29,11 @@ impl OwnerHint {
 
     /// The bytes to store in an entry; empty if the key is too long.
     pub fn stored(&self) -> &[u8] {
-        if self.0.len() <= OWNER_BYTES_MAX { &self.0 } else { &[] }
+        if self.0.len() <= OWNER_BYTES_MAX {
+            &self.0
+        } else {
+            &[]
+        }
     }
 
     /// The shard of `table` for this key; `None` if the hint does not fit the table's sharding key.

@@ -57,8 +57,15 @@ impl GlobalKeys {
 
     /// A query that returns a row if any of these values of `key` exists, and fails if it is being written.
     pub fn probe_rows(&self, key: &TrackedKey, values: &[&KeyTuple], is_mariadb: bool) -> String {
-        let lock = if is_mariadb { "LOCK IN SHARE MODE" } else { "FOR SHARE" };
-        format!("SELECT 1 {} LIMIT 1 {lock} NOWAIT", self.rows_source(key, values))
+        let lock = if is_mariadb {
+            "LOCK IN SHARE MODE"
+        } else {
+            "FOR SHARE"
+        };
+        format!(
+            "SELECT 1 {} LIMIT 1 {lock} NOWAIT",
+            self.rows_source(key, values)
+        )
     }
 
     /// A locking read of the tracked columns of the rows that have any of these values of these keys.
@@ -68,7 +75,11 @@ impl GlobalKeys {
             format!("(SELECT {list} {source} LIMIT 1 FOR UPDATE)")
         });
         let all = Vec::from_iter(each).join(" UNION ALL ");
-        if values.len() > 1 { format!("{all} {NO_LIMIT}") } else { all }
+        if values.len() > 1 {
+            format!("{all} {NO_LIMIT}")
+        } else {
+            all
+        }
     }
 
     /// Deletes the row with this value of `key`.
@@ -90,13 +101,24 @@ impl GlobalKeys {
     }
 
     /// Inserts entries, or overwrites their owners.
-    pub fn overwrite_entries(&self, (key, index): (&TrackedKey, &Table), entries: &[Entry<'_>]) -> String {
-        let (insert, owner) = (self.insert_entries((key, index), entries), quote_name(OWNER_COLUMN));
+    pub fn overwrite_entries(
+        &self,
+        (key, index): (&TrackedKey, &Table),
+        entries: &[Entry<'_>],
+    ) -> String {
+        let (insert, owner) = (
+            self.insert_entries((key, index), entries),
+            quote_name(OWNER_COLUMN),
+        );
         format!("{insert} ON DUPLICATE KEY UPDATE {owner} = VALUES({owner})")
     }
 
     /// Reads the entries that [`Self::claim_entries`] found taken. It returns [`ordinals`], then the owner.
-    pub fn contended_entries(&self, (key, index): (&TrackedKey, &Table), values: &[&KeyTuple]) -> String {
+    pub fn contended_entries(
+        &self,
+        (key, index): (&TrackedKey, &Table),
+        values: &[&KeyTuple],
+    ) -> String {
         let columns = entry_columns(key);
         format!(
             "SELECT {}, {} FROM {} FORCE INDEX (PRIMARY) WHERE ({}) AND {CONTENTION_COLUMN} <> 0 \
@@ -116,9 +138,16 @@ impl GlobalKeys {
     }
 
     /// Deletes entries.
-    pub fn delete_entries(&self, (key, index): (&TrackedKey, &Table), values: &[&KeyTuple]) -> String {
+    pub fn delete_entries(
+        &self,
+        (key, index): (&TrackedKey, &Table),
+        values: &[&KeyTuple],
+    ) -> String {
         // Only the multi-table syntax takes an index hint, without which a small table is locked in full.
-        let (table, condition) = (index.name.quoted(), self.any_of(key, &entry_columns(key), values));
+        let (table, condition) = (
+            index.name.quoted(),
+            self.any_of(key, &entry_columns(key), values),
+        );
         match values {
             [_] => format!("DELETE FROM {table} WHERE {condition}"),
             _ => format!("DELETE {table} FROM {table} FORCE INDEX (PRIMARY) WHERE {condition}"),
@@ -126,7 +155,11 @@ impl GlobalKeys {
     }
 
     /// Inserts entries; fails if one exists.
-    pub fn insert_entries(&self, (key, index): (&TrackedKey, &Table), entries: &[Entry<'_>]) -> String {
+    pub fn insert_entries(
+        &self,
+        (key, index): (&TrackedKey, &Table),
+        entries: &[Entry<'_>],
+    ) -> String {
         let row = |(value, owner): &Entry<'_>| {
             let literals = Vec::from_iter(self.literals(key, value)).join(", ");
             format!("({literals}, {})", hex_literal("_binary", owner.stored()))
@@ -173,7 +206,8 @@ impl GlobalKeys {
     /// The server matches rows to values, because it alone knows which strings are equal.
     fn ordinal_list(&self, key: &TrackedKey, columns: &[String], values: &[&KeyTuple]) -> String {
         let each = values.iter().enumerate();
-        let each = each.map(|(n, value)| format!("IF({}, {n}, NULL)", self.equals(key, columns, value)));
+        let each =
+            each.map(|(n, value)| format!("IF({}, {n}, NULL)", self.equals(key, columns, value)));
         let list = Vec::from_iter(each).join(", ");
         format!("CAST(CONCAT_WS(_binary ',', {list}) AS BINARY)")
     }

@@ -138,9 +138,13 @@ impl KeyPart {
     /// True if the ENUM has a value with exactly this spelling, and it cannot be taken for an index.
     fn is_enum_value(&self, value: &[u8]) -> bool {
         let is_word = value.first().is_some_and(u8::is_ascii_alphabetic)
-            && value.iter().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(b));
+            && value
+                .iter()
+                .all(|b| b.is_ascii_alphanumeric() || b"_-".contains(b));
         let values = self.column.data_type.strip_prefix("enum('");
-        let values = values.and_then(|v| v.strip_suffix("')")).unwrap_or_default();
+        let values = values
+            .and_then(|v| v.strip_suffix("')"))
+            .unwrap_or_default();
         is_word && !values.contains("''") && values.split("','").any(|v| v.as_bytes() == value)
     }
 }
@@ -157,7 +161,9 @@ fn literal_type(column: &Column) -> Option<KeyType> {
         chars,
     };
     // These character sets lack or remap ASCII characters.
-    let is_odd = ["swe7", "sjis", "cp932"].iter().any(|c| column.collation.starts_with(c));
+    let is_odd = ["swe7", "sjis", "cp932"]
+        .iter()
+        .any(|c| column.collation.starts_with(c));
     Some(match parts.base {
         "decimal" if !parts.unsigned && parts.first? <= 36 => KeyType::Decimal {
             precision: small(parts.first)?,

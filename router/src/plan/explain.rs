@@ -116,7 +116,9 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
     match p.global_values(&cx.args, &ids) {
         Err(r) => return put_error(out, &r),
         Ok(InsertKeys::Local) => {}
-        Ok(InsertKeys::Known(global, _)) => global_keys(&global.keys, ids.explicit_max.is_some(), out),
+        Ok(InsertKeys::Known(global, _)) => {
+            global_keys(&global.keys, ids.explicit_max.is_some(), out)
+        }
         Ok(InsertKeys::Staged(staged)) => {
             out.clear();
             return query(staged, cx, out);
@@ -243,12 +245,18 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
         }
         Operator::Lookup(both) => {
             if let Some((shard, sql)) = &both.0.entry {
-                put(out, &format!("sql on {}", cx.catalog.shard_name(*shard)), sql.as_str());
+                put(
+                    out,
+                    &format!("sql on {}", cx.catalog.shard_name(*shard)),
+                    sql.as_str(),
+                );
             }
             put(out, "sql", both.0.select.as_str());
             let then = match both.0.locking {
                 Some(_) => "lock the rows and run the statement on their shard only",
-                None => "run the statement on the row's shard, or on all shards if there is no such row",
+                None => {
+                    "run the statement on the row's shard, or on all shards if there is no such row"
+                }
             };
             put(out, "then", then);
         }

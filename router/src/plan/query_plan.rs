@@ -3,7 +3,6 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::information_schema::SchemaLookup;
-use crate::schema_tables::{self, SchemaTableEdit};
 use crate::args::{Args, ValueSource};
 use crate::plan::dml::staged_write::{KeyTracking, StageRoute, StagedWrite, TrackedChange};
 use crate::plan::locking::key_locks::KeyLockRoute;
@@ -15,6 +14,7 @@ use crate::plan::select::gather::{Gather, GatherRoute};
 use crate::plan::select::merge::{
     Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries,
 };
+use crate::schema_tables::{self, SchemaTableEdit};
 use crate::statement_flags::StatementFlags;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{NameList, Obstacle, ReadError, WriteError};
@@ -285,7 +285,9 @@ impl QueryPlan {
         };
         match cross_shard.tracking {
             Some(KeyTracking::Direct(_)) => self.by_lookup(cx).map(Operator::tracked),
-            Some(KeyTracking::Optional) if cross_shard.gather.is_err() || cx.session.locked_tables => {
+            Some(KeyTracking::Optional)
+                if cross_shard.gather.is_err() || cx.session.locked_tables =>
+            {
                 self.by_lookup(cx)
             }
             _ => self.route_by_gather(cx),

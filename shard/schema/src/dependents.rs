@@ -200,10 +200,12 @@ pub async fn dependents(
     let mut found = search(conn, &table.table, scope).await?;
     found.retain(|object| {
         let definition = object.definition.as_deref();
-        let only_reads = object.kind == "view" && definition.is_none_or(|d| !d.contains(" for update"));
+        let only_reads =
+            object.kind == "view" && definition.is_none_or(|d| !d.contains(" for update"));
         // An unreadable definition may reference anything.
         !(only_reads && distribution == TableDistribution::Replicated)
-            && definition.is_none_or(|d| may_reference(d, object.mode, flavor, &object.name.database, table))
+            && definition
+                .is_none_or(|d| may_reference(d, object.mode, flavor, &object.name.database, table))
     });
     Ok(found)
 }

@@ -220,7 +220,9 @@ pub(crate) fn rule_options(table: &Table) -> Vec<ForeignKeyOption> {
     let option = |rule: ForeignKeyRule| ForeignKeyOption {
         columns: rule.columns,
         mode: match rule.enforcement {
-            Enforcement::Colocated | Enforcement::ColocatedOrNotEnforced => ForeignKeyMode::Colocated,
+            Enforcement::Colocated | Enforcement::ColocatedOrNotEnforced => {
+                ForeignKeyMode::Colocated
+            }
             Enforcement::NotEnforced => ForeignKeyMode::NotEnforced,
             Enforcement::NotEnforcedWithoutCascade => ForeignKeyMode::NotEnforcedWithoutCascade,
         },

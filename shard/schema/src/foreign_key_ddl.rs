@@ -198,7 +198,10 @@ impl<'a> KeyRewrite<'a> {
                 return Err(DdlError::ColumnInForeignKey { column, key, table });
             }
         }
-        let renames = clauses.renamed_columns.iter().filter(|(old, new)| old != new);
+        let renames = clauses
+            .renamed_columns
+            .iter()
+            .filter(|(old, new)| old != new);
         let renames = Vec::from_iter(renames.cloned());
         let of_keys = self.plan.unenforced.iter_mut().map(|key| &mut key.columns);
         for columns in of_keys.chain(self.plan.rules.iter_mut().map(|rule| &mut rule.columns)) {
@@ -259,14 +262,20 @@ impl<'a> KeyRewrite<'a> {
         let (catalog, mut table) = (self.statement.catalog, self.table.clone());
         let definition = Arc::make_mut(&mut table.definition);
         let parent = catalog.tables.get(&key.table);
-        let of_parent = parent.and_then(|p| p.sharding()).map_or(&[][..], |s| &s.key[..]);
+        let of_parent = parent
+            .and_then(|p| p.sharding())
+            .map_or(&[][..], |s| &s.key[..]);
         for (name, other) in columns.iter().zip(of_parent) {
             let other = parent?.definition.column(&other.name)?;
-            let own = definition.columns.iter_mut().find(|c| c.name.is_name(name))?;
+            let own = definition
+                .columns
+                .iter_mut()
+                .find(|c| c.name.is_name(name))?;
             own.data_type.clone_from(&other.data_type);
             own.collation.clone_from(&other.collation);
         }
-        table.placement = match rule::placement(catalog, self.statement.database, rule, definition) {
+        table.placement = match rule::placement(catalog, self.statement.database, rule, definition)
+        {
             Ok(placement) => placement,
             Err(RuleObstacle::NoColumn { .. }) => return None,
             Err(_) => placed_alone(columns)?,
@@ -378,14 +387,15 @@ impl<'a> KeyRewrite<'a> {
         let children = statement.catalog.tables.values();
         for child in children.filter(|child| child.sharding().is_some()) {
             for key in &child.definition.foreign_keys {
-                let is_prefix = |k: &UniqueKey| {
-                    !k.columns.is_empty() && starts_with(&key.referred, &k.columns)
-                };
+                let is_prefix =
+                    |k: &UniqueKey| !k.columns.is_empty() && starts_with(&key.referred, &k.columns);
                 if key.table == self.table.name
                     && self.table.definition.unique_keys.iter().any(is_prefix)
                     && let Some(definition) = self.own_parent_key(&key.referred)
                 {
-                    self.plan.splices.replace(end..end, format!(", {definition}"));
+                    self.plan
+                        .splices
+                        .replace(end..end, format!(", {definition}"));
                 }
             }
         }
@@ -397,13 +407,17 @@ impl<'a> KeyRewrite<'a> {
             return Err(self.invalid(&key, why));
         }
         let other = self.statement.catalog.tables.get(&key.table).map(|t| &**t);
-        let parent = (key.table == self.table.name).then_some(&self.table).or(other);
+        let parent = (key.table == self.table.name)
+            .then_some(&self.table)
+            .or(other);
         // Introspection compares these names with those of the columns.
         let spell = |table: &Table, names: &[String]| {
-            let spelled = names.iter().map(|name| match table.definition.column(name) {
-                Some(column) => Ok(column.name.clone()),
-                None => Err(self.invalid(&key, format!("{} has no column {name}", table.name))),
-            });
+            let spelled = names
+                .iter()
+                .map(|name| match table.definition.column(name) {
+                    Some(column) => Ok(column.name.clone()),
+                    None => Err(self.invalid(&key, format!("{} has no column {name}", table.name))),
+                });
             spelled.collect::<Result<Vec<_>, _>>()
         };
         let columns = spell(&self.table, &key.columns)?;
@@ -424,7 +438,11 @@ impl<'a> KeyRewrite<'a> {
         if added.keyword.is_none() {
             self.replace(added.tokens.clone(), String::new());
             let end = self.statement.cursor.at(added.item.end).end_of_last();
-            let with = if text.is_empty() { text } else { format!("{separator}{text}") };
+            let with = if text.is_empty() {
+                text
+            } else {
+                format!("{separator}{text}")
+            };
             self.plan.splices.replace(end..end, with);
         } else if !text.is_empty() {
             self.replace(added.tokens.clone(), text);
@@ -451,7 +469,10 @@ fn placed_alone(columns: &[String]) -> Option<Placement> {
         name: name.clone(),
         kind: KeyType::Integer { min: 0, max: 0 },
     };
-    let (key, function) = (columns.iter().map(column), Function::even_hash(&[ShardId(0)]));
+    let (key, function) = (
+        columns.iter().map(column),
+        Function::even_hash(&[ShardId(0)]),
+    );
     let sharding = Sharding::new(key.collect(), function, GroupId(0)).ok()?;
     Some(Placement::Sharded(Box::new(sharding)))
 }
@@ -465,7 +486,10 @@ fn foreign_key(child: &TableName, added: &AddedForeignKey, mariadb: bool) -> For
         ReferenceAction::SetDefault => Action::SetDefault,
     };
     let clause = &added.clause;
-    let name = added.name.as_ref().or(added.index_name.as_ref().filter(|_| mariadb));
+    let name = added
+        .name
+        .as_ref()
+        .or(added.index_name.as_ref().filter(|_| mariadb));
     let database = clause.table.database.as_ref().unwrap_or(&child.database);
     // Without a list, MariaDB references the columns of the same names.
     let referred = Some(&clause.referred).filter(|columns| !columns.is_empty());

@@ -92,7 +92,11 @@ pub fn with_unenforced_keys(create: &str, table: &Table) -> Option<String> {
 }
 
 /// Adds to a CREATE TABLE the unique keys `parent_keys`, and the indexes that its foreign keys `keys` lack.
-pub fn with_indexes(create: &str, parent_keys: &[UniqueKey], keys: &[ForeignKey]) -> Option<String> {
+pub fn with_indexes(
+    create: &str,
+    parent_keys: &[UniqueKey],
+    keys: &[ForeignKey],
+) -> Option<String> {
     let (known, end) = indexes_of(create)?;
     let known = known.iter().map(|index| &index.columns);
     let mut known = Vec::from_iter(known.chain(parent_keys.iter().map(|key| &key.columns)));

@@ -52,11 +52,17 @@ pub fn sharded_by(catalog: &Catalog, table: &Table, column: &str) -> Option<Tabl
 /// Returns the catalog as it would be once the missing global indexes of a database are built.
 pub fn with_built_indexes(catalog: &Catalog, database: &str) -> Catalog {
     let mut out = catalog.clone();
-    for table in catalog.tables.values().filter(|t| t.name.database == database) {
+    for table in catalog
+        .tables
+        .values()
+        .filter(|t| t.name.database == database)
+    {
         let mut table = Table::clone(table);
         for mut new in plan_indexes(catalog, &table).unwrap_or_default() {
             new.index.state = IndexState::Public;
-            Arc::make_mut(&mut table.options).global_indexes.push(new.index);
+            Arc::make_mut(&mut table.options)
+                .global_indexes
+                .push(new.index);
             out.insert_table(new.table);
         }
         out.insert_table(table);

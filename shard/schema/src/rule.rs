@@ -3,7 +3,9 @@
 use crate::key::sharding_key;
 use catalog::definition::TableDefinition;
 use catalog::function::{ListPartition, RangePartition};
-use catalog::{BoundLiteral, Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding, TableOptions};
+use catalog::{
+    BoundLiteral, Catalog, Function, GroupId, KeyType, Placement, ShardId, Sharding, TableOptions,
+};
 use errors::{NameError, RuleObstacle};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
@@ -77,7 +79,10 @@ pub fn placement(
 }
 
 /// Converts a rule's options to those of the table in the catalog. Global indexes are added separately.
-pub fn table_options(rule: &Rule, definition: &TableDefinition) -> Result<TableOptions, RuleObstacle> {
+pub fn table_options(
+    rule: &Rule,
+    definition: &TableDefinition,
+) -> Result<TableOptions, RuleObstacle> {
     let trusted_unique = rule.options.trusted_unique.clone();
     let mut columns = trusted_unique.iter().flatten();
     if let Some(column) = columns.find(|c| definition.column(c).is_none()).cloned() {

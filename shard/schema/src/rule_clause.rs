@@ -35,7 +35,11 @@ pub fn rule_of(catalog: &Catalog, table: &Table) -> Option<Rule> {
             }
         }
     };
-    Some(Rule { by, with: None, options: rule_options(table) })
+    Some(Rule {
+        by,
+        with: None,
+        options: rule_options(table),
+    })
 }
 
 fn rule_options(table: &Table) -> RuleOptions {

@@ -97,7 +97,11 @@ pub async fn database_sizes(
     conn: &mut ServerConn,
     database: &str,
 ) -> Result<Vec<(TableName, TableSize)>, ShardError> {
-    sizes(conn, &format!("TABLE_SCHEMA = {}", quote_string(database, false))).await
+    sizes(
+        conn,
+        &format!("TABLE_SCHEMA = {}", quote_string(database, false)),
+    )
+    .await
 }
 
 async fn sizes(

@@ -40,7 +40,12 @@ impl ServerConn {
             _ => quote_string(&value, false),
         };
         let literals = |row: Vec<String>| Vec::from_iter(columns.iter().zip(row).map(literal));
-        Ok(self.rows_of(&sql).await?.into_iter().map(literals).collect())
+        Ok(self
+            .rows_of(&sql)
+            .await?
+            .into_iter()
+            .map(literals)
+            .collect())
     }
 
     /// Returns those of `values`, which are SQL literals for `columns`, that no row of the table has.

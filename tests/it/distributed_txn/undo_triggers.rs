@@ -128,19 +128,35 @@ async fn inspect_reports_a_missing_undo_trigger() {
 #[tokio::test]
 async fn table_whose_trigger_parsing_was_killed_recovers() {
     let (mut c, db) = database().await;
-    c.query_drop("CREATE TABLE t (i INT) SHARD BY SINGLE ON s1").await.unwrap();
-    let (mut victim, mut killer) = (connect(shared().shard_port).await, connect(shared().shard_port).await);
+    c.query_drop("CREATE TABLE t (i INT) SHARD BY SINGLE ON s1")
+        .await
+        .unwrap();
+    let (mut victim, mut killer) = (
+        connect(shared().shard_port).await,
+        connect(shared().shard_port).await,
+    );
     let body = "SET z = 1 + 2 + 3; ".repeat(5_000);
-    let trigger = format!("CREATE TRIGGER {db}.slow AFTER INSERT ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END");
+    let trigger = format!(
+        "CREATE TRIGGER {db}.slow AFTER INSERT ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
+    );
     victim.query_drop(trigger).await.unwrap();
-    let (insert, kill) = (format!("INSERT INTO {db}.t VALUES (1)"), format!("DO SLEEP(0.003); KILL QUERY {}", victim.id()));
+    let (insert, kill) = (
+        format!("INSERT INTO {db}.t VALUES (1)"),
+        format!("DO SLEEP(0.003); KILL QUERY {}", victim.id()),
+    );
     for _ in 0..20 {
-        killer.query_drop(format!("FLUSH LOCAL TABLES {db}.t")).await.unwrap();
+        killer
+            .query_drop(format!("FLUSH LOCAL TABLES {db}.t"))
+            .await
+            .unwrap();
         let _ = tokio::join!(victim.query_drop(&insert), killer.query_drop(&kill));
         if c.query_drop(&insert).await.is_err() {
             break;
         }
     }
-    crate::harness::wait::eventually("the table can be written", async || c.query_drop(&insert).await.is_ok()).await;
+    crate::harness::wait::eventually("the table can be written", async || {
+        c.query_drop(&insert).await.is_ok()
+    })
+    .await;
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }

@@ -381,7 +381,11 @@ async fn external_mysql_server_with_a_mariadb_cluster() {
     setup.add_external(&[]).await;
     setup.check_external_is_isolated().await;
     let advice = setup.ctl_ok(&["advise", "shop"]);
-    let has_all = ["FOR shop.account HASH (id)", "FOR shop.nick ", "--collation"];
+    let has_all = [
+        "FOR shop.account HASH (id)",
+        "FOR shop.nick ",
+        "--collation",
+    ];
     assert!(has_all.iter().all(|part| advice.contains(part)), "{advice}");
     let items = "n INT, KEY half ((n / 2)), CHECK (n > 0) NOT ENFORCED";
     setup

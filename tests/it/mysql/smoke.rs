@@ -43,7 +43,11 @@ async fn commits_reads_and_writes_match_a_single_server() {
     for (name, corpus, at_least) in [
         ("several", compare::GATHER, 700),
         ("writes", compare::WRITES, 150),
-        ("routines", crate::schema_change::routed_routines::CORPUS, 60),
+        (
+            "routines",
+            crate::schema_change::routed_routines::CORPUS,
+            60,
+        ),
         ("global_keys", crate::query::global_keys::CORPUS, 100),
     ] {
         let theirs = connect(servers[2].port).await;
@@ -55,5 +59,6 @@ async fn commits_reads_and_writes_match_a_single_server() {
     }
     let theirs = connect(servers[2].port).await;
     let count = crate::harness::tier::by_tier(150, 2_000);
-    crate::query::global_keys::random::compare((7, count), "random_keys", ours().await, theirs).await;
+    crate::query::global_keys::random::compare((7, count), "random_keys", ours().await, theirs)
+        .await;
 }

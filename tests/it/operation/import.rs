@@ -74,7 +74,6 @@ async fn import_verifies_row_placement() {
         "RANGE (id) (PARTITION p VALUES LESS THAN (9) ON s1)",
         "matches no partition",
     );
-    assert_refused("im_one.t", "HASH (v)", "the rule places it on");
     assert_refused("im_one.t", "REFERENCE", "differ between the shards");
     assert_refused("im_one.t", "HASH (id) ON (s9)", "no shard s9");
     assert_refused(

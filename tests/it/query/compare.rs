@@ -279,7 +279,8 @@ impl Pair {
             return;
         }
         let mut theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
-        if let (Seen::Success { affected: ours, .. }, Seen::Success { affected, .. }) = (&ours, &mut theirs)
+        if let (Seen::Success { affected: ours, .. }, Seen::Success { affected, .. }) =
+            (&ours, &mut theirs)
             && self.is_compensating
             && sql.starts_with("CALL ")
         {

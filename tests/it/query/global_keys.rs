@@ -14,7 +14,8 @@ use std::collections::BTreeSet;
 /// Statements that must give the same results, counts and messages as on one server.
 pub const CORPUS: &str = include_str!("../../compare/global_keys.sql");
 
-const MEMBER: &str = "CREATE TABLE member (id INT PRIMARY KEY, email VARCHAR(60) UNIQUE, v INT) SHARD BY HASH (id)";
+const MEMBER: &str =
+    "CREATE TABLE member (id INT PRIMARY KEY, email VARCHAR(60) UNIQUE, v INT) SHARD BY HASH (id)";
 
 /// Connects to each shard directly.
 pub async fn shards_of(cluster: &Cluster, shards: u16) -> Vec<Conn> {
@@ -37,7 +38,11 @@ pub async fn check_emails(shards: &mut [Conn], database: &str, tables: &[&str]) 
             )
         };
         for table in tables {
-            for email in shard.query::<String, _>(weights("email", table)).await.unwrap() {
+            for email in shard
+                .query::<String, _>(weights("email", table))
+                .await
+                .unwrap()
+            {
                 assert!(rows.insert(email.clone()), "{table} has {email} twice");
             }
         }
@@ -46,7 +51,12 @@ pub async fn check_emails(shards: &mut [Conn], database: &str, tables: &[&str]) 
              AND COLUMN_NAME = 'k0' AND DATA_TYPE = 'varchar'"
         );
         for index in shard.query::<String, _>(indexes).await.unwrap() {
-            entries.extend(shard.query::<String, _>(weights("k0", &index)).await.unwrap());
+            entries.extend(
+                shard
+                    .query::<String, _>(weights("k0", &index))
+                    .await
+                    .unwrap(),
+            );
         }
     }
     let missing = Vec::from_iter(rows.difference(&entries));
@@ -68,7 +78,10 @@ async fn random_writes_agree_with_a_single_server_in_both_modes() {
     for mode in ["xa", "compensating"] {
         cluster.set("transaction_mode", mode);
         for seed in 0..by_tier(1, 3) {
-            let (ours, theirs) = (connect(cluster.port).await, connect(plain().shard_port).await);
+            let (ours, theirs) = (
+                connect(cluster.port).await,
+                connect(plain().shard_port).await,
+            );
             let database = format!("global_{mode}_{seed}");
             let seed = seed + u64::from(mode == "xa") * 100;
             random::compare((seed, by_tier(300, 2_000)), &database, ours, theirs).await;
@@ -100,8 +113,19 @@ async fn updates_and_deletes_remove_their_entries() {
         "REPLACE INTO member VALUES (52, 'm23', 0)",
     ];
     run(&mut c, &statements).await;
-    assert_eq!(error_of(&mut c, "INSERT INTO member VALUES (60, 'free', 0), (61, 'M24', 0)").await.0, 1062);
-    assert_eq!(check_emails(&mut shards_of(shared(), 2).await, &db, &["member"]).await, 0);
+    assert_eq!(
+        error_of(
+            &mut c,
+            "INSERT INTO member VALUES (60, 'free', 0), (61, 'M24', 0)"
+        )
+        .await
+        .0,
+        1062
+    );
+    assert_eq!(
+        check_emails(&mut shards_of(shared(), 2).await, &db, &["member"]).await,
+        0
+    );
 }
 
 /// Mode `single` refuses a second shard.
@@ -109,16 +133,26 @@ async fn updates_and_deletes_remove_their_entries() {
 async fn update_that_keeps_the_indexed_values_stays_on_one_shard() {
     let (mut c, _) = database().await;
     let rows = Vec::from_iter((1..=8).map(|n| format!("({n}, 'm{n}', 0)"))).join(", ");
-    run(&mut c, &[MEMBER, &format!("INSERT INTO member VALUES {rows}")]).await;
+    run(
+        &mut c,
+        &[MEMBER, &format!("INSERT INTO member VALUES {rows}")],
+    )
+    .await;
     run(&mut c, &["SET shardwright_transaction_mode = single"]).await;
     for n in 1..=8 {
         let update = "UPDATE member SET id = ?, email = ?, v = 1 WHERE id = ?";
         c.exec_drop(update, (n, format!("m{n}"), n)).await.unwrap();
         assert_eq!(c.affected_rows(), 1);
     }
-    for sql in ["UPDATE member SET email = 'x' WHERE id = 1", "INSERT INTO member VALUES (9, 'x', 0)"] {
+    for sql in [
+        "UPDATE member SET email = 'x' WHERE id = 1",
+        "INSERT INTO member VALUES (9, 'x', 0)",
+    ] {
         let (code, text) = error_of(&mut c, sql).await;
-        assert!(code == 1235 && text.contains("mode single"), "{sql}: {text}");
+        assert!(
+            code == 1235 && text.contains("mode single"),
+            "{sql}: {text}"
+        );
     }
 }
 
@@ -136,7 +170,14 @@ async fn entries_that_a_cascade_leaves_are_taken_over() {
     for team in 2..=7 {
         let insert = format!("INSERT INTO player (team, email) VALUES ({team}, 'A')");
         assert_eq!(error_of(&mut c, &insert).await.0, 1062);
-        run(&mut c, &[&format!("DELETE FROM team WHERE id = {}", team - 1), &insert]).await;
+        run(
+            &mut c,
+            &[
+                &format!("DELETE FROM team WHERE id = {}", team - 1),
+                &insert,
+            ],
+        )
+        .await;
     }
 }
 
@@ -146,19 +187,45 @@ async fn explicit_ids_lock_no_gaps_and_wait_for_uncommitted_rows() {
     let (mut c, db) = database().await;
     let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
     let mut other = connect(shared().port).await;
-    run(&mut c, &[table, "SET innodb_lock_wait_timeout = 1", "BEGIN"]).await;
-    run(&mut other, &[&format!("USE {db}"), "SET innodb_lock_wait_timeout = 1", "BEGIN"]).await;
+    run(
+        &mut c,
+        &[table, "SET innodb_lock_wait_timeout = 1", "BEGIN"],
+    )
+    .await;
+    run(
+        &mut other,
+        &[
+            &format!("USE {db}"),
+            "SET innodb_lock_wait_timeout = 1",
+            "BEGIN",
+        ],
+    )
+    .await;
     for k in 1..=6 {
         run(&mut c, &[&format!("INSERT INTO o VALUES ({k}, {k})")]).await;
-        run(&mut other, &[&format!("INSERT INTO o VALUES ({}, {k})", k + 100)]).await;
+        run(
+            &mut other,
+            &[&format!("INSERT INTO o VALUES ({}, {k})", k + 100)],
+        )
+        .await;
     }
     run(&mut other, &["COMMIT"]).await;
     for k in [1, 4] {
-        assert_eq!(error_of(&mut other, &format!("INSERT INTO o VALUES (1, {k})")).await.0, 1205);
+        assert_eq!(
+            error_of(&mut other, &format!("INSERT INTO o VALUES (1, {k})"))
+                .await
+                .0,
+            1205
+        );
     }
     run(&mut c, &["COMMIT"]).await;
     for k in 1..=6 {
-        assert_eq!(error_of(&mut other, &format!("INSERT INTO o VALUES (1, {k})")).await.0, 1062);
+        assert_eq!(
+            error_of(&mut other, &format!("INSERT INTO o VALUES (1, {k})"))
+                .await
+                .0,
+            1062
+        );
     }
 }
 
@@ -172,13 +239,25 @@ async fn writes_that_cannot_be_checked_are_refused() {
     ];
     run(&mut c, &setup).await;
     for (sql, part) in [
-        ("INSERT INTO every_member VALUES (1, 'a')", "global unique index"),
-        ("UPDATE every_member SET email = 'a' WHERE id = 1", "global key"),
+        (
+            "INSERT INTO every_member VALUES (1, 'a')",
+            "global unique index",
+        ),
+        (
+            "UPDATE every_member SET email = 'a' WHERE id = 1",
+            "global key",
+        ),
         ("INSERT INTO isam VALUES (1, 1)", "cannot roll back"),
-        ("INSERT INTO member VALUES (1, 'a\\tb', 0)", "Cannot store value"),
+        (
+            "INSERT INTO member VALUES (1, 'a\\tb', 0)",
+            "Cannot store value",
+        ),
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");
     }
-    assert_eq!(c.query_first("SELECT COUNT(*) FROM member").await.unwrap(), Some(0));
+    assert_eq!(
+        c.query_first("SELECT COUNT(*) FROM member").await.unwrap(),
+        Some(0)
+    );
 }

@@ -21,8 +21,6 @@ const RULES: &str = "
     CREATE SHARDING RULE FOR bank.journal RANGE (day) (
         PARTITION autumn VALUES LESS THAN ('2026-12-01') ON s1,
         PARTITION winter VALUES LESS THAN (MAXVALUE) ON s2);";
-const VIEW: &str = "CREATE OR REPLACE VIEW v_wealth AS SELECT c.id, c.email, SUM(a.balance) total \
-     FROM customers c JOIN accounts a ON a.customer_id = c.id GROUP BY c.id, c.email";
 const TABLES: [&str; 4] = ["customers", "accounts", "payments", "journal"];
 /// Errors after which an application repeats its transaction: lock wait timeout, deadlock, and a table that
 /// has moved since the transaction began.
@@ -188,7 +186,6 @@ async fn bank_is_adopted_and_sharded_under_load() {
     )
     .await;
     ctl_ok(&cluster, &["database", "import", "bank", "--from", "old"]);
-    run(&mut c, &[VIEW]).await;
 
     let application = Arc::new(Application::default());
     let clients = (1..=CLIENTS).map(|n| tokio::spawn(application.clone().client(cluster.port, n)));

@@ -294,7 +294,14 @@ async fn declared_keys_change_at_the_cutover_and_return_with_a_rollback() {
         start(&cluster, &rules);
         assert_eq!(error_of(&mut c, of_other_owner).await.0, 1452);
         run(&mut c, &orphans).await;
-        run(&mut c, &["DELETE FROM payment WHERE account = 404", "DELETE FROM memo"]).await;
+        run(
+            &mut c,
+            &[
+                "DELETE FROM payment WHERE account = 404",
+                "DELETE FROM memo",
+            ],
+        )
+        .await;
         run(&mut c, &["DELETE FROM account WHERE id = 1"]).await;
         if rolls_back {
             let job = jobs(&cluster)[0]["job"].to_string();

@@ -183,7 +183,7 @@ async fn direct_writes_are_found_and_repaired() {
 
     let damage = [
         "DELETE FROM t WHERE id = 4",
-        "INSERT INTO t VALUES (5, 11, 'e'), (6, 11, 'b')",
+        "INSERT INTO t VALUES (55, 11, 'e'), (66, 11, 'b')",
         "CREATE TABLE __shardwright_index_left (k0 INT)",
     ];
     run(&mut shards[1], &damage).await;
@@ -210,12 +210,12 @@ async fn direct_writes_are_found_and_repaired() {
     // The build waits for a transaction that is older than it, and indexes its row.
     let repair = [
         "DROP TABLE __shardwright_index_left",
-        "DELETE FROM t WHERE id = 6",
+        "DELETE FROM t WHERE id = 66",
     ];
     run(&mut shards[1], &repair).await;
     run(
         &mut shards[1],
-        &["BEGIN", "INSERT INTO t VALUES (7, 11, 'z')"],
+        &["BEGIN", "INSERT INTO t VALUES (77, 11, 'z')"],
     )
     .await;
     ctl_ok(&cluster, &["index", "rebuild", "g.t", "--no-wait"]);

@@ -47,25 +47,47 @@ fn assert_has_all(text: &str, parts: &[&str]) {
 
 async fn database(name: &str, statements: &[&str]) -> Conn {
     let mut c = connect(ctl_cluster().port).await;
-    run(&mut c, &[&format!("CREATE DATABASE {name}"), &format!("USE {name}")]).await;
+    run(
+        &mut c,
+        &[&format!("CREATE DATABASE {name}"), &format!("USE {name}")],
+    )
+    .await;
     run(&mut c, statements).await;
     c
 }
 
 async fn check_sharded_bank(cluster: &Cluster, c: &mut Conn) {
     let spread = counts(cluster, 2, "bank.payments").await;
-    assert!(spread[0] > 500 && spread[0] + spread[1] == 2000, "{spread:?}");
+    assert!(
+        spread[0] > 500 && spread[0] + spread[1] == 2000,
+        "{spread:?}"
+    );
     assert_eq!(counts(cluster, 2, "bank.countries").await, [50, 50]);
     for (sql, code) in [
-        ("INSERT INTO customers (email, country_id) VALUES ('u7', 1)", 1062),
-        ("INSERT INTO customers (email, country_id) VALUES ('new', 99)", 1452),
-        ("INSERT INTO accounts (customer_id, iban, balance) VALUES (9999, 'new', 0)", 1452),
+        (
+            "INSERT INTO customers (email, country_id) VALUES ('u7', 1)",
+            1062,
+        ),
+        (
+            "INSERT INTO customers (email, country_id) VALUES ('new', 99)",
+            1452,
+        ),
+        (
+            "INSERT INTO accounts (customer_id, iban, balance) VALUES (9999, 'new', 0)",
+            1452,
+        ),
     ] {
         assert_eq!(error_of(c, sql).await.0, code, "{sql}");
     }
-    let total: Option<u32> = c.query_first("SELECT SUM(total) DIV 1 FROM v_wealth").await.unwrap();
+    let total: Option<u32> = c
+        .query_first("SELECT SUM(total) DIV 1 FROM v_wealth")
+        .await
+        .unwrap();
     assert_eq!(total, Some(14_000));
-    assert_eq!(c.query::<u32, _>("CALL last_payments(2)").await.unwrap(), [1, 1401]);
+    assert_eq!(
+        c.query::<u32, _>("CALL last_payments(2)").await.unwrap(),
+        [1, 1401]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,10 +96,31 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
     run(&mut connect(standalone.shard_port).await, &BANK).await;
     let cluster = Cluster::start("advised", 2, &[]);
     let port = standalone.shard_port.to_string();
-    ctl_ok(&cluster, &["shard", "add", "old", "127.0.0.1", "--port", &port, "--force"]);
+    ctl_ok(
+        &cluster,
+        &[
+            "shard",
+            "add",
+            "old",
+            "127.0.0.1",
+            "--port",
+            &port,
+            "--force",
+        ],
+    );
     let mut c = connect(cluster.port).await;
-    run(&mut c, &["CREATE DATABASE IF NOT EXISTS bank DEFAULT SHARD old", "USE bank"]).await;
-    assert_has_all(&ctl_at(cluster.admin, &["advise", "bank"]).1, &["database import bank"]);
+    run(
+        &mut c,
+        &[
+            "CREATE DATABASE IF NOT EXISTS bank DEFAULT SHARD old",
+            "USE bank",
+        ],
+    )
+    .await;
+    assert_has_all(
+        &ctl_at(cluster.admin, &["advise", "bank"]).1,
+        &["database import bank"],
+    );
     ctl_ok(&cluster, &["database", "import", "bank", "--from", "old"]);
     ctl_ok(&cluster, &["shard", "disable", "old"]);
     run(&mut c, &[WEALTH]).await;
@@ -98,10 +141,16 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
     let file = rules_file(&cluster, "bank", &(advice + later));
     let epoch = json(&cluster, &["version"]);
     let plan = ctl_ok(&cluster, &["reshard", "plan", "bank", "--rules", &file]);
-    assert_has_all(&plan, &["bank.payments: about", "when they are created: cards"]);
+    assert_has_all(
+        &plan,
+        &["bank.payments: about", "when they are created: cards"],
+    );
     assert_eq!(json(&cluster, &["version"]), epoch);
 
-    start(&cluster, &["bank", "--rules", &file]);
+    start(
+        &cluster,
+        &["bank", "--rules", &file, "--pause-ms-max", "10000"],
+    );
     assert_eq!(jobs(&cluster).len(), 1);
     check_sharded_bank(&cluster, &mut c).await;
     finish(&cluster);
@@ -109,9 +158,15 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
         FOREIGN KEY (account_id) REFERENCES accounts (id))";
     run(&mut c, &[cards, "INSERT INTO cards VALUES (1, 9999)"]).await;
 
-    let again = ctl_ok(&cluster, &["reshard", "start", "bank", "--rules", &file, "--wait"]);
+    let again = ctl_ok(
+        &cluster,
+        &["reshard", "start", "bank", "--rules", &file, "--wait"],
+    );
     assert_has_all(&again, &["already placed as the file says: countries"]);
-    assert_has_all(&ctl_ok(&cluster, &["advise", "bank"]), &["Keeps its current rule", expected[5]]);
+    assert_has_all(
+        &ctl_ok(&cluster, &["advise", "bank"]),
+        &["Keeps its current rule", expected[5]],
+    );
     assert!(jobs(&cluster).is_empty());
     cluster.stop();
     standalone.stop();
@@ -130,9 +185,13 @@ async fn all_obstacles_are_listed_at_once() {
     ];
     database("obstructed", &schema).await;
     let cluster = ctl_cluster();
-    let by_id = ["keyless", "keyless2", "prefixed", "child", "later"].map(|t| format!("{t} HASH (id)"));
+    let by_id =
+        ["keyless", "keyless2", "prefixed", "child", "later"].map(|t| format!("{t} HASH (id)"));
     let others = ["inexact HASH (k)", "nowhere SINGLE ON s9"].map(String::from);
-    let rules = by_id.iter().chain(&others).map(|rule| format!("CREATE SHARDING RULE FOR {rule};\n"));
+    let rules = by_id
+        .iter()
+        .chain(&others)
+        .map(|rule| format!("CREATE SHARDING RULE FOR {rule};\n"));
     let file = rules_file(cluster, "obstructed", &rules.collect::<String>());
     let expected = [
         "obstructed.inexact: ",
@@ -146,7 +205,10 @@ async fn all_obstacles_are_listed_at_once() {
         "s9",
     ];
     for verb in ["plan", "start"] {
-        let (code, text) = ctl_at(cluster.admin, &["reshard", verb, "obstructed", "--rules", &file]);
+        let (code, text) = ctl_at(
+            cluster.admin,
+            &["reshard", verb, "obstructed", "--rules", &file],
+        );
         assert_eq!(code, 1, "{text}");
         assert_has_all(&text, &expected);
     }
@@ -156,11 +218,22 @@ async fn all_obstacles_are_listed_at_once() {
 
     let wrong = "-- Rules\nCREATE SHARDING RULE FOR a HASH id;\n\nDROP TABLE child;";
     let file = rules_file(cluster, "wrong", wrong);
-    let (code, text) = ctl_at(cluster.admin, &["reshard", "plan", "obstructed", "--rules", &file]);
+    let (code, text) = ctl_at(
+        cluster.admin,
+        &["reshard", "plan", "obstructed", "--rules", &file],
+    );
     assert_eq!(code, 1, "{text}");
     assert_has_all(&text, &["line 2: syntax error", "line 4: "]);
-    for args in [&["--rules", file.as_str()][..], &["obstructed"], &["obstructed", "--spread"]] {
-        assert_eq!(ctl_at(cluster.admin, &[&["reshard", "plan"], args].concat()).0, 2, "{args:?}");
+    for args in [
+        &["--rules", file.as_str()][..],
+        &["obstructed"],
+        &["obstructed", "--spread"],
+    ] {
+        assert_eq!(
+            ctl_at(cluster.admin, &[&["reshard", "plan"], args].concat()).0,
+            2,
+            "{args:?}"
+        );
     }
 }
 
@@ -182,7 +255,11 @@ async fn advice_uses_the_recorded_statements_and_samples_foreign_keys() {
     let join = "SELECT * FROM orders o JOIN items i ON i.o = o.id AND i.tenant_id = o.tenant_id \
         WHERE o.tenant_id = 1";
     run(&mut c, &[join; 6]).await;
-    run(&mut c, &["SELECT COUNT(*) FROM referrals WHERE tenant_id IN (1, 2)"]).await;
+    run(
+        &mut c,
+        &["SELECT COUNT(*) FROM referrals WHERE tenant_id IN (1, 2)"],
+    )
+    .await;
     let advice = json(ctl_cluster(), &["advise", "tenants"]);
     let text = advice["rules_file"].as_str().unwrap();
     let expected = [

@@ -19,7 +19,7 @@ const APPLICATION: [&str; 10] = [
     "INSERT INTO country VALUES ('lv')",
     "INSERT INTO customer (name) SELECT CONCAT('c', seq) FROM seq_1_to_2000",
     "INSERT INTO a_order SELECT id, 1, name FROM customer",
-    "CREATE VIEW named AS SELECT name FROM customer",
+    "CREATE VIEW named AS SELECT name FROM customer WHERE USER() <> ''",
     "CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC RETURN 2 * n",
 ];
 

@@ -333,7 +333,13 @@ async fn table_refresh_adopts_direct_changes_when_the_shards_agree() {
     ctl_ok(ctl_cluster(), &refresh);
     crate::harness::wait::eventually("the adopted key has its global index", async || {
         let index = c.query_first::<mysql_async::Row, _>("SHOW GLOBAL INDEXES FROM taken");
-        index.await.unwrap().unwrap().get::<String, _>("State").unwrap() == "public"
+        index
+            .await
+            .unwrap()
+            .unwrap()
+            .get::<String, _>("State")
+            .unwrap()
+            == "public"
     })
     .await;
     for shard in &mut shards {

@@ -72,8 +72,18 @@ pub async fn check_colocated(c: &mut Conn) {
     run(c, &first).await;
     for (columns, action, rule, why) in [
         ("uid BIGINT", "", "HASH (uid)", "NOT NULL"),
-        ("uid BIGINT NOT NULL", "ON DELETE SET NULL", "HASH (uid)", "SET NULL"),
-        ("uid BIGINT NOT NULL", "", "HASH (uid) ON (s1)", "one table group"),
+        (
+            "uid BIGINT NOT NULL",
+            "ON DELETE SET NULL",
+            "HASH (uid)",
+            "SET NULL",
+        ),
+        (
+            "uid BIGINT NOT NULL",
+            "",
+            "HASH (uid) ON (s1)",
+            "one table group",
+        ),
         ("uid BIGINT NOT NULL", "", "HASH (oid)", "another column"),
         ("uid BIGINT NOT NULL", "", "REFERENCE", "one table group"),
     ] {
@@ -126,12 +136,22 @@ const MIGRATIONS: [&str; 13] = [
 /// Checks that keys which are not enforced look as on a single server. Both sessions are in an empty
 /// database `db`.
 pub async fn check_not_enforced(c: &mut Conn, theirs: &mut Conn, db: &str) {
-    run(c, &[&format!("CREATE SHARDING RULE FOR DATABASE {db} FOREIGN KEYS NOT ENFORCED")]).await;
+    run(
+        c,
+        &[&format!(
+            "CREATE SHARDING RULE FOR DATABASE {db} FOREIGN KEYS NOT ENFORCED"
+        )],
+    )
+    .await;
     for sql in MIGRATIONS {
         run(c, &[sql]).await;
         run(theirs, &[sql]).await;
         for query in INTROSPECTION {
-            assert_eq!(rows(c, query).await, rows(theirs, query).await, "{sql}: {query}");
+            assert_eq!(
+                rows(c, query).await,
+                rows(theirs, query).await,
+                "{sql}: {query}"
+            );
         }
     }
     let sql = "SELECT column_name FROM information_schema.key_column_usage \
@@ -148,8 +168,14 @@ pub async fn check_not_enforced(c: &mut Conn, theirs: &mut Conn, db: &str) {
     assert!([1216, 1452].contains(&local.0));
     for (sql, why) in [
         ("ALTER TABLE payment DROP COLUMN payee", "needs it"),
-        ("ALTER TABLE note ADD FOREIGN KEY (q) REFERENCES payment (nothing)", "no column"),
-        ("ALTER TABLE note ADD CONSTRAINT second FOREIGN KEY (q) REFERENCES payment (id)", "in use"),
+        (
+            "ALTER TABLE note ADD FOREIGN KEY (q) REFERENCES payment (nothing)",
+            "no column",
+        ),
+        (
+            "ALTER TABLE note ADD CONSTRAINT second FOREIGN KEY (q) REFERENCES payment (id)",
+            "in use",
+        ),
     ] {
         suggestions(c, sql, why).await;
     }
@@ -163,7 +189,14 @@ pub async fn check_not_enforced(c: &mut Conn, theirs: &mut Conn, db: &str) {
 async fn keys_that_are_not_enforced_look_like_any_other() {
     let (mut c, db) = database().await;
     let mut theirs = connect(plain().shard_port).await;
-    run(&mut theirs, &[&format!("CREATE DATABASE keys_{db}"), &format!("USE keys_{db}")]).await;
+    run(
+        &mut theirs,
+        &[
+            &format!("CREATE DATABASE keys_{db}"),
+            &format!("USE keys_{db}"),
+        ],
+    )
+    .await;
     check_not_enforced(&mut c, &mut theirs, &db).await;
     let (_, report) = ctl_at(shared().admin, &["inspect"]);
     let orphan = format!("{db}.account has 1 of the values of (a), such as (404)");
@@ -173,15 +206,27 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
     let (mut copy, copy_db) = database().await;
     restore(shared().port, &copy_db, &dump(shared().port, &db, &[]));
     for table in ["account", "payment", "note"] {
-        assert_eq!(definition(&mut copy, table).await, definition(&mut c, table).await);
+        assert_eq!(
+            definition(&mut copy, table).await,
+            definition(&mut c, table).await
+        );
     }
 
     let user = format!("stranger_{db}");
-    run(&mut c, &[&format!("CREATE USER {user} IDENTIFIED BY 'secret'")]).await;
+    run(
+        &mut c,
+        &[&format!("CREATE USER {user} IDENTIFIED BY 'secret'")],
+    )
+    .await;
     let mut stranger = connect_as(shared().port, &user, "secret").await;
-    let sql = format!("SELECT * FROM information_schema.key_column_usage WHERE table_schema = '{db}'");
+    let sql =
+        format!("SELECT * FROM information_schema.key_column_usage WHERE table_schema = '{db}'");
     assert!(rows(&mut stranger, &sql).await.is_empty());
-    run(&mut c, &[&format!("DROP USER {user}"), &format!("DROP DATABASE {db}")]).await;
+    run(
+        &mut c,
+        &[&format!("DROP USER {user}"), &format!("DROP DATABASE {db}")],
+    )
+    .await;
     assert!(ctl_ok(shared(), &["rule", "list"]).contains(&format!("{db}.*")));
     run(&mut c, &[&format!("DROP SHARDING RULE FOR DATABASE {db}")]).await;
     assert!(!ctl_ok(shared(), &["rule", "list"]).contains(&format!("{db}.*")));
@@ -189,7 +234,8 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
 
 /// Checks a dump of a plain server, whose children precede their parents, in the empty database `db`.
 pub async fn check_forward_references(c: &mut Conn, db: &str) {
-    let default = format!("CREATE SHARDING RULE FOR DATABASE {db} FOREIGN KEYS COLOCATED OR NOT ENFORCED");
+    let default =
+        format!("CREATE SHARDING RULE FOR DATABASE {db} FOREIGN KEYS COLOCATED OR NOT ENFORCED");
     let statements = [
         default.as_str(),
         "CREATE SHARDING RULE FOR item HASH (uid)",
@@ -212,7 +258,7 @@ pub async fn check_forward_references(c: &mut Conn, db: &str) {
     assert_defines(c, "item", &shown).await;
     let orphan = error_of(c, "INSERT INTO item VALUES (3, 404, NULL)").await;
     assert!([1216, 1452].contains(&orphan.0));
-    run(c, &["DELETE FROM item"]).await;
+    run(c, &["DROP TABLE item"]).await;
 }
 
 #[tokio::test]

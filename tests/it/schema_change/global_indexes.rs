@@ -1,6 +1,6 @@
 //! DDL keeps a table's global indexes matching its unique keys, and hides their tables.
 
-use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
+use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::harness::configured::servers_of;
 use crate::harness::wait::{IN_TABLE_LOCK_WAIT, eventually, until_statements};
 use crate::operation::peers::{MultiProxy, signal};
@@ -320,7 +320,8 @@ async fn ids_that_an_index_has_verified_can_become_auto_increment() {
     let (mut c, db) = database().await;
     let setup = [
         "CREATE TABLE p (id INT NOT NULL, tenant INT NOT NULL) SHARD BY HASH (tenant)",
-        "INSERT INTO p VALUES (1, 1), (2, 2), (3, 3), (4, 4)",
+        "INSERT INTO p VALUES (1, 1)",
+        "INSERT INTO p VALUES (4, 4)",
     ];
     run(&mut c, &setup).await;
     let at_once = "ALTER TABLE p ADD PRIMARY KEY (id), MODIFY id INT AUTO_INCREMENT";
@@ -339,7 +340,7 @@ async fn ids_that_an_index_has_verified_can_become_auto_increment() {
 async fn start_blocked_build(cluster: &Cluster, port: u16, shards: &mut [Conn]) {
     let hold = ["BEGIN", "SELECT 1 FROM d.m FOR UPDATE"];
     run(&mut shards[1], &hold).await;
-    let mut c = connect(port).await;
+    let mut c = connect_as(port, "dev", "secret").await;
     tokio::spawn(async move { c.query_drop("USE d; ALTER TABLE m ADD UNIQUE (n)").await });
     // The job starts on the blocked shard. Stop it on the other one, to lock the rows after the ALTER TABLE.
     let altering = format!("{IN_TABLE_LOCK_WAIT} AND INFO LIKE 'ALTER%'");
@@ -363,13 +364,20 @@ async fn start_blocked_build(cluster: &Cluster, port: u16, shards: &mut [Conn]) 
 async fn build_can_be_cancelled_and_survives_its_proxy() {
     let proxies = MultiProxy::with_shards("index-build", 2);
     let cluster = &proxies.first;
-    ctl_ok(cluster, &["settings", "set", "fence_after_ms", "5000"]);
+    cluster.set("fence_after_ms", "5000");
+    // Otherwise the open transactions would stop the job earlier, when it drops the undo triggers.
+    cluster.set("transaction_mode", "xa");
     let mut c = connect(cluster.port).await;
     run(
         &mut c,
         &["CREATE DATABASE d", "USE d", MEMBERS[0], MEMBERS[1]],
     )
     .await;
+    let user = [
+        "CREATE USER dev IDENTIFIED BY 'secret'",
+        "GRANT ALL ON d.* TO dev",
+    ];
+    run(&mut c, &user).await;
     let mut shards = Vec::new();
     for server in servers_of(cluster, 2) {
         shards.push(connect(server.port).await);

@@ -31,7 +31,10 @@ pub async fn row_presence(
 ) -> Result<RowPresence, ShardError> {
     let (log, committed) = (undo_table(table), signal_name(COMMITTED, "undo_gid"));
     let in_table = if reads_table {
-        format!("EXISTS (SELECT 1 FROM {} WHERE {condition})", table.quoted())
+        format!(
+            "EXISTS (SELECT 1 FROM {} WHERE {condition})",
+            table.quoted()
+        )
     } else {
         "0".to_string()
     };
@@ -45,7 +48,9 @@ pub async fn row_presence(
             Some(1) => RowPresence::Present,
             _ => RowPresence::InDoubt,
         }),
-        Err(ShardError::Server { err, .. }) if [NO_SUCH_TABLE, NO_SUCH_COLUMN].contains(&err.code) => {
+        Err(ShardError::Server { err, .. })
+            if [NO_SUCH_TABLE, NO_SUCH_COLUMN].contains(&err.code) =>
+        {
             Ok(RowPresence::Absent)
         }
         Err(e) => Err(e),

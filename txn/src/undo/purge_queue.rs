@@ -162,7 +162,10 @@ impl PurgeQueue {
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
             for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
-                match (sweep(handle.privileged_login(), is_due, flushes).await, shard) {
+                match (
+                    sweep(handle.privileged_login(), is_due, flushes).await,
+                    shard,
+                ) {
                     // The proxy that created the undo tables may be gone.
                     (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}

@@ -85,7 +85,9 @@ pub(super) fn choose(catalog: &Catalog, graph: &SchemaGraph, workload: &Workload
         let before = best;
         for changes in chooser.alternatives(&base, &used) {
             let mut next = base.clone();
-            changes.into_iter().for_each(|(at, choice)| next[at] = choice);
+            changes
+                .into_iter()
+                .for_each(|(at, choice)| next[at] = choice);
             if next == base || scorer.cache.len() > PLANS_MAX {
                 continue;
             }
@@ -102,7 +104,10 @@ pub(super) fn choose(catalog: &Catalog, graph: &SchemaGraph, workload: &Workload
 }
 
 /// Offers each unsharded table to `place`. Returns true if it placed any.
-fn place_unsharded(choices: &mut [Choice], place: impl Fn(usize, &[Choice]) -> Option<Choice>) -> bool {
+fn place_unsharded(
+    choices: &mut [Choice],
+    place: impl Fn(usize, &[Choice]) -> Option<Choice>,
+) -> bool {
     let mut has_placed = false;
     for at in 0..choices.len() {
         if choices[at] == Choice::Unsharded
@@ -138,8 +143,13 @@ impl Chooser<'_> {
             let all = self.graph.entities.iter().zip(&depths);
             let open = all.filter(|((_, members), _)| members.iter().any(|m| is_open(*m)));
             let best = open.max_by_key(|((entity, members), depth)| {
-                let joins = |m: &&usize| is_open(**m) || choices[**m].entity(&nodes[**m]) == Some(*entity);
-                (members.iter().filter(joins).count(), **depth, Reverse(*entity))
+                let joins =
+                    |m: &&usize| is_open(**m) || choices[**m].entity(&nodes[**m]) == Some(*entity);
+                (
+                    members.iter().filter(joins).count(),
+                    **depth,
+                    Reverse(*entity),
+                )
             });
             let Some(((entity, _), _)) = best else {
                 break;
@@ -197,8 +207,13 @@ impl Chooser<'_> {
     /// Shards a table like a sharded table that it references.
     fn with_parent(&self, at: usize, choices: &[Choice]) -> Option<Choice> {
         let (nodes, node) = (&self.graph.tables, &self.graph.tables[at]);
-        let mut entities = node.parents.iter().filter_map(|p| choices[*p].entity(&nodes[*p]));
-        entities.find_map(|e| node.candidate_for(e)).map(Choice::Sharded)
+        let mut entities = node
+            .parents
+            .iter()
+            .filter_map(|p| choices[*p].entity(&nodes[*p]));
+        entities
+            .find_map(|e| node.candidate_for(e))
+            .map(Choice::Sharded)
     }
 
     /// Places a table that sharded or reference tables reference, or that has a foreign key to one.
@@ -208,7 +223,10 @@ impl Chooser<'_> {
         let mut children = node.children.iter().filter(is_placed).peekable();
         let is_joined = children.peek().is_some();
         let has_foreign_key = children.any(|child| nodes[*child].declared_parents.contains(&at))
-            || node.declared_parents.iter().any(|parent| is_placed(&parent));
+            || node
+                .declared_parents
+                .iter()
+                .any(|parent| is_placed(&parent));
         if !is_joined && !has_foreign_key {
             return None;
         }
@@ -225,17 +243,30 @@ impl Chooser<'_> {
     }
 
     /// Lists the changes to try for the `used` tables: whole groups first, because a join needs both sides.
-    fn alternatives(&self, choices: &[Choice], used: &BTreeSet<usize>) -> Vec<Vec<(usize, Choice)>> {
+    fn alternatives(
+        &self,
+        choices: &[Choice],
+        used: &BTreeSet<usize>,
+    ) -> Vec<Vec<(usize, Choice)>> {
         let groups = self.graph.entities.keys().map(|entity| self.group(entity));
-        let groups: Vec<_> = groups.filter(|g| g.iter().any(|(at, _)| used.contains(at))).collect();
+        let groups: Vec<_> = groups
+            .filter(|g| g.iter().any(|(at, _)| used.contains(at)))
+            .collect();
         let singles = groups.iter().filter(|g| g.len() > 1).flatten();
-        let singles = singles.filter(|(at, _)| used.contains(at)).map(|one| vec![*one]);
+        let singles = singles
+            .filter(|(at, _)| used.contains(at))
+            .map(|one| vec![*one]);
         let is_small = |at: &&usize| {
             choices[**at] == Choice::Unsharded && self.can_be_reference(&self.graph.tables[**at])
         };
         let references = used.iter().filter(is_small);
         let references = references.map(|at| vec![(*at, Choice::Reference)]);
-        groups.iter().cloned().chain(singles).chain(references).collect()
+        groups
+            .iter()
+            .cloned()
+            .chain(singles)
+            .chain(references)
+            .collect()
     }
 }
 

@@ -32,7 +32,8 @@ impl ColocationCandidate {
     /// Builds a query that returns 1 if there are sampled rows and all match their parent rows.
     pub(super) fn sample_query(&self) -> String {
         let pairs = self.widened.columns.iter().zip(&self.widened.referred);
-        let equal = pairs.map(|(own, other)| format!("c.{} = p.{}", quote_name(own), quote_name(other)));
+        let equal =
+            pairs.map(|(own, other)| format!("c.{} = p.{}", quote_name(own), quote_name(other)));
         let equal: Vec<String> = equal.collect();
         let (joined, added) = equal.split_at(self.key.columns.len().min(equal.len()));
         format!(
@@ -59,7 +60,9 @@ pub(super) struct RuleProposal {
 impl RuleProposal {
     pub(super) fn new(catalog: &Catalog, graph: SchemaGraph, choices: Vec<Choice>) -> Self {
         let placed = choices.iter().zip(&graph.tables);
-        let tables = placed.map(|(choice, node)| choice.apply(catalog, node)).collect();
+        let tables = placed
+            .map(|(choice, node)| choice.apply(catalog, node))
+            .collect();
         let mut proposal = RuleProposal {
             graph,
             choices,
@@ -70,7 +73,9 @@ impl RuleProposal {
             // A table that joins an existing group is placed like it, which need not be by an even hash.
             let (rule, table) = (proposal.placement_rule(at), &proposal.tables[at]);
             let database = Some(table.name.database.as_str());
-            let joins_current = proposal.model(at).is_some_and(|m| proposal.choices[m] == Choice::Current);
+            let joins_current = proposal
+                .model(at)
+                .is_some_and(|m| proposal.choices[m] == Choice::Current);
             let placement = schema::rule::placement(catalog, database, &rule, &table.definition);
             if let Some(placement) = placement.ok().filter(|_| joins_current) {
                 proposal.tables[at].placement = placement;
@@ -87,7 +92,9 @@ impl RuleProposal {
     /// Returns the table whose group a newly sharded table joins: one that is already sharded by the same
     /// entity, or else the entity's own table, or else the first.
     fn model(&self, at: usize) -> Option<usize> {
-        let entity = self.entity(at).filter(|_| self.choices[at] != Choice::Current)?;
+        let entity = self
+            .entity(at)
+            .filter(|_| self.choices[at] != Choice::Current)?;
         let kinds = |at: usize| {
             let key = self.tables[at].sharding().map_or(&[][..], |s| &s.key);
             Vec::from_iter(key.iter().map(|column| column.kind.widest()))
@@ -133,7 +140,9 @@ impl RuleProposal {
         let widened = |key: &ForeignKey| {
             let parent = self.tables.iter().position(|t| t.name == key.table)?;
             match locality(&self.later, child, key) {
-                KeyLocality::Colocatable { widened, .. } if self.entity(at) == self.entity(parent) => {
+                KeyLocality::Colocatable { widened, .. }
+                    if self.entity(at) == self.entity(parent) =>
+                {
                     Some(widened)
                 }
                 _ => None,
@@ -166,7 +175,12 @@ impl RuleProposal {
         order.sort_by_cached_key(|at| {
             let is_unsharded = self.choices[*at] == Choice::Unsharded;
             let is_sharded = self.tables[*at].sharding().is_some();
-            (is_unsharded, is_sharded, self.model(*at).unwrap_or(*at), self.model(*at).is_some())
+            (
+                is_unsharded,
+                is_sharded,
+                self.model(*at).unwrap_or(*at),
+                self.model(*at).is_some(),
+            )
         });
         for at in order {
             let node = &self.graph.tables[at];
@@ -203,7 +217,10 @@ impl RuleProposal {
             (Choice::Unsharded, ..) => "Stays on one shard".to_string(),
             (_, Some(model), _) => format!("On the same shard as its rows in {}", name(model)),
             (_, None, Some(Entity::Column(root, _))) if *root != at => {
-                format!("The rows that belong to one row of {} share a shard", name(*root))
+                format!(
+                    "The rows that belong to one row of {} share a shard",
+                    name(*root)
+                )
             }
             _ => "Sharded by its own key".to_string(),
         };
@@ -212,7 +229,11 @@ impl RuleProposal {
 }
 
 /// Chooses the declaration for a foreign key that would cross shards, and explains it.
-fn declaration(key: &ForeignKey, is_candidate: bool, is_colocated: bool) -> (ForeignKeyMode, String) {
+fn declaration(
+    key: &ForeignKey,
+    is_candidate: bool,
+    is_colocated: bool,
+) -> (ForeignKeyMode, String) {
     let (name, parent) = (&key.name, &key.table.table);
     if is_colocated {
         let comment = format!(
@@ -220,7 +241,8 @@ fn declaration(key: &ForeignKey, is_candidate: bool, is_colocated: bool) -> (For
         );
         return (ForeignKeyMode::Colocated, comment);
     }
-    let mut comment = format!("{name} is no longer enforced: its rows in {parent} may be on other shards.");
+    let mut comment =
+        format!("{name} is no longer enforced: its rows in {parent} may be on other shards.");
     if is_candidate {
         comment += " Declare it COLOCATED instead if both rows always have the same sharding key.";
     }
@@ -237,7 +259,9 @@ fn missing_key(node: &TableNode) -> String {
     let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
     match primary.map(|key| sharding_key(definition, &key.columns)) {
         None => format!("{name} is large, but has no primary key: add one to shard it"),
-        Some(Err(why)) => format!("{name} is large, but its primary key cannot be a sharding key: {why}"),
+        Some(Err(why)) => {
+            format!("{name} is large, but its primary key cannot be a sharding key: {why}")
+        }
         Some(Ok(_)) => format!("{name} is large, but no sharding key was found: choose one"),
     }
 }

@@ -45,8 +45,14 @@ impl Script {
 pub(super) fn rules_file(advice: &ShardingAdvice) -> String {
     let (mut out, database) = (Script::default(), plain_name(&advice.database));
     let name = &advice.database;
-    out.comment("", &format!("Sharding rules for the database {name}. Review them, then run:"));
-    out.comment("  ", &format!("shardctl reshard start {name} --rules FILE --wait"));
+    out.comment(
+        "",
+        &format!("Sharding rules for the database {name}. Review them, then run:"),
+    );
+    out.comment(
+        "  ",
+        &format!("shardctl reshard start {name} --rules FILE --wait"),
+    );
     out.section("Obstacles:", advice.obstacles.iter().cloned());
     if advice.obstacles.is_empty() {
         out.line("--");
@@ -60,13 +66,17 @@ pub(super) fn rules_file(advice: &ShardingAdvice) -> String {
     workload(&mut out, &advice.workload);
     out.section("Notes:", advice.notes.iter().cloned());
     if let Some(default) = &advice.foreign_keys {
-        out.line(&format!("\nCREATE SHARDING RULE FOR DATABASE {database} FOREIGN KEYS {default};"));
+        out.line(&format!(
+            "\nCREATE SHARDING RULE FOR DATABASE {database} FOREIGN KEYS {default};"
+        ));
     }
     for rule in &advice.tables {
         out.line("");
         rule.comments.iter().for_each(|text| out.comment("", text));
         let (table, clause) = (plain_name(&rule.table), &rule.clause);
-        out.line(&format!("CREATE SHARDING RULE FOR {database}.{table} {clause};"));
+        out.line(&format!(
+            "CREATE SHARDING RULE FOR {database}.{table} {clause};"
+        ));
     }
     out.0
 }
@@ -96,7 +106,9 @@ fn workload(out: &mut Script, forecast: &WorkloadForecast) {
     out.section(
         &format!("Workload, of {} recorded statements:", forecast.statements),
         all.map(|(count, what)| format!("{} would {what}", share(count)))
-            .chain(skipped.map(|count| format!("{count} more were too long to be recorded in full"))),
+            .chain(
+                skipped.map(|count| format!("{count} more were too long to be recorded in full")),
+            ),
     );
     let busiest = forecast.busiest.iter();
     out.section(

@@ -202,7 +202,8 @@ impl References {
                 root = next.clone();
             }
             let own = own_key(tables[root.0]).filter(|own| own.name.is_name(&root.1));
-            let identifies_rows = |c: &Column| c.auto_increment || primary_key(tables[root.0]).len() == 1;
+            let identifies_rows =
+                |c: &Column| c.auto_increment || primary_key(tables[root.0]).len() == 1;
             let entity = if stem(&root.1).is_some() && !own.is_some_and(identifies_rows) {
                 Entity::Name(root.1)
             } else if own.is_some() || root.0 != at {
@@ -245,7 +246,11 @@ fn key_type(table: &Table, column: &str) -> Option<KeyType> {
 
 /// Follows a foreign key of `column`.
 fn declared(tables: &[&Table], table: &Table, column: &Column) -> Option<(usize, String)> {
-    let mut keys = table.definition.foreign_keys.iter().chain(&table.options.unenforced_keys);
+    let mut keys = table
+        .definition
+        .foreign_keys
+        .iter()
+        .chain(&table.options.unenforced_keys);
     keys.find_map(|key| {
         let at = key.columns.iter().position(|c| c.is_name(&column.name))?;
         let parent = tables.iter().position(|t| t.name == key.table)?;
@@ -267,7 +272,10 @@ fn named(
     let mut nouns = std::iter::once(whole).chain(tails);
     let exact = nouns.find_map(|noun| names.iter().position(|t| is_form_of(t, noun)));
     let abbreviated = || {
-        let is_longer = |t: &&String| t.strip_prefix(whole).is_some_and(|rest| !rest.contains('_'));
+        let is_longer = |t: &&String| {
+            t.strip_prefix(whole)
+                .is_some_and(|rest| !rest.contains('_'))
+        };
         let mut found = names.iter().enumerate().filter(|(_, t)| is_longer(t));
         let only = found.next().filter(|_| found.next().is_none());
         let is_id = stem(&name).is_some_and(|stem| stem.len() >= 4);

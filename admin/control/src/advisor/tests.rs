@@ -15,19 +15,29 @@ fn table(name: &str, columns: &str) -> Table {
         let own = column.trim_end_matches(['!', '?']).to_string();
         if own == "id" || column.ends_with('!') {
             definition.unique_keys.push(UniqueKey {
-                name: if own == "id" { "PRIMARY".into() } else { own.clone() },
+                name: if own == "id" {
+                    "PRIMARY".into()
+                } else {
+                    own.clone()
+                },
                 columns: vec![own.clone()],
                 partial: Vec::new(),
             });
         }
-        definition.foreign_keys.extend((!parent.is_empty()).then(|| ForeignKey {
-            name: format!("fk_{own}"),
-            columns: vec![own.clone()],
-            table: TableName::new("d", parent.trim_start_matches('>')),
-            referred: vec!["id".into()],
-            on_update: Action::Restrict,
-            on_delete: if parent.starts_with('>') { Action::Cascade } else { Action::Restrict },
-        }));
+        definition
+            .foreign_keys
+            .extend((!parent.is_empty()).then(|| ForeignKey {
+                name: format!("fk_{own}"),
+                columns: vec![own.clone()],
+                table: TableName::new("d", parent.trim_start_matches('>')),
+                referred: vec!["id".into()],
+                on_update: Action::Restrict,
+                on_delete: if parent.starts_with('>') {
+                    Action::Cascade
+                } else {
+                    Action::Restrict
+                },
+            }));
         definition.columns.push(Column {
             data_type: "bigint".into(),
             nullable: column.ends_with('?'),
@@ -47,14 +57,22 @@ fn table(name: &str, columns: &str) -> Table {
 }
 
 /// Returns the advice for tables given by name, rows and columns, as if all sampled keys were `colocated`.
-fn advice_for(tables: &[(&str, u64, &str)], digests: &[(u64, &str)], colocated: bool) -> ShardingAdvice {
+fn advice_for(
+    tables: &[(&str, u64, &str)],
+    digests: &[(u64, &str)],
+    colocated: bool,
+) -> ShardingAdvice {
     let mut catalog = Catalog::default();
     for port in [1, 2] {
         let (name, host) = (format!("s{port}"), "h".to_string());
-        catalog = catalog.apply(&Command::PutShard { name, host, port }).unwrap();
+        catalog = catalog
+            .apply(&Command::PutShard { name, host, port })
+            .unwrap();
     }
     let default_shard = ShardId(1);
-    catalog.databases.insert("d".into(), Database { default_shard });
+    catalog
+        .databases
+        .insert("d".into(), Database { default_shard });
     let mut sized = Vec::new();
     for (id, (name, rows, columns)) in (1..).zip(tables) {
         let table = Table {
@@ -84,7 +102,10 @@ fn advice_for(tables: &[(&str, u64, &str)], digests: &[(u64, &str)], colocated: 
         ..ShardingAdvice::default()
     };
     let proposal = RuleProposal::new(&catalog, graph, choices);
-    let confirmed = proposal.colocation_candidates().into_iter().filter(|_| colocated);
+    let confirmed = proposal
+        .colocation_candidates()
+        .into_iter()
+        .filter(|_| colocated);
     let confirmed: ColocatedKeys = confirmed.map(|c| (c.child, c.key.name)).collect();
     proposal.describe(&confirmed, &mut advice);
     advice
@@ -148,18 +169,30 @@ fn keys_are_colocated_only_if_the_data_agrees() {
         ("notes", 90_000, "id tenant_id"),
     ];
     let items = |colocated| rules(&advice_for(&tables, &[], colocated)).remove(0);
-    assert_eq!(items(true), "items HASH (tenant_id) FOREIGN KEY (order_id) COLOCATED");
+    assert_eq!(
+        items(true),
+        "items HASH (tenant_id) FOREIGN KEY (order_id) COLOCATED"
+    );
     // The cascade is left for the user to give up.
-    assert_eq!(items(false), "items HASH (tenant_id) FOREIGN KEY (order_id) NOT ENFORCED");
+    assert_eq!(
+        items(false),
+        "items HASH (tenant_id) FOREIGN KEY (order_id) NOT ENFORCED"
+    );
 }
 
 #[test]
 fn the_workload_overrides_the_schema() {
     let digests = [
-        (700, "SELECT * FROM accounts a JOIN payments p ON p.account_id = a.id WHERE a.id = ?"),
+        (
+            700,
+            "SELECT * FROM accounts a JOIN payments p ON p.account_id = a.id WHERE a.id = ?",
+        ),
         (100, "INSERT INTO payments(account_id, ref) VALUES (?, ...)"),
         (100, "SELECT * FROM journal WHERE id IN (?, ...)"),
-        (100, "SELECT * FROM journal j JOIN settings s ON s.id = j.day WHERE j.id = ?"),
+        (
+            100,
+            "SELECT * FROM journal j JOIN settings s ON s.id = j.day WHERE j.id = ?",
+        ),
         (999, "SET autocommit = ?"),
     ];
     let advice = advice_for(&BANK, &digests, false);
@@ -172,7 +205,10 @@ fn the_workload_overrides_the_schema() {
         assert!(rules.iter().any(|rule| rule == expected), "{rules:?}");
     }
     let w = &advice.workload;
-    assert_eq!((w.statements, w.single_shard, w.with_index, w.cross_shard), (1000, 800, 100, 100));
+    assert_eq!(
+        (w.statements, w.single_shard, w.with_index, w.cross_shard),
+        (1000, 800, 100, 100)
+    );
     assert_eq!(w.busiest.len(), 2);
     let reversed = Vec::from_iter(digests.into_iter().rev());
     assert_eq!(advice_for(&BANK, &reversed, false), advice);
@@ -188,7 +224,9 @@ fn a_large_table_without_a_key_is_an_obstacle() {
 #[test]
 fn comments_cannot_become_statements() {
     let mut advice = advice_for(&BANK, &[(1, "SELECT * FROM journal")], false);
-    advice.obstacles.push("a name with\nDROP TABLE t;\r*/ in it ".repeat(9));
+    advice
+        .obstacles
+        .push("a name with\nDROP TABLE t;\r*/ in it ".repeat(9));
     let text = report::rules_file(&advice);
     let file = RulesFile::parse(&text, "d", Flavor::default()).unwrap();
     assert_eq!(file.rules.len(), BANK.len(), "{text}");

@@ -3,6 +3,7 @@
 
 use super::table::{ImportParams, import};
 use super::target::VerifyError;
+use super::view::is_self_contained;
 use crate::Cluster;
 use crate::connection::connect;
 use crate::refusal::refused;
@@ -37,48 +38,48 @@ pub(crate) async fn import_database(
         read::database(&mut conn, &request.name).await
     };
     let found = found.await.map_err(VerifyError::from)?;
-    let mut answer = ChangeResult::Done {
-        epoch: catalog.epoch,
-    };
-    let (mut notes, mut conflicts, mut imported) = (Vec::new(), Vec::new(), 0);
+    let (mut conflicts, mut tables, mut views) = (Vec::new(), Vec::new(), Vec::new());
     for (table, info) in found {
         let name = TableName::new(&request.name, &table);
-        if let Some(known) = catalog.tables.get(&name) {
-            let is_another = match &known.placement {
-                Placement::Single(id) | Placement::View(id) => catalog.shard_name(*id) != shard,
-                _ => catalog.external_server_named(shard).is_some(),
-            };
-            conflicts.extend(is_another.then_some(name.to_string()));
-            continue;
+        match (catalog.tables.get(&name), info.definition.view) {
+            (Some(known), _) => {
+                let is_another = match &known.placement {
+                    Placement::Single(id) | Placement::View(id) => catalog.shard_name(*id) != shard,
+                    _ => catalog.external_server_named(shard).is_some(),
+                };
+                conflicts.extend(is_another.then_some(name.to_string()));
+            }
+            (None, Some(query)) => views.push((name, query)),
+            (None, None) => tables.push(name),
         }
-        if info.definition.view.is_some() {
-            notes.push(format!(
-                "{name} is a view: run CREATE OR REPLACE VIEW through a proxy to register it"
-            ));
-            continue;
-        }
-        let by = ShardBy::Single {
-            shard: Some(shard.clone()),
-        };
-        let rule = Rule { by, with: None, options: Default::default() };
-        let one = ImportParams {
-            name: name.clone(),
-            clause: rule.to_string(),
-            rule,
-            who: request.who.clone(),
-            dry_run: request.dry_run,
-        };
-        let done = import(cluster, one).await;
-        answer = done
-            .map_err(|e| {
-                refused(format!(
-                    "{name}: {e}; the {imported} tables before it were imported"
-                ))
-            })?
-            .answer;
-        notes.push(format!("{name}: on {shard}"));
-        imported += 1;
     }
+    let (mut answer, mut notes) = (
+        ChangeResult::Done {
+            epoch: catalog.epoch,
+        },
+        Vec::new(),
+    );
+    tables.reverse();
+    while let Some(name) = tables
+        .pop()
+        .or_else(|| take_ready_view(cluster, shard, &mut views))
+    {
+        let done = import_unsharded(cluster, &request, &name).await;
+        let before = notes.len();
+        answer = done.map_err(|e| {
+            refused(format!(
+                "{name}: {e}; the {before} tables before it were imported"
+            ))
+        })?;
+        notes.push(format!("{name}: on {shard}"));
+    }
+    let imported = notes.len();
+    let advice = "run CREATE OR REPLACE VIEW through a proxy to register it";
+    notes.extend(
+        views
+            .iter()
+            .map(|(name, _)| format!("{name} is a view that cannot be imported: {advice}")),
+    );
     let skipped =
         |name| format!("{name} was NOT imported: the cluster has another table with that name");
     let conflicts: Vec<_> = conflicts.iter().map(skipped).collect();
@@ -91,4 +92,42 @@ pub(crate) async fn import_database(
         ))),
         _ => Ok((answer, notes)),
     }
+}
+
+async fn import_unsharded(
+    cluster: &Cluster,
+    request: &DatabaseImportParams,
+    name: &TableName,
+) -> Result<ChangeResult, MetaError> {
+    let rule = Rule {
+        by: ShardBy::Single {
+            shard: Some(request.shard.clone()),
+        },
+        with: None,
+        options: Default::default(),
+    };
+    let one = ImportParams {
+        name: name.clone(),
+        clause: rule.to_string(),
+        rule,
+        who: request.who.clone(),
+        dry_run: request.dry_run,
+    };
+    Ok(import(cluster, one).await?.answer)
+}
+
+/// Removes and returns a view that can be imported now. Views do not move from external servers.
+fn take_ready_view(
+    cluster: &Cluster,
+    shard: &str,
+    views: &mut Vec<(TableName, String)>,
+) -> Option<TableName> {
+    let catalog = cluster.catalog();
+    let shard = catalog.shard_named(shard)?.id;
+    let at = views.iter().position(|(name, query)| {
+        let others = views.iter().filter(|(other, _)| other != name);
+        let missing = Vec::from_iter(others.map(|(other, _)| other.table.as_str()));
+        is_self_contained((&catalog, cluster.flavor()), (name, shard), query, &missing)
+    })?;
+    Some(views.remove(at).0)
 }

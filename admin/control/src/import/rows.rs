@@ -71,7 +71,9 @@ pub(super) async fn check_unique(
             )));
         }
         if report.is_partial {
-            return Err(refused(format!("rows of {name} are locked: stop its writers, and retry")));
+            return Err(refused(format!(
+                "rows of {name} are locked: stop its writers, and retry"
+            )));
         }
     }
     Ok(())

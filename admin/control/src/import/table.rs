@@ -285,6 +285,7 @@ async fn verify(
         }
     }
     let placement = match &request.rule.by {
+        ShardBy::Single { .. } if model.view.is_some() => Placement::View(targets[0].id),
         ShardBy::Single { .. } => Placement::Single(targets[0].id),
         ShardBy::Reference => Placement::Reference,
         _ => {
@@ -298,7 +299,9 @@ async fn verify(
         placement,
         definition: model.clone().into(),
         auto_increment: key::auto_increment(model),
-        options: rule::table_options(&request.rule, model).map_err(refused)?.into(),
+        options: rule::table_options(&request.rule, model)
+            .map_err(refused)?
+            .into(),
     };
     if let Some(spread) = TableDistribution::of(&table.placement) {
         check_no_dependents(name, spread, &mut infos).await?;

@@ -28,7 +28,9 @@ pub(super) fn convert(catalog: &Catalog, moves: &mut Vec<TableMove>) -> Result<(
                 }
                 _ => continue,
             };
-            let missing = after.as_ref().and_then(|key| missing_parent_key(parent, key));
+            let missing = after
+                .as_ref()
+                .and_then(|key| missing_parent_key(parent, key));
             let of_parent = &mut changes_of(catalog, moves, &parent.name)?.parent_keys;
             let missing = missing.filter(|key| !of_parent.contains(key));
             of_parent.extend(missing);

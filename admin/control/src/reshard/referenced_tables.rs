@@ -33,7 +33,9 @@ pub(super) fn with_referred(catalog: &Catalog, jobs: Vec<Job>) -> Vec<Job> {
             let (other, more) = out.remove(at);
             text = format!("{other}; {text}");
             // A table that one job only buffers may move in the other.
-            moved.retain(|m| m.changes_rule() || !more.iter().any(|b| b.name == m.name && b.changes_rule()));
+            moved.retain(|m| {
+                m.changes_rule() || !more.iter().any(|b| b.name == m.name && b.changes_rule())
+            });
             let is_new = |m: &TableMove| !moved.iter().any(|b| b.name == m.name);
             let more: Vec<_> = more.into_iter().filter(is_new).collect();
             moved.extend(more);

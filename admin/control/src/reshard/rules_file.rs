@@ -80,7 +80,9 @@ pub(crate) async fn evaluate(
 /// Returns the commands that declare what the catalog lacks, and the obstacles to them.
 fn declarations(catalog: &Catalog, file: &RulesFile) -> (Vec<Command>, Vec<String>) {
     let (mut commands, mut obstacles) = (Vec::new(), Vec::new());
-    let default = file.foreign_key_default.map(|mode| ("", declared_rule(&[], mode)));
+    let default = file
+        .foreign_key_default
+        .map(|mode| ("", declared_rule(&[], mode)));
     let keys = file.foreign_keys.iter();
     let keys = keys.map(|(table, key)| (table.as_str(), declared_rule(&key.columns, key.mode)));
     for (table, rule) in default.into_iter().chain(keys) {
@@ -115,7 +117,8 @@ fn rules_to_apply(catalog: &Catalog, file: &RulesFile) -> Vec<(Rule, TableRule)>
             continue;
         };
         let mut rule = one.rule.clone();
-        if rule.with.is_none() && table.sharding().is_some() && is_placed_by(catalog, table, &rule) {
+        if rule.with.is_none() && table.sharding().is_some() && is_placed_by(catalog, table, &rule)
+        {
             // The table keeps its hash slots, even if they were rebalanced.
             rule.with = Some(ObjectName {
                 database: None,
@@ -160,31 +163,50 @@ fn conflicts(later: &Catalog, file: &RulesFile) -> Vec<String> {
 }
 
 /// Describes the tables that the job leaves alone.
-fn notes((catalog, later): (&Catalog, &Catalog), file: &RulesFile, plan: &ReshardPlan) -> Vec<String> {
+fn notes(
+    (catalog, later): (&Catalog, &Catalog),
+    file: &RulesFile,
+    plan: &ReshardPlan,
+) -> Vec<String> {
     let database = &file.database;
     let moves = plan.jobs.iter().flat_map(|job| &job.tables);
     let changed = Vec::from_iter(moves.filter(|one| one.changes_rule()).map(|one| &one.name));
     let named = file.rules.iter().map(|one| &one.table);
-    let (existing, missing): (Vec<_>, Vec<_>) = named.partition(|t| catalog.table(database, t).is_some());
+    let (existing, missing): (Vec<_>, Vec<_>) =
+        named.partition(|t| catalog.table(database, t).is_some());
     let is_skipped = |t: &&String| {
         plan.obstacles.is_empty() && !changed.contains(&&TableName::new(database, *t))
     };
-    let tables = later.tables.values().filter(|t| t.name.database == *database);
+    let tables = later
+        .tables
+        .values()
+        .filter(|t| t.name.database == *database);
     let tables = tables.filter(|t| !t.is_view() && !is_index_table(&t.name.table));
     let (external, others): (Vec<_>, Vec<_>) = tables
         .filter(|t| !existing.contains(&&t.name.table) && !changed.contains(&&t.name))
         .partition(|t| later.external_server_of(&t.placement).is_some());
     let lists = [
-        ("already placed as the file says", name_list(existing.iter().copied().filter(is_skipped))),
-        ("not in the catalog, so their rules apply when they are created", name_list(missing)),
-        ("not in the file, and left as they are", name_list(others.iter().map(|t| &t.name.table))),
+        (
+            "already placed as the file says",
+            name_list(existing.iter().copied().filter(is_skipped)),
+        ),
+        (
+            "not in the catalog, so their rules apply when they are created",
+            name_list(missing),
+        ),
+        (
+            "not in the file, and left as they are",
+            name_list(others.iter().map(|t| &t.name.table)),
+        ),
         (
             "not in the file, and left on an external server, where no proxy serves them",
             name_list(external.iter().map(|t| &t.name.table)),
         ),
     ];
     let lists = lists.into_iter().filter(|(_, tables)| !tables.is_empty());
-    lists.map(|(what, tables)| format!("{what}: {tables}")).collect()
+    lists
+        .map(|(what, tables)| format!("{what}: {tables}"))
+        .collect()
 }
 
 fn name_list<'n>(names: impl IntoIterator<Item = &'n String>) -> String {

@@ -223,10 +223,8 @@ impl LimitArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Show what would move and what prevents it, without changing anything.
-    #[command(
-        after_help = "Examples:\n  shardctl reshard plan --spread\n  \
-        shardctl reshard plan shop --rules shop.sql"
-    )]
+    #[command(after_help = "Examples:\n  shardctl reshard plan --spread\n  \
+        shardctl reshard plan shop --rules shop.sql")]
     Plan {
         #[command(flatten)]
         operation: ReshardArgs,

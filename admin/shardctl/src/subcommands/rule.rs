@@ -44,7 +44,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 return json(&list);
             }
             let row = |r: &RuleView| {
-                let table = if r.table.is_empty() { "*" } else { r.table.as_str() };
+                let table = if r.table.is_empty() {
+                    "*"
+                } else {
+                    r.table.as_str()
+                };
                 vec![format!("{}.{table}", r.database), r.clause.clone()]
             };
             print_table(&["table", "shard by"], list.iter().map(row).collect());

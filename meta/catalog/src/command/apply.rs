@@ -245,7 +245,8 @@ impl Catalog {
         self.check_name_case(&new.objects)?;
         // Index jobs yield to other jobs, and start again when those have ended.
         let is_needed = |object: &TableName| new.objects.iter().any(|own| own.covers(object));
-        self.jobs.retain(|_, job| !(job.is_index_job() && job.objects.iter().any(is_needed)));
+        self.jobs
+            .retain(|_, job| !(job.is_index_job() && job.objects.iter().any(is_needed)));
         self.check_unlocked(&new.objects)?;
         self.check_no_shard_leaving()?;
         if let Some((id, joining)) = self.reshards.iter().find(|(_, r)| !r.spec.joins.is_empty()) {
@@ -259,7 +260,12 @@ impl Catalog {
         Ok(())
     }
 
-    fn advance_job(&mut self, id: JobId, phase: &DdlPhase, effect: &Effect) -> Result<(), Rejected> {
+    fn advance_job(
+        &mut self,
+        id: JobId,
+        phase: &DdlPhase,
+        effect: &Effect,
+    ) -> Result<(), Rejected> {
         if let JobKind::Ddl(job) = &mut self.job_mut(id)?.kind {
             job.phase = phase.clone();
         }

@@ -153,7 +153,12 @@ impl DdlExecutor<'_> {
             let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
             // An index job holds no DDL lock, and may change the table and end before a proposal arrives.
             let planned = self.worker.catalog();
-            let is_index_job = |id| planned.jobs.get(&JobId(id)).is_some_and(|j| j.is_index_job());
+            let is_index_job = |id| {
+                planned
+                    .jobs
+                    .get(&JobId(id))
+                    .is_some_and(|j| j.is_index_job())
+            };
             let proposed = match planned.check_unlocked(own.0) {
                 Err(busy @ Rejected::Busy(job, ..)) if is_index_job(job) => Err(busy.into()),
                 _ => meta.propose_as(user, command.clone(), None).await,

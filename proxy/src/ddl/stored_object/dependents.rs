@@ -33,10 +33,17 @@ impl DdlExecutor<'_> {
     }
 
     /// Installs the routines that use `name`, which is about to become a cross-shard view.
-    pub(crate) async fn adopt_routines_of_view(&mut self, name: &TableName) -> Result<(), ExecError> {
-        let (shards, spread) = (self.worker.catalog().shard_ids(), TableDistribution::Sharded);
+    pub(crate) async fn adopt_routines_of_view(
+        &mut self,
+        name: &TableName,
+    ) -> Result<(), ExecError> {
+        let (shards, spread) = (
+            self.worker.catalog().shard_ids(),
+            TableDistribution::Sharded,
+        );
         let is_routine = |object: &StoredObject| object.routine_id().is_some();
-        self.adopt_dependents(name, spread, &shards, is_routine).await
+        self.adopt_dependents(name, spread, &shards, is_routine)
+            .await
     }
 
     async fn adopt_dependents(

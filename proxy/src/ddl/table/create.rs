@@ -89,7 +89,9 @@ impl DdlExecutor<'_> {
             TargetPlacement::Fixed(placement) => Some(placement),
             TargetPlacement::Rule(_) => None,
         };
-        let mut splices = self.plan_new_foreign_keys(name, (placement, &rules), run).await?;
+        let mut splices = self
+            .plan_new_foreign_keys(name, (placement, &rules), run)
+            .await?;
         if let Some(range) = t.clause.clone() {
             splices.replace(range, "");
         }
@@ -142,17 +144,27 @@ impl DdlExecutor<'_> {
             }
             return Err(stop);
         }
-        let entry = self.new_table_entry(t, (&name, target), shards[0], run).await;
+        let entry = self
+            .new_table_entry(t, (&name, target), shards[0], run)
+            .await;
         let mut table = match entry.and_then(|t| self.check_references(&t, true).map(|()| t)) {
             Ok(table) => table,
-            Err(stop) => return self.fail_create(&mut job, is_new.then_some(&*drop), stop).await,
+            Err(stop) => {
+                return self
+                    .fail_create(&mut job, is_new.then_some(&*drop), stop)
+                    .await;
+            }
         };
-        let index_tables = match self.create_index_tables(&job, &mut table, IndexState::Public).await {
+        let index_tables = match self
+            .create_index_tables(&job, &mut table, IndexState::Public)
+            .await
+        {
             Ok(created) => created,
             Err(stop) if is_new => return self.fail_create(&mut job, Some(&drop), stop).await,
             Err(stop) => return Err(stop),
         };
-        self.finish_job(&job, Effect::put_indexed_table(&table, &index_tables)).await?;
+        self.finish_job(&job, Effect::put_indexed_table(&table, &index_tables))
+            .await?;
         self.note_index_costs(&table, |_| true);
         self.warn_if_immovable(&table);
         self.raise_auto_increment(&table, run).await?;
@@ -202,7 +214,8 @@ impl DdlExecutor<'_> {
         }
         for why in rebalance::preflight::job_checks::definition_obstacles(table) {
             let text = format!("The table cannot be resharded later. {why}");
-            self.notes.warn(crate::ddl::job::epoch_barrier::WARNING_CODE, text);
+            self.notes
+                .warn(crate::ddl::job::epoch_barrier::WARNING_CODE, text);
         }
     }
 

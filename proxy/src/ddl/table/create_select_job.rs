@@ -66,16 +66,24 @@ impl DdlExecutor<'_> {
                 return Err(table_exists_error(&name).into());
             }
             self.run_job(&mut job, &sql).await?;
-            let mut table = self.new_table_entry(t, (&name, target), shards[0], run).await?;
+            let mut table = self
+                .new_table_entry(t, (&name, target), shards[0], run)
+                .await?;
             // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
             self.check_references(&table, false)?;
             self.raise_auto_increment(&table, run).await?;
-            let index_tables = self.create_index_tables(&job, &mut table, IndexState::Public).await?;
+            let index_tables = self
+                .create_index_tables(&job, &mut table, IndexState::Public)
+                .await?;
             Ok::<_, ExecError>((table, index_tables))
         };
         match create.await {
-            Ok((table, index_tables)) => Ok(PendingTable { job, table, index_tables }),
+            Ok((table, index_tables)) => Ok(PendingTable {
+                job,
+                table,
+                index_tables,
+            }),
             Err(stop) => {
                 self.discard_pending_table(&mut job).await;
                 Err(stop)
@@ -194,8 +202,6 @@ impl PendingTable {
             // A shard was added in the meantime and does not have the table.
             return Err(DdlError::JobCancelled.into());
         }
-        executor
-            .finish_job(&self.job, self.effect())
-            .await
+        executor.finish_job(&self.job, self.effect()).await
     }
 }

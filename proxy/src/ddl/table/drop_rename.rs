@@ -215,7 +215,10 @@ impl DdlExecutor<'_> {
         });
         let tables: Vec<_> = tables.cloned().collect();
         // Index tables are in the database of their table.
-        if renames.iter().any(|(from, to)| from.database != to.database) {
+        if renames
+            .iter()
+            .any(|(from, to)| from.database != to.database)
+        {
             for name in &tables {
                 Box::pin(self.drop_indexes(&job, name, |_| true)).await?;
             }

@@ -66,7 +66,9 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let (name, entry) = self.table(table)?;
-        let renames_table = actions.iter().any(|a| matches!(a, AlterAction::RenameTo(_)));
+        let renames_table = actions
+            .iter()
+            .any(|a| matches!(a, AlterAction::RenameTo(_)));
         // During an index build, the catalog already has the statement's keys.
         if renames_table || self.resumes_index_build(&name, run) {
             return Box::pin(self.alter_table(table, actions, run)).await;
@@ -81,7 +83,8 @@ impl DdlExecutor<'_> {
         }
         self.add_parent_keys(&plan, run).await?;
         let sql = plan.splices.clone().apply(run.text);
-        let [sql, sent] = [&sql[..], run.text].map(|text| String::from_utf8_lossy(text).into_owned());
+        let [sql, sent] =
+            [&sql[..], run.text].map(|text| String::from_utf8_lossy(text).into_owned());
         let (is_changed, renames) = (sql != sent, plan.renames.clone());
         self.planned_keys = Some(PlannedKeys {
             table: name.clone(),
@@ -97,7 +100,10 @@ impl DdlExecutor<'_> {
         Box::pin(self.alter_table(table, actions, run)).await?;
         let catalog = self.worker.catalog();
         if !renames.is_empty() && catalog.unenforced_keys().any(|(_, key)| key.table == name) {
-            let command = Command::RenameReferencedColumns { table: name, renames };
+            let command = Command::RenameReferencedColumns {
+                table: name,
+                renames,
+            };
             let epoch = self.propose(command).await?.epoch;
             self.await_propagation(epoch).await;
         }
@@ -147,7 +153,8 @@ impl DdlExecutor<'_> {
 
     async fn add_parent_keys(&mut self, plan: &KeyPlan, run: Run<'_>) -> Result<(), ExecError> {
         for (parent, key) in &plan.parent_keys {
-            self.alter_other_table(parent, &add_parent_key(parent, key), run).await?;
+            self.alter_other_table(parent, &add_parent_key(parent, key), run)
+                .await?;
         }
         Ok(())
     }
@@ -222,7 +229,9 @@ impl DdlExecutor<'_> {
             let keys = child.definition.foreign_keys.iter();
             for key in keys.filter(|key| key.table == table.name) {
                 let found = locality(&catalog, child, key);
-                if found != KeyLocality::Local && !(resolves && decide(&catalog, child, key).is_ok()) {
+                if found != KeyLocality::Local
+                    && !(resolves && decide(&catalog, child, key).is_ok())
+                {
                     return Err(refusal(&child.name, key, &found).into());
                 }
             }

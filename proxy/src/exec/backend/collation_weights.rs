@@ -62,7 +62,9 @@ async fn fetch_weights(
     conn.plan_session(&worker.fresh, None);
     if let Some(zone) = SessionZone::of_cache_key(collation) {
         let offsets = conn.utc_offsets(zone, texts).await?.into_iter();
-        return Ok(offsets.map(|seconds| Ok(seconds.into_bytes().into())).collect());
+        return Ok(offsets
+            .map(|seconds| Ok(seconds.into_bytes().into()))
+            .collect());
     }
     Ok(collation_weights::canonical(conn, collation, texts).await?)
 }

@@ -79,7 +79,12 @@ fn route_without_gather(
 }
 
 /// Runs an UPDATE or DELETE that may change global keys, staging it if its changes cannot be tracked.
-async fn run_tracked(s: &mut Session, f: &QueryPlan, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+async fn run_tracked(
+    s: &mut Session,
+    f: &QueryPlan,
+    shards: &[ShardId],
+    run: Run<'_>,
+) -> ExecResult {
     let tracked = global_keys::update_delete::run(s, f, shards, run, async |_| Ok(true));
     if let Some(outcome) = tracked.await? {
         return Ok(outcome);

@@ -8,16 +8,18 @@ use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::backend::request::Request;
 use crate::exec::dml::auto_increment::allocate_ids;
-use crate::exec::dml::{global_keys, insert_returning};
 use crate::exec::dml::insert_returning::Returning;
 use crate::exec::dml::last_insert_id;
+use crate::exec::dml::{global_keys, insert_returning};
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{ShardId, Table};
 use router::global_keys::RowValues;
-use router::plan::dml::insert::{GlobalInsert, InsertKeys, InsertPart, InsertRoute, PartSql, RowId};
+use router::plan::dml::insert::{
+    GlobalInsert, InsertKeys, InsertPart, InsertRoute, PartSql, RowId,
+};
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
@@ -57,7 +59,8 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         leased::write(s, part.shard, (&request, options), run).await?
     } else {
         let rows = (&ids, &generated[..]);
-        let (write, done) = Box::pin(execute(s, (insert, &mut route), rows, known_keys, run)).await?;
+        let (write, done) =
+            Box::pin(execute(s, (insert, &mut route), rows, known_keys, run)).await?;
         if insert.insert.returning {
             let returning = Returning {
                 positions: write.rows.clone(),
@@ -68,7 +71,9 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
             return insert_returning::respond(s, (&write, done), returning, run);
         }
         if route.may_skip_ids {
-            return Ok(respond_with_id_lookup(s, (&write, done), (&insert.table, &generated), run).await);
+            return Ok(
+                respond_with_id_lookup(s, (&write, done), (&insert.table, &generated), run).await,
+            );
         }
         cross_shard_write::respond(s, write.distinct_shards(), done, run.more)
     };
@@ -92,7 +97,9 @@ async fn execute(
     }
     let (replicated, insert_id) = (route.replicated, route.insert_id);
     let write_of = |s: &Session, parts: Vec<InsertPart>| {
-        let each = parts.into_iter().map(|part| ((part.shard, request(s, run, part.sql)), part.rows));
+        let each = parts
+            .into_iter()
+            .map(|part| ((part.shard, request(s, run, part.sql)), part.rows));
         let (parts, rows) = each.unzip();
         Write {
             parts,
@@ -135,7 +142,9 @@ async fn respond_with_id_lookup(
     )
     .await;
     // If no row is new, a server reports the last row's id, or the value of LAST_INSERT_ID(expr) for it.
-    let last = done.responses.get(has_last_row.filter(|_| !write.replicated).unwrap_or(0));
+    let last = done
+        .responses
+        .get(has_last_row.filter(|_| !write.replicated).unwrap_or(0));
     let last = last.and_then(|a| Some(a.ok.as_ref()?.last_insert_id).filter(|id| *id != 0));
     done.ok.last_insert_id = first.or(last).unwrap_or(0);
     Outcome {
@@ -152,7 +161,11 @@ async fn generate_ids(
 ) -> Result<Vec<u64>, ExecError> {
     let (mut out, mut given) = (Vec::new(), None);
     // The sequence never goes back, so an id that the column cannot hold must not advance it.
-    let last = insert.table.auto_increment.as_ref().map_or(u64::MAX, |id| id.max);
+    let last = insert
+        .table
+        .auto_increment
+        .as_ref()
+        .map_or(u64::MAX, |id| id.max);
     let rows = ids.rows.chunk_by(|a, b| is_generated(a) == is_generated(b));
     for group in rows {
         match group.first() {

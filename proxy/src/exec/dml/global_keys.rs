@@ -40,7 +40,8 @@ impl KeyContext<'_> {
     async fn with_weights<T>(self, s: &Session, place: impl Fn(&TextKeyCache) -> T) -> T {
         let placed = place(&s.worker.text_keys);
         if s.worker.text_keys.has_misses()
-            && collation_weights::fetch_missing(&s.worker, self.catalog, any_shard(s, self.catalog)).await
+            && collation_weights::fetch_missing(&s.worker, self.catalog, any_shard(s, self.catalog))
+                .await
         {
             return place(&s.worker.text_keys);
         }
@@ -48,7 +49,11 @@ impl KeyContext<'_> {
     }
 
     /// Computes the placement of rows that a server returned.
-    pub(super) async fn locate(self, s: &Session, rows: &[RowValues]) -> Result<Vec<KeyedRow>, ExecError> {
+    pub(super) async fn locate(
+        self,
+        s: &Session,
+        rows: &[RowValues],
+    ) -> Result<Vec<KeyedRow>, ExecError> {
         let each = |text_keys: &TextKeyCache| {
             Vec::from_iter(rows.iter().map(|row| self.keys.locate(row, text_keys)))
         };
@@ -68,9 +73,18 @@ impl KeyContext<'_> {
 
     /// Returns the values of `key` that `rows` have and `others` do not. For an index, a value whose row has
     /// another sharding key counts as different, so that its entry is rewritten.
-    fn only_in<'r>(self, key: &TrackedKey, rows: &'r [KeyedRow], others: &[KeyedRow]) -> Vec<Candidate<'r>> {
-        let identity = |row: &KeyedRow, value: &KeyTuple| (value.clone(), key.index().map(|_| row.hint.clone()));
-        let others = others.iter().filter_map(|row| Some(identity(row, &key.value(&row.values)?)));
+    fn only_in<'r>(
+        self,
+        key: &TrackedKey,
+        rows: &'r [KeyedRow],
+        others: &[KeyedRow],
+    ) -> Vec<Candidate<'r>> {
+        let identity = |row: &KeyedRow, value: &KeyTuple| {
+            (value.clone(), key.index().map(|_| row.hint.clone()))
+        };
+        let others = others
+            .iter()
+            .filter_map(|row| Some(identity(row, &key.value(&row.values)?)));
         let others: HashSet<_> = others.collect();
         let mut all = self.candidates(key, rows);
         all.retain(|c| others.is_empty() || !others.contains(&identity(c.row, &c.value)));
@@ -81,7 +95,11 @@ impl KeyContext<'_> {
     fn candidates<'r>(self, key: &TrackedKey, rows: &'r [KeyedRow]) -> Vec<Candidate<'r>> {
         let candidate = |(position, row)| {
             let value = self.keys.value_to_check(key, row)?;
-            Some(Candidate { position, row, value })
+            Some(Candidate {
+                position,
+                row,
+                value,
+            })
         };
         rows.iter().enumerate().filter_map(candidate).collect()
     }
@@ -96,7 +114,13 @@ pub(super) async fn release(
 ) -> Result<(), ExecError> {
     for key in cx.keys.global() {
         let removed = cx.only_in(key, old, new);
-        entries::delete(s, cx, key, &Vec::from_iter(removed.iter().map(|c| &c.value))).await?;
+        entries::delete(
+            s,
+            cx,
+            key,
+            &Vec::from_iter(removed.iter().map(|c| &c.value)),
+        )
+        .await?;
     }
     Ok(())
 }
@@ -125,7 +149,9 @@ async fn claim_values(
         let found = owners::find(s, cx, key, chunk, SearchLock::OtherShards).await?;
         if let Some(first) = found.owners.iter().map(|(n, _)| *n).min() {
             let is_mariadb = s.worker.flavor.get().mariadb;
-            let error = cx.keys.duplicate_error(key, &chunk[first].value, is_mariadb);
+            let error = cx
+                .keys
+                .duplicate_error(key, &chunk[first].value, is_mariadb);
             // Callers treat it like a shard's own duplicate error.
             return Err(ExecError::Server(err_packet(&error)));
         }
@@ -143,7 +169,11 @@ async fn reserve_ids(
         return Ok(());
     };
     let id = |row: &KeyedRow| -> Option<u64> {
-        let digits = row.values.get(at)?.as_deref().filter(|_| !row.has_generated_id)?;
+        let digits = row
+            .values
+            .get(at)?
+            .as_deref()
+            .filter(|_| !row.has_generated_id)?;
         std::str::from_utf8(digits).ok()?.parse().ok()
     };
     let known: HashSet<u64> = old.iter().filter_map(id).collect();

@@ -42,7 +42,8 @@ pub(crate) fn respond(
     returning: Returning<'_>,
     run: Run<'_>,
 ) -> ExecResult {
-    let (shards, responses, warnings) = (write.distinct_shards(), result.responses, result.warnings);
+    let (shards, responses, warnings) =
+        (write.distinct_shards(), result.responses, result.warnings);
     let counted = if write.replicated { 1 } else { responses.len() };
     let counted = responses.get(..counted).unwrap_or(&responses);
     let returned = returning.rows(counted, run.format()).map_err(|e| {

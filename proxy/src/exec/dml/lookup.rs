@@ -102,7 +102,10 @@ async fn write_and_commit(
 async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<ShardId>, ExecError> {
     // Never wait for connections while holding idle ones.
     s.branches.release_idle();
-    let entry_shard = route.entry.as_ref().map(|(shard, _)| std::slice::from_ref(shard));
+    let entry_shard = route
+        .entry
+        .as_ref()
+        .map(|(shard, _)| std::slice::from_ref(shard));
     if may_starve(s, entry_shard.unwrap_or(&route.shards)) {
         return Ok(None);
     }

@@ -23,7 +23,9 @@ pub(crate) async fn run(
     for edit in &mut edits {
         edit.restrict_to(|database| user.as_ref().is_none_or(|u| u.has_any_privilege(database)));
         let table = edit.table;
-        let columns = run_on_shard(s, shard, async |conn| conn.schema_table_columns(table).await);
+        let columns = run_on_shard(s, shard, async |conn| {
+            conn.schema_table_columns(table).await
+        });
         edit.columns = columns.await?;
     }
     let flavor = s.worker.flavor.get();

@@ -211,7 +211,10 @@ pub(crate) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteRe
 
 /// Runs the parts as one step of a statement, all of whose steps see the same time. The caller rolls the
 /// statement back if this fails.
-pub(crate) async fn execute_step(s: &mut Session, mut write: Write) -> Result<WriteResult, ExecError> {
+pub(crate) async fn execute_step(
+    s: &mut Session,
+    mut write: Write,
+) -> Result<WriteResult, ExecError> {
     write.timestamp = common_time(s);
     run_parts(s, &write, true).await
 }
@@ -469,8 +472,13 @@ pub(crate) fn single_row_info(ok: &OkPacket, duplicates: Duplicates) -> Vec<u8> 
 /// Returns the number at `position` in an info string such as "Rows matched: 2  Changed: 1  Warnings: 0", in
 /// any message language.
 pub(crate) fn info_number(info: &[u8], position: usize) -> Option<u64> {
-    let mut numbers = info.split(|b| !b.is_ascii_digit()).filter(|n| !n.is_empty());
-    std::str::from_utf8(numbers.nth(position)?).ok()?.parse().ok()
+    let mut numbers = info
+        .split(|b| !b.is_ascii_digit())
+        .filter(|n| !n.is_empty());
+    std::str::from_utf8(numbers.nth(position)?)
+        .ok()?
+        .parse()
+        .ok()
 }
 
 /// Sums the numbers in two info strings such as "Rows matched: 1  Changed: 1  Warnings: 0".

@@ -130,7 +130,9 @@ fn read_shards(operator: &Operator) -> ReadShards {
         all
     };
     match operator {
-        Operator::Scatter(shards) | Operator::Write(shards) | Operator::Track(shards) => shards.clone(),
+        Operator::Scatter(shards) | Operator::Write(shards) | Operator::Track(shards) => {
+            shards.clone()
+        }
         Operator::LockByKeys(route) => route.shards.iter().copied().collect(),
         Operator::Merge(route) => route.shards.iter().copied().collect(),
         Operator::Partial(route) => route.shards.clone(),

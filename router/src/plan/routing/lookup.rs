@@ -9,7 +9,9 @@ use crate::analyze::dml::changed_columns;
 use crate::args::{Args, ValueSource};
 use crate::global_keys::{GlobalKeys, KeyTuple, TrackedKey};
 use crate::plan::locking::lock_clause::TableLock;
-use crate::plan::{Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards, Target};
+use crate::plan::{
+    Access, KeyedTable, Operator, Plan, Planner, QueryPlan, RouteContext, Shards, Target,
+};
 use catalog::column_type::TypeParts;
 use catalog::global_index::Uniqueness;
 use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, ShardId, Table};
@@ -107,7 +109,9 @@ impl Planner<'_> {
         let keyed =
             KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
         let lock = match block.kind {
-            BlockKind::Select(_) if access != Access::Read => Some((*self.locks_of_instances(a)?.first()?)?),
+            BlockKind::Select(_) if access != Access::Read => {
+                Some((*self.locks_of_instances(a)?.first()?)?)
+            }
             _ => None,
         };
         let assigned = assigned_keys(a, block, &keyed.table)?;
@@ -127,8 +131,11 @@ impl Planner<'_> {
         let id = unique_id(&keyed.table).filter(|_| can_look_up && access != Access::Read);
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
-        let unique = (can_look_up && ids.is_empty()).then(|| self.unique_value(a, block, &keyed.table));
-        let unique = unique.flatten().filter(|u| access != Access::Read || u.key.has_all_entries());
+        let unique =
+            (can_look_up && ids.is_empty()).then(|| self.unique_value(a, block, &keyed.table));
+        let unique = unique
+            .flatten()
+            .filter(|u| access != Access::Read || u.key.has_all_entries());
         (!assigned.is_empty() || !ids.is_empty() || unique.is_some()).then_some(RowLookup {
             keyed,
             assigned,
@@ -142,9 +149,16 @@ impl Planner<'_> {
 
     /// Finds a unique key without the sharding key that the conditions restrict to one value, preferring one
     /// with a global index.
-    fn unique_value(self, a: &Analysis<'_>, block: &Block<'_>, table: &Arc<Table>) -> Option<UniqueValue> {
+    fn unique_value(
+        self,
+        a: &Analysis<'_>,
+        block: &Block<'_>,
+        table: &Arc<Table>,
+    ) -> Option<UniqueValue> {
         let definitions = table.definition.unique_keys.iter();
-        let mut spread = definitions.filter(|k| table.uniqueness(k) != Uniqueness::Local).peekable();
+        let mut spread = definitions
+            .filter(|k| table.uniqueness(k) != Uniqueness::Local)
+            .peekable();
         spread.peek()?;
         let keys = GlobalKeys::of_any(self.ctx.catalog, table).ok()??;
         let part = |at: &usize| {
@@ -179,7 +193,9 @@ pub(crate) fn unique_id(table: &Table) -> Option<&str> {
         };
         let is_id = match table.uniqueness(key) {
             Uniqueness::Sequence => true,
-            Uniqueness::Trusted => TypeParts::of(table.definition.column(name)?).integer_bounds().is_some(),
+            Uniqueness::Trusted => TypeParts::of(table.definition.column(name)?)
+                .integer_bounds()
+                .is_some(),
             _ => false,
         };
         is_id.then_some(name.as_str())
@@ -197,7 +213,10 @@ fn select_sharding_keys(table: &Table, condition: &str, count: usize) -> String 
         (_, name) => name,
     };
     let key = table.sharding().into_iter().flat_map(|s| &s.key);
-    let (key, table) = (Vec::from_iter(key.map(exact)).join(", "), table.name.quoted());
+    let (key, table) = (
+        Vec::from_iter(key.map(exact)).join(", "),
+        table.name.quoted(),
+    );
     format!("SELECT {key} FROM {table} WHERE {condition} LIMIT {count}")
 }
 
@@ -280,7 +299,10 @@ impl RowLookup {
         // Without gap locks, a shard that lacks the row locks nothing.
         let takes_needless_locks =
             !session.no_gap_locks && (self.lock.is_none() || session.keeps_locks);
-        let has_index = self.unique.as_ref().is_some_and(|u| u.key.has_all_entries());
+        let has_index = self
+            .unique
+            .as_ref()
+            .is_some_and(|u| u.key.has_all_entries());
         let is_useful = (takes_needless_locks || has_index || !self.assigned.is_empty())
             && (self.access != Access::LockingRead || session.keeps_locks)
             && !session.locked_tables
@@ -333,7 +355,10 @@ impl RowLookup {
         let mut ids: Vec<i128> = self.ids.iter().map(id).collect::<Option<_>>()?;
         ids.sort_unstable();
         ids.dedup();
-        let (table, list) = (&self.keyed.table, Vec::from_iter(ids.iter().map(i128::to_string)));
+        let (table, list) = (
+            &self.keyed.table,
+            Vec::from_iter(ids.iter().map(i128::to_string)),
+        );
         let condition = format!("{} IN ({})", quote_name(unique_id(table)?), list.join(", "));
         (!ids.is_empty()).then(|| WantedRows {
             count: ids.len(),
@@ -359,10 +384,17 @@ impl UniqueValue {
         let part = |(at, source): (&usize, &ValueSource)| {
             keys.columns[*at].evaluate(*source, KeyUsage::Compare, args)?
         };
-        let value: KeyTuple = key.columns.iter().zip(&self.parts).map(part).collect::<Option<_>>()?;
+        let value: KeyTuple = key
+            .columns
+            .iter()
+            .zip(&self.parts)
+            .map(part)
+            .collect::<Option<_>>()?;
         let entry = match key.index().filter(|_| key.has_all_entries()) {
             Some(index) => {
-                let shard = keys.entry_shard((key, index), &value, args.text_keys).ok()?;
+                let shard = keys
+                    .entry_shard((key, index), &value, args.text_keys)
+                    .ok()?;
                 Some((shard, keys.read_owner((key, index), &value)))
             }
             None => None,

@@ -230,7 +230,11 @@ fn may_have_index_tables(catalog: &Catalog, database: Option<&str>) -> bool {
     let is_listed = |name: &catalog::TableName| database.is_none_or(|d| name.database == d);
     let mut tables = catalog.tables.keys();
     tables.any(|name| is_listed(name) && catalog::global_index::is_index_table(&name.table))
-        || catalog.jobs.values().flat_map(|job| &job.objects).any(is_listed)
+        || catalog
+            .jobs
+            .values()
+            .flat_map(|job| &job.objects)
+            .any(is_listed)
 }
 
 /// A shard that has the table; the database's default shard if the catalog does not decide it.

@@ -26,7 +26,9 @@ fn statement(rng: &mut Rng) -> String {
         2 => format!("INSERT INTO member VALUES ({id}, {k}, {email})"),
         3 => format!("INSERT IGNORE INTO member VALUES ({id}, {k}, {email})"),
         4 => format!("REPLACE INTO member VALUES ({id}, {k}, {email})"),
-        5 => format!("INSERT INTO member VALUES ({id}, {k}, {email}) ON DUPLICATE KEY UPDATE email = {email}"),
+        5 => format!(
+            "INSERT INTO member VALUES ({id}, {k}, {email}) ON DUPLICATE KEY UPDATE email = {email}"
+        ),
         6 => format!("UPDATE member SET email = {email} WHERE id = {id}"),
         7 => format!("UPDATE member SET k = {k} WHERE email = {email}"),
         8 => format!("DELETE FROM member WHERE id = {id}"),
@@ -43,7 +45,12 @@ async fn client(port: u16, seed: u64, mut goes_on: impl FnMut() -> bool) {
     while goes_on() {
         let mut all = vec![statement(&mut rng)];
         if rng.chance(30) {
-            all = vec!["BEGIN".into(), all.remove(0), statement(&mut rng), "COMMIT".into()];
+            all = vec![
+                "BEGIN".into(),
+                all.remove(0),
+                statement(&mut rng),
+                "COMMIT".into(),
+            ];
         }
         for sql in all {
             match c.query_drop(&sql).await {
@@ -64,7 +71,11 @@ async fn check(bed: &mut Testbed) {
     check_emails(&mut bed.direct, "bank", &["member"]).await;
     let mut ids = BTreeSet::new();
     for shard in &mut bed.direct {
-        for id in shard.query::<u64, _>("SELECT id FROM bank.member FOR UPDATE").await.unwrap() {
+        for id in shard
+            .query::<u64, _>("SELECT id FROM bank.member FOR UPDATE")
+            .await
+            .unwrap()
+        {
             assert!(ids.insert(id), "id {id} exists twice");
         }
     }
@@ -72,7 +83,10 @@ async fn check(bed: &mut Testbed) {
 
 async fn kills_during_commit(mut bed: Testbed) {
     bed.cluster.set("fence_after_ms", "5000");
-    bed.cluster.set("undo_log_setup", if bed.mode == "xa" { "auto" } else { "ahead" });
+    bed.cluster.set(
+        "undo_log_setup",
+        if bed.mode == "xa" { "auto" } else { "ahead" },
+    );
     bed.set_up(&[TABLE.to_string()]).await;
     let survivor = bed.proxy();
     let mut seed = 0;
@@ -84,9 +98,21 @@ async fn kills_during_commit(mut bed: Testbed) {
                 seed += 4;
                 let clients = (0..4).map(|n| {
                     let mut left = 0..25;
-                    client([victim.port, survivor.port][n % 2], seed + n as u64, move || left.next().is_some())
+                    client(
+                        [victim.port, survivor.port][n % 2],
+                        seed + n as u64,
+                        move || left.next().is_some(),
+                    )
                 });
-                bed.run(FaultRule { text, after, action }, clients).await;
+                bed.run(
+                    FaultRule {
+                        text,
+                        after,
+                        action,
+                    },
+                    clients,
+                )
+                .await;
                 check(&mut bed).await;
             }
         }
@@ -114,20 +140,37 @@ async fn id_of_a_provisionally_deleted_row_is_not_free() {
     let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
     bed.set_up(&[table.to_string()]).await;
     let (victim, survivor) = (bed.proxy(), bed.proxy());
-    let (mut c, mut other) = (log_in(victim.port).await.unwrap(), log_in(survivor.port).await.unwrap());
+    let (mut c, mut other) = (
+        log_in(victim.port).await.unwrap(),
+        log_in(survivor.port).await.unwrap(),
+    );
     // The survivor then holds the sequence, and need not wait for the victim's lease.
-    other.query_drop(format!("INSERT INTO o (k) VALUES ({second})")).await.unwrap();
+    other
+        .query_drop(format!("INSERT INTO o (k) VALUES ({second})"))
+        .await
+        .unwrap();
     let id: u32 = c.query_first("SELECT id FROM o").await.unwrap().unwrap();
-    let change = format!("BEGIN; INSERT INTO moves VALUES ({first}, 1); DELETE FROM o WHERE k = {second}");
-    eventually("the undo log is set up", async || c.query_drop(&change).await.is_ok() && c.ping().await.is_ok()).await;
+    let change =
+        format!("BEGIN; INSERT INTO moves VALUES ({first}, 1); DELETE FROM o WHERE k = {second}");
+    eventually("the undo log is set up", async || {
+        c.query_drop(&change).await.is_ok() && c.ping().await.is_ok()
+    })
+    .await;
     // The delete stays provisional until recovery undoes it.
     let action = FaultAction::KillBefore(victim.pid());
-    bed.faults.arm([FaultRule { text: "'committed'", after: 0, action }]);
+    bed.faults.arm([FaultRule {
+        text: "'committed'",
+        after: 0,
+        action,
+    }]);
     assert!(c.query_drop("COMMIT").await.is_err());
     let (code, text) = error_of(&mut other, &format!("INSERT INTO o VALUES ({id}, {third})")).await;
     assert!([1062, 1213].contains(&code), "{text}");
     bed.settled().await;
-    assert_eq!(other.query::<u32, _>("SELECT k FROM o").await.unwrap(), [second]);
+    assert_eq!(
+        other.query::<u32, _>("SELECT k FROM o").await.unwrap(),
+        [second]
+    );
     drop(survivor);
     bed.cluster.stop();
 }
@@ -137,7 +180,9 @@ async fn under_load(bed: &mut Testbed, seed: u64, work: impl AsyncFnOnce(&mut Te
     let (victim, survivor, stops) = (bed.proxy(), bed.proxy(), Arc::new(AtomicBool::new(false)));
     let clients = Vec::from_iter((0..4).map(|n| {
         let (port, stops) = ([victim.port, survivor.port][n % 2], stops.clone());
-        tokio::spawn(client(port, seed + n as u64, move || !stops.load(Ordering::Relaxed)))
+        tokio::spawn(client(port, seed + n as u64, move || {
+            !stops.load(Ordering::Relaxed)
+        }))
     }));
     work(bed, victim.port, victim.pid()).await;
     stops.store(true, Ordering::Relaxed);
@@ -149,8 +194,14 @@ async fn under_load(bed: &mut Testbed, seed: u64, work: impl AsyncFnOnce(&mut Te
 
 async fn has_index(bed: &Testbed, key: &str, state: &str) -> bool {
     let indexes = "SHOW GLOBAL INDEXES FROM bank";
-    let rows: Vec<mysql_async::Row> = connect(bed.cluster.port).await.query(indexes).await.unwrap();
-    let mut rows = rows.into_iter().map(|row| format!("{:?}", row.unwrap()).to_lowercase());
+    let rows: Vec<mysql_async::Row> = connect(bed.cluster.port)
+        .await
+        .query(indexes)
+        .await
+        .unwrap();
+    let mut rows = rows
+        .into_iter()
+        .map(|row| format!("{:?}", row.unwrap()).to_lowercase());
     rows.any(|row| row.contains(key) && row.contains(state))
 }
 
@@ -161,15 +212,22 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
     // The first resharding job creates the index, and the second changes the owners of its entries.
     let fill = "INSERT INTO member (id, k, email) WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n \
                 WHERE i < 69) SELECT 1000000 + a.i * 70 + b.i, 100 + a.i, CONCAT('old', a.i, '.', b.i) FROM n a, n b";
-    bed.set_up(&[TABLE.replace("HASH (k)", "HASH (email)"), fill.to_string()]).await;
+    bed.set_up(&[TABLE.replace("HASH (k)", "HASH (email)"), fill.to_string()])
+        .await;
     for (seed, rule) in [(0, "HASH (k)"), (10, "HASH (id)")] {
         under_load(&mut bed, seed, async |bed, _, victim| {
-            ctl_ok(&bed.cluster, &["reshard", "start", "--auto", "--rule", "bank.member", rule]);
+            ctl_ok(
+                &bed.cluster,
+                &["reshard", "start", "--auto", "--rule", "bank.member", rule],
+            );
             signal("-9", victim);
             let phase = || json(&bed.cluster, &["reshard", "status"])[0]["phase"].clone();
             eventually("the cutover is done", async || phase() == "cut_over").await;
             crate::reshard::finish(&bed.cluster);
-            eventually("the index is built", async || has_index(bed, "uq_email", "public").await).await;
+            eventually("the index is built", async || {
+                has_index(bed, "uq_email", "public").await
+            })
+            .await;
         })
         .await;
     }
@@ -178,10 +236,14 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
         let mut c = log_in(port).await.unwrap();
         let alter = "ALTER TABLE member MODIFY email VARCHAR(40)";
         let altering = tokio::spawn(async move { c.query_drop(alter).await });
-        let is_building = async || altering.is_finished() || has_index(bed, "uq_email", "building").await;
+        let is_building =
+            async || altering.is_finished() || has_index(bed, "uq_email", "building").await;
         eventually("the index is being built", is_building).await;
         signal("-9", victim);
-        eventually("the index is built", async || has_index(bed, "uq_email", "public").await).await;
+        eventually("the index is built", async || {
+            has_index(bed, "uq_email", "public").await
+        })
+        .await;
     })
     .await;
     let mut c = connect(bed.cluster.port).await;

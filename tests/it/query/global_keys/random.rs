@@ -39,22 +39,46 @@ impl Generator {
             return self.param(Value::NULL);
         }
         let spelling = *self.rng.pick(&["e", "e", "e", "E", "é"]);
-        let email = format!("{}{spelling}{}{}", self.table, self.rng.below(30), self.rng.pick(&["", "", " "]));
+        let email = format!(
+            "{}{spelling}{}{}",
+            self.table,
+            self.rng.below(30),
+            self.rng.pick(&["", "", " "])
+        );
         let param = self.param(email);
-        if self.rng.chance(8) { format!("CONCAT({param}, '')") } else { param }
+        if self.rng.chance(8) {
+            format!("CONCAT({param}, '')")
+        } else {
+            param
+        }
     }
 
     fn columns(&self) -> &'static str {
-        if self.table == "d" { "k, email, v" } else { "id, k, email, v" }
+        if self.table == "d" {
+            "k, email, v"
+        } else {
+            "id, k, email, v"
+        }
     }
 
     fn row(&mut self) -> String {
-        let id = if self.table == "d" { String::new() } else { self.number(40) + ", " };
-        format!("{id}{}, {}, {}", self.number(8), self.email(), self.number(12))
+        let id = if self.table == "d" {
+            String::new()
+        } else {
+            self.number(40) + ", "
+        };
+        format!(
+            "{id}{}, {}, {}",
+            self.number(8),
+            self.email(),
+            self.number(12)
+        )
     }
 
     fn insert(&mut self) -> String {
-        let verb = *self.rng.pick(&["INSERT", "INSERT", "INSERT", "INSERT IGNORE", "REPLACE"]);
+        let verb = *self
+            .rng
+            .pick(&["INSERT", "INSERT", "INSERT", "INSERT IGNORE", "REPLACE"]);
         let count = *self.rng.pick(&[1, 1, 1, 2, 4]);
         let rows = Vec::from_iter((0..count).map(|_| self.row()));
         let source = if self.rng.chance(15) {
@@ -69,20 +93,30 @@ impl Generator {
             5 => "k = VALUES(k), email = VALUES(email)".to_string(),
             _ => return format!("{verb} INTO {} ({}) {source}", self.table, self.columns()),
         };
-        format!("INSERT INTO {} ({}) {source} ON DUPLICATE KEY UPDATE {update}", self.table, self.columns())
+        format!(
+            "INSERT INTO {} ({}) {source} ON DUPLICATE KEY UPDATE {update}",
+            self.table,
+            self.columns()
+        )
     }
 
     /// A condition for at most one row.
     fn one_row(&mut self) -> String {
         match self.rng.below(3) {
             0 if self.table != "d" => format!("id = {}", self.number(40)),
-            1 if self.table != "d" => format!("id = {} AND k = {}", self.number(40), self.number(8)),
+            1 if self.table != "d" => {
+                format!("id = {} AND k = {}", self.number(40), self.number(8))
+            }
             _ => format!("email = {}", self.email()),
         }
     }
 
     fn order(&self) -> &'static str {
-        if self.table == "d" { "ORDER BY email, k, v" } else { "ORDER BY id" }
+        if self.table == "d" {
+            "ORDER BY email, k, v"
+        } else {
+            "ORDER BY id"
+        }
     }
 
     fn update(&mut self) -> String {
@@ -92,13 +126,28 @@ impl Generator {
             1 => format!("k = {}", self.number(8)),
             2 if table != "d" => format!("id = {}", self.number(40)),
             3 => "email = UPPER(email)".to_string(),
-            4 => format!("k = {}, email = {}, v = {}", self.number(8), self.email(), self.number(12)),
+            4 => format!(
+                "k = {}, email = {}, v = {}",
+                self.number(8),
+                self.email(),
+                self.number(12)
+            ),
             _ => format!("email = {}", self.email()),
         };
         match self.rng.below(8) {
-            0 => format!("UPDATE {table} SET {assignments} WHERE k = {} {} LIMIT 2", self.number(8), self.order()),
-            1 => format!("UPDATE IGNORE {table} SET {assignments} WHERE {}", self.one_row()),
-            2 => format!("UPDATE {table} SET {assignments} WHERE {} LIMIT 1", self.one_row()),
+            0 => format!(
+                "UPDATE {table} SET {assignments} WHERE k = {} {} LIMIT 2",
+                self.number(8),
+                self.order()
+            ),
+            1 => format!(
+                "UPDATE IGNORE {table} SET {assignments} WHERE {}",
+                self.one_row()
+            ),
+            2 => format!(
+                "UPDATE {table} SET {assignments} WHERE {} LIMIT 1",
+                self.one_row()
+            ),
             _ => format!("UPDATE {table} SET {assignments} WHERE {}", self.one_row()),
         }
     }
@@ -112,16 +161,28 @@ impl Generator {
             45..68 => self.update(),
             68..76 => format!("DELETE FROM {table} WHERE {}", self.one_row()),
             76..79 => format!("DELETE FROM {table} WHERE v = {}", self.number(12)),
-            79..81 => format!("DELETE FROM {table} WHERE k = {} {} LIMIT 1", self.number(8), self.order()),
+            79..81 => format!(
+                "DELETE FROM {table} WHERE k = {} {} LIMIT 1",
+                self.number(8),
+                self.order()
+            ),
             81..88 => format!("SELECT {columns} FROM {table} WHERE {}", self.one_row()),
-            88..91 => format!("SELECT {columns} FROM {table} WHERE {} FOR UPDATE", self.one_row()),
-            _ => self.rng.pick(&["BEGIN", "BEGIN", "COMMIT", "COMMIT", "ROLLBACK"]).to_string(),
+            88..91 => format!(
+                "SELECT {columns} FROM {table} WHERE {} FOR UPDATE",
+                self.one_row()
+            ),
+            _ => self
+                .rng
+                .pick(&["BEGIN", "BEGIN", "COMMIT", "COMMIT", "ROLLBACK"])
+                .to_string(),
         }
     }
 
     fn with_literals(&self, sql: &str) -> String {
         let mut values = self.params.iter().map(|value| value.as_sql(false));
-        sql.split('?').map(|part| part.to_string() + &values.next().unwrap_or_default()).collect()
+        sql.split('?')
+            .map(|part| part.to_string() + &values.next().unwrap_or_default())
+            .collect()
     }
 }
 
@@ -134,7 +195,12 @@ fn essence(seen: &Seen) -> Result<(&[Vec<Value>], u64), u16> {
 }
 
 /// Runs `count` statements on both servers, and compares the results and the tables.
-pub async fn compare((seed, count): (u64, usize), database: &str, mut ours: Conn, mut theirs: Conn) {
+pub async fn compare(
+    (seed, count): (u64, usize),
+    database: &str,
+    mut ours: Conn,
+    mut theirs: Conn,
+) {
     for c in [&mut ours, &mut theirs] {
         let create = format!("CREATE DATABASE {database} COLLATE utf8mb4_general_ci");
         run(c, &[&create, &format!("USE {database}")]).await;
@@ -142,14 +208,24 @@ pub async fn compare((seed, count): (u64, usize), database: &str, mut ours: Conn
             run(c, &[&format!("CREATE TABLE {table} {definition}")]).await;
         }
     }
-    let mut generator = Generator { rng: Rng::new(seed), table: "a", params: Vec::new() };
+    let mut generator = Generator {
+        rng: Rng::new(seed),
+        table: "a",
+        params: Vec::new(),
+    };
     let mut refused = 0;
     for n in 0..count {
         let template = generator.statement();
         let text = generator.with_literals(&template);
         let prepared = !generator.params.is_empty() && generator.rng.chance(40);
         let sql = if prepared { &template } else { &text };
-        let params = || if prepared { Params::Positional(generator.params.clone()) } else { Params::Empty };
+        let params = || {
+            if prepared {
+                Params::Positional(generator.params.clone())
+            } else {
+                Params::Empty
+            }
+        };
         let got = see(&mut ours, sql, prepared, params(), true).await;
         if matches!(&got, Seen::Error(1235, _, why) if why.contains("Cannot handle duplicates")) {
             refused += 1;
@@ -157,15 +233,27 @@ pub async fn compare((seed, count): (u64, usize), database: &str, mut ours: Conn
             let expected = see(&mut theirs, sql, prepared, params(), true).await;
             // With triggers, such as those of the undo log, REPLACE counts an identical row as deleted.
             let is_alike = essence(&got) == essence(&expected)
-                || sql.starts_with("REPLACE") && database.contains("compensating") && essence(&got).is_ok();
-            assert!(is_alike, "seed {seed}, {n}: {text} (prepared: {prepared})\n{got:?}\n{expected:?}");
+                || sql.starts_with("REPLACE")
+                    && database.contains("compensating")
+                    && essence(&got).is_ok();
+            assert!(
+                is_alike,
+                "seed {seed}, {n}: {text} (prepared: {prepared})\n{got:?}\n{expected:?}"
+            );
         }
         let all = format!("SELECT {} FROM {}", generator.columns(), generator.table);
         let got = see(&mut ours, &all, false, Params::Empty, true).await;
         let expected = see(&mut theirs, &all, false, Params::Empty, true).await;
-        assert_eq!(essence(&got), essence(&expected), "seed {seed}, {n}: rows after {text} (prepared: {prepared})");
+        assert_eq!(
+            essence(&got),
+            essence(&expected),
+            "seed {seed}, {n}: rows after {text} (prepared: {prepared})"
+        );
     }
     run(&mut ours, &["COMMIT"]).await;
     run(&mut theirs, &["COMMIT"]).await;
-    assert!(refused * 10 < count, "{refused} of {count} statements were refused");
+    assert!(
+        refused * 10 < count,
+        "{refused} of {count} statements were refused"
+    );
 }

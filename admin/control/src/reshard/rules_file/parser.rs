@@ -26,13 +26,20 @@ pub(crate) struct RulesFile {
 impl RulesFile {
     /// Parses the rules for `database`, which qualifies unqualified names. Each error names its line.
     pub(crate) fn parse(text: &str, database: &str, flavor: Flavor) -> Result<Self, Vec<String>> {
-        let (text, mode) = (text.trim_start_matches('\u{feff}').as_bytes(), LexMode::default());
+        let (text, mode) = (
+            text.trim_start_matches('\u{feff}').as_bytes(),
+            LexMode::default(),
+        );
         let breaks = Vec::from_iter((0..text.len()).filter(|at| text[*at] == b'\n'));
         let line_of = |at: usize| 1 + breaks.partition_point(|end| *end < at);
         let lex = |start: usize, part: &[u8]| {
             Lexed::new(part, mode, flavor).map_err(|e| match e {
-                LexError::Quote(at) => format!("line {}: a quote is not closed", line_of(start + at)),
-                LexError::Comment(at) => format!("line {}: a comment is not closed", line_of(start + at)),
+                LexError::Quote(at) => {
+                    format!("line {}: a quote is not closed", line_of(start + at))
+                }
+                LexError::Comment(at) => {
+                    format!("line {}: a comment is not closed", line_of(start + at))
+                }
                 other => other.to_string(),
             })
         };
@@ -59,13 +66,20 @@ impl RulesFile {
         }
         let cyclic = file.rules.iter().filter(|one| file.depth(one).is_none());
         errors.extend(cyclic.map(|one| {
-            format!("line {}: the WITH clauses that start at {} form a cycle", one.line, one.table)
+            format!(
+                "line {}: the WITH clauses that start at {} form a cycle",
+                one.line, one.table
+            )
         }));
         let is_empty = file.rules.is_empty() && file.foreign_keys.is_empty();
         if errors.is_empty() && is_empty && file.foreign_key_default.is_none() {
             errors.push("it has no CREATE SHARDING RULE statement".to_string());
         }
-        if errors.is_empty() { Ok(file) } else { Err(errors) }
+        if errors.is_empty() {
+            Ok(file)
+        } else {
+            Err(errors)
+        }
     }
 
     fn add(&mut self, line: usize, statement: RuleStatement) -> Result<(), String> {
@@ -79,7 +93,8 @@ impl RulesFile {
             }
             RuleStatement::DeclareForeignKeys { table, keys } => {
                 let table = self.own_table(table)?;
-                self.foreign_keys.extend(keys.into_iter().map(|key| (table.clone(), key)));
+                self.foreign_keys
+                    .extend(keys.into_iter().map(|key| (table.clone(), key)));
             }
             RuleStatement::CreateForDatabase { database, mode } => {
                 self.check_database(&database)?;
@@ -91,7 +106,10 @@ impl RulesFile {
     }
 
     fn own_table(&self, table: ObjectName) -> Result<String, String> {
-        table.database.iter().try_for_each(|name| self.check_database(name))?;
+        table
+            .database
+            .iter()
+            .try_for_each(|name| self.check_database(name))?;
         Ok(table.name)
     }
 
@@ -175,7 +193,10 @@ mod tests {
         for (error, start) in errors.iter().zip(expected) {
             assert!(error.starts_with(start), "{error}");
         }
-        assert_eq!(parse("\n\n`a").unwrap_err(), ["line 3: a quote is not closed"]);
+        assert_eq!(
+            parse("\n\n`a").unwrap_err(),
+            ["line 3: a quote is not closed"]
+        );
         assert!(parse("-- nothing\n").is_err());
     }
 }

@@ -56,7 +56,9 @@ pub(in crate::exec::dml) async fn insert(
 ) -> Result<u64, ExecError> {
     if let Some(first) = rows.first() {
         // The first branch coordinates, and may make changes that cannot be undone.
-        s.branches.acquire(&s.worker, &s.client, first.shard, false).await?;
+        s.branches
+            .acquire(&s.worker, &s.client, first.shard, false)
+            .await?;
     }
     let mut deleted = 0;
     for (n, batch) in rows.chunks(BATCH_ROWS).enumerate() {
@@ -68,7 +70,9 @@ pub(in crate::exec::dml) async fn insert(
         claimed.release_free(s, |_, _| true).await?;
         for (offset, row) in batch.chunks(1).enumerate() {
             let claimed = ClaimedRows::claim(s, (cx, handling), row).await?;
-            deleted += claimed.write(s, n * BATCH_ROWS + offset, &mut write).await?;
+            deleted += claimed
+                .write(s, n * BATCH_ROWS + offset, &mut write)
+                .await?;
         }
     }
     Ok(deleted)
@@ -95,14 +99,27 @@ impl<'a> ClaimedRows<'a> {
                 value: candidates[n].value.clone(),
                 existing,
             }));
-            candidates.retain(|c| conflicts[before..].iter().all(|other| other.position != c.position));
+            candidates.retain(|c| {
+                conflicts[before..]
+                    .iter()
+                    .all(|other| other.position != c.position)
+            });
             free.push((key, candidates));
         }
-        Ok(Self { cx, handling, rows, conflicts, free, has_repeats })
+        Ok(Self {
+            cx,
+            handling,
+            rows,
+            conflicts,
+            free,
+            has_repeats,
+        })
     }
 
     fn foreign_conflicts(&self) -> impl Iterator<Item = &Conflict<'a>> {
-        self.conflicts.iter().filter(|c| c.existing.shard != self.rows[c.position].shard)
+        self.conflicts
+            .iter()
+            .filter(|c| c.existing.shard != self.rows[c.position].shard)
     }
 
     /// Returns the keys that the shards enforce, with the values on which `row` may conflict.
@@ -113,7 +130,11 @@ impl<'a> ClaimedRows<'a> {
     }
 
     fn may_conflict_locally(&self) -> bool {
-        self.cx.keys.has_untracked_key || self.rows.iter().any(|row| self.local_values(row).next().is_some())
+        self.cx.keys.has_untracked_key
+            || self
+                .rows
+                .iter()
+                .any(|row| self.local_values(row).next().is_some())
     }
 
     /// Returns true if no row can change the shard that a later row must run on.
@@ -131,20 +152,33 @@ impl<'a> ClaimedRows<'a> {
     }
 
     /// Writes the rows, the first of which has position `first` in the statement, and corrects the entries.
-    async fn write(&self, s: &mut Session, first: usize, write: &mut impl RowWriter) -> Result<u64, ExecError> {
+    async fn write(
+        &self,
+        s: &mut Session,
+        first: usize,
+        write: &mut impl RowWriter,
+    ) -> Result<u64, ExecError> {
         let mut shards = Vec::with_capacity(self.rows.len());
         for position in 0..self.rows.len() {
             shards.push(self.shard_for(s, position).await?);
         }
         let is_replace = self.handling == DuplicateHandling::Replace;
-        let deleted = if is_replace { self.delete_foreign(s).await? } else { 0 };
+        let deleted = if is_replace {
+            self.delete_foreign(s).await?
+        } else {
+            0
+        };
         let affected = write(s, &Vec::from_iter((first..).zip(shards.iter().copied()))).await?;
         if is_replace {
             return self.finish_replace(s, &shards).await.map(|()| deleted);
         }
         let is_unused = self.unused_values(s, &shards, affected).await?;
-        self.release_free(s, |key, position| is_unused.contains(&(key, position))).await?;
-        self.check_unindexed(s, &shards, |key, position| !is_unused.contains(&(key, position))).await?;
+        self.release_free(s, |key, position| is_unused.contains(&(key, position)))
+            .await?;
+        self.check_unindexed(s, &shards, |key, position| {
+            !is_unused.contains(&(key, position))
+        })
+        .await?;
         let may_have_updated = !self.conflicts.is_empty() || self.may_conflict_locally();
         if let DuplicateHandling::Update(effects) = self.handling
             && effects.changes_global_key
@@ -165,33 +199,61 @@ impl<'a> ClaimedRows<'a> {
             (DuplicateHandling::Ignore, Some((_, shard))) => *shard,
             (DuplicateHandling::Update(_), Some(_)) if is_foreign => {
                 if self.cx.keys.has_untracked_key {
-                    return Err(self.refusal("another unique key has a prefix or an unsupported type"));
+                    return Err(
+                        self.refusal("another unique key has a prefix or an unsupported type")
+                    );
                 }
                 for (key, value) in self.local_values(row) {
-                    let search = Search { cx: self.cx, key, values: &[&value], lock: SearchLock::ForUpdate };
-                    let found = search.run(s, SearchScope::from([(row.shard, vec![0])])).await?;
+                    let search = Search {
+                        cx: self.cx,
+                        key,
+                        values: &[&value],
+                        lock: SearchLock::ForUpdate,
+                    };
+                    let found = search
+                        .run(s, SearchScope::from([(row.shard, vec![0])]))
+                        .await?;
                     sites.extend(found.iter().map(|_| (key, row.shard)));
                 }
                 // A server checks the primary key first; the order of the other keys is not in the catalog.
                 let primary = sites.iter().find(|(key, _)| key.name == "PRIMARY");
-                let only = sites.first().filter(|(_, first)| sites.iter().all(|(_, shard)| shard == first));
+                let only = sites
+                    .first()
+                    .filter(|(_, first)| sites.iter().all(|(_, shard)| shard == first));
                 let why = "the new row has duplicates on several shards";
                 primary.or(only).ok_or_else(|| self.refusal(why))?.1
             }
             _ => row.shard,
         };
-        if matches!(self.handling, DuplicateHandling::Update(effects) if effects.sets_sharding_key) {
+        if matches!(self.handling, DuplicateHandling::Update(effects) if effects.sets_sharding_key)
+        {
             let updated = conflicts.iter().filter(|c| c.existing.shard == shard);
-            let updated = self.cx.locate(s, &Vec::from_iter(updated.map(|c| c.existing.values.clone()))).await?;
+            let updated = self
+                .cx
+                .locate(
+                    s,
+                    &Vec::from_iter(updated.map(|c| c.existing.values.clone())),
+                )
+                .await?;
             // Within a shard, the whole key can change in place; a mix of two keys may belong elsewhere.
-            let is_composite = self.cx.keys.table.sharding().is_some_and(|s| s.key.len() > 1);
-            if shard != row.shard || is_composite && updated.iter().any(|other| other.hint != row.hint) {
-                return Err(self.refusal("ON DUPLICATE KEY UPDATE would move the duplicate to another shard"));
+            let is_composite = self
+                .cx
+                .keys
+                .table
+                .sharding()
+                .is_some_and(|s| s.key.len() > 1);
+            if shard != row.shard
+                || is_composite && updated.iter().any(|other| other.hint != row.hint)
+            {
+                return Err(self
+                    .refusal("ON DUPLICATE KEY UPDATE would move the duplicate to another shard"));
             }
         }
         let mut triggers = self.cx.keys.table.definition.triggers.iter();
         if shard != row.shard && triggers.any(|t| t.event == "BEFORE INSERT" && !t.is_row_local()) {
-            return Err(self.refusal("its BEFORE INSERT trigger would run on the duplicate's shard"));
+            return Err(
+                self.refusal("its BEFORE INSERT trigger would run on the duplicate's shard")
+            );
         }
         Ok(shard)
     }
@@ -205,9 +267,16 @@ impl<'a> ClaimedRows<'a> {
     async fn delete_foreign(&self, s: &mut Session) -> Result<u64, ExecError> {
         let (keys, mut deleted) = (self.cx.keys, 0);
         for conflict in self.foreign_conflicts() {
-            let delete = [(conflict.existing.shard, keys.delete_row(conflict.key, &conflict.value))];
+            let delete = [(
+                conflict.existing.shard,
+                keys.delete_row(conflict.key, &conflict.value),
+            )];
             let responses = in_transaction(s, keys, Some(&keys.table.name), &delete).await?;
-            deleted += responses.iter().flat_map(|r| &r.ok).map(|ok| ok.affected_rows).sum::<u64>();
+            deleted += responses
+                .iter()
+                .flat_map(|r| &r.ok)
+                .map(|ok| ok.affected_rows)
+                .sum::<u64>();
         }
         Ok(deleted)
     }
@@ -223,35 +292,63 @@ impl<'a> ClaimedRows<'a> {
 
     /// Finds the rows that ON DUPLICATE KEY UPDATE may have changed, and corrects their entries. A duplicate
     /// that only its shard knew of leaves its old entries behind.
-    async fn finish_update(&self, s: &mut Session, shards: &[ShardId], effects: KeyAssignments) -> Result<(), ExecError> {
+    async fn finish_update(
+        &self,
+        s: &mut Session,
+        shards: &[ShardId],
+        effects: KeyAssignments,
+    ) -> Result<(), ExecError> {
         let keys = self.cx.keys;
         let (mut old, mut wanted) = (Vec::new(), BTreeMap::<ShardId, Vec<_>>::new());
-        for conflict in self.conflicts.iter().filter(|c| c.existing.shard == shards[c.position]) {
-            let primary = keys.primary().and_then(|key| Some((key, key.value(&conflict.existing.values)?)));
-            wanted.entry(conflict.existing.shard).or_default().extend(primary);
+        for conflict in self
+            .conflicts
+            .iter()
+            .filter(|c| c.existing.shard == shards[c.position])
+        {
+            let primary = keys
+                .primary()
+                .and_then(|key| Some((key, key.value(&conflict.existing.values)?)));
+            wanted
+                .entry(conflict.existing.shard)
+                .or_default()
+                .extend(primary);
             old.push(conflict.existing.values.clone());
         }
         for (row, shard) in self.rows.iter().zip(shards) {
             // The updated row still has the new row's value of the key on which they conflicted, or one of
             // the two primary keys.
-            let identifying = keys.keys.iter().filter(|key| !key.is_global() || key.name == "PRIMARY");
+            let identifying = keys
+                .keys
+                .iter()
+                .filter(|key| !key.is_global() || key.name == "PRIMARY");
             // Reading a generated id that was not used would lock the end of the table.
             let needs_id = effects.sets_primary_key || self.rows.len() > 1;
-            let values = identifying.filter(|key| needs_id || keys.value_to_check(key, row).is_some());
+            let values =
+                identifying.filter(|key| needs_id || keys.value_to_check(key, row).is_some());
             let values = values.filter_map(|key| Some((key, key.value(&row.values)?)));
             wanted.entry(*shard).or_default().extend(values);
         }
         wanted.retain(|_, values| !values.is_empty());
-        let selects = Vec::from_iter(wanted.iter().map(|(shard, all)| (*shard, keys.find_rows_by_any(all))));
+        let selects = Vec::from_iter(
+            wanted
+                .iter()
+                .map(|(shard, all)| (*shard, keys.find_rows_by_any(all))),
+        );
         let mut new: Vec<RowValues> = Vec::new();
-        for ((shard, _), response) in selects.iter().zip(in_transaction(s, keys, None, &selects).await?) {
+        for ((shard, _), response) in selects
+            .iter()
+            .zip(in_transaction(s, keys, None, &selects).await?)
+        {
             for row in rows_of(s, *shard, &response)? {
                 new.push(keys.read_row(&row)?);
             }
         }
         new.sort_unstable();
         new.dedup();
-        let (old, new) = (self.cx.locate(s, &old).await?, self.cx.locate(s, &new).await?);
+        let (old, new) = (
+            self.cx.locate(s, &old).await?,
+            self.cx.locate(s, &new).await?,
+        );
         release(s, self.cx, (&old, &new)).await?;
         self.claim_unless_free(s, (&old, &new)).await
     }
@@ -263,8 +360,15 @@ impl<'a> ClaimedRows<'a> {
         (old, new): (&[KeyedRow], &[KeyedRow]),
     ) -> Result<(), ExecError> {
         for key in self.cx.keys.global() {
-            let free = self.free.iter().filter(|(of, _)| *of == key).flat_map(|(_, all)| all);
-            let generated = self.rows.iter().filter(|row| self.cx.keys.value_to_check(key, row).is_none());
+            let free = self
+                .free
+                .iter()
+                .filter(|(of, _)| *of == key)
+                .flat_map(|(_, all)| all);
+            let generated = self
+                .rows
+                .iter()
+                .filter(|row| self.cx.keys.value_to_check(key, row).is_none());
             let generated = generated.filter_map(|row| key.value(&row.values));
             let known = Vec::from_iter(free.map(|c| c.value.clone()).chain(generated));
             let mut added = self.cx.only_in(key, new, old);
@@ -275,13 +379,22 @@ impl<'a> ClaimedRows<'a> {
     }
 
     /// Returns the free values that no row has after the statement, as (key, position of the new row).
-    async fn unused_values(&self, s: &mut Session, shards: &[ShardId], affected: u64) -> Result<Vec<(&'a TrackedKey, usize)>, ExecError> {
+    async fn unused_values(
+        &self,
+        s: &mut Session,
+        shards: &[ShardId],
+        affected: u64,
+    ) -> Result<Vec<(&'a TrackedKey, usize)>, ExecError> {
         let has_conflict = |position: usize| self.conflicts.iter().any(|c| c.position == position);
         let unopposed = (0..self.rows.len()).filter(|n| !has_conflict(*n)).count() as u64;
         let (are_inserted, may_take_values) = match self.handling {
             DuplicateHandling::Update(effects) => {
-                let is_one_insert = self.rows.len() == 1 && affected == 1 && !s.client.class.found_rows;
-                (is_one_insert || !self.may_conflict_locally(), effects.changes_global_key)
+                let is_one_insert =
+                    self.rows.len() == 1 && affected == 1 && !s.client.class.found_rows;
+                (
+                    is_one_insert || !self.may_conflict_locally(),
+                    effects.changes_global_key,
+                )
             }
             _ => (affected == unopposed, false),
         };
@@ -299,7 +412,12 @@ impl<'a> ClaimedRows<'a> {
                 }
             }
             let values = Vec::from_iter(free.iter().map(|c| &c.value));
-            let search = Search { cx: self.cx, key, values: &values, lock: SearchLock::OtherShards };
+            let search = Search {
+                cx: self.cx,
+                key,
+                values: &values,
+                lock: SearchLock::OtherShards,
+            };
             for (n, _) in search.read(s, &scope).await? {
                 unused.retain(|other| *other != (*key, free[n].position));
             }
@@ -337,8 +455,15 @@ impl<'a> ClaimedRows<'a> {
                 let others = (0..written.len()).filter(|n| shards[written[*n].position] != *shard);
                 (*shard, Vec::from_iter(others))
             });
-            let scope = scope.filter(|(_, positions)| !positions.is_empty()).collect();
-            let search = Search { cx: self.cx, key, values: &values, lock: SearchLock::OtherShards };
+            let scope = scope
+                .filter(|(_, positions)| !positions.is_empty())
+                .collect();
+            let search = Search {
+                cx: self.cx,
+                key,
+                values: &values,
+                lock: SearchLock::OtherShards,
+            };
             if !search.run(s, scope).await?.is_empty() {
                 s.branches.rollback_all().await;
                 let table = self.cx.keys.table.name.to_string();

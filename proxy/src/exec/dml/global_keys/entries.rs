@@ -44,10 +44,17 @@ pub(super) async fn insert(
     let (mut placed, refusal) = place(s, cx, (key, index), &values).await;
     refusal.map_or(Ok(()), Err)?;
     let token = RandomState::new().hash_one(0u8) | 1;
-    let claim = |at: &[usize]| cx.keys.claim_entries((key, index), &pick(entries, at), token);
+    let claim = |at: &[usize]| {
+        cx.keys
+            .claim_entries((key, index), &pick(entries, at), token)
+    };
     let responses = send(s, cx, index, &placed, claim).await?;
     let mut responses = responses.iter();
-    placed.retain(|_, at| !responses.next().is_some_and(|response| are_all_new(at.len(), response)));
+    placed.retain(|_, at| {
+        !responses
+            .next()
+            .is_some_and(|response| are_all_new(at.len(), response))
+    });
     let select = |at: &[usize]| cx.keys.contended_entries((key, index), &pick(&values, at));
     let (responses, mut taken) = (send(s, cx, index, &placed, select).await?, Vec::new());
     for ((shard, at), response) in placed.iter().zip(&responses) {

@@ -3,7 +3,9 @@
 use super::{KeyContext, claim, duplicates};
 use crate::exec::Run;
 use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::transaction::cross_shard_write::{Write, WriteResult, add_info, combine_ok, execute_step};
+use crate::exec::transaction::cross_shard_write::{
+    Write, WriteResult, add_info, combine_ok, execute_step,
+};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
@@ -60,14 +62,22 @@ async fn in_steps(
         warnings.add(done.warnings);
         // With RETURNING, the result has a row for each row that was inserted or updated.
         let returned = done.responses.iter().filter_map(|r| r.raw_rows().ok());
-        let affected = done.ok.affected_rows + returned.map(|(_, rows)| rows.len() as u64).sum::<u64>();
+        let affected =
+            done.ok.affected_rows + returned.map(|(_, rows)| rows.len() as u64).sum::<u64>();
         responses.extend(done.responses);
         Ok(affected)
     };
     let deleted = duplicates::insert(s, handling, rows, write_rows).await?;
     let mut ok = combine_ok(&all, &responses);
     count_deleted(&mut ok, deleted);
-    Ok((all, WriteResult { ok, responses, warnings }))
+    Ok((
+        all,
+        WriteResult {
+            ok,
+            responses,
+            warnings,
+        },
+    ))
 }
 
 /// Adds the rows that REPLACE deleted on other shards to the statement's counts.

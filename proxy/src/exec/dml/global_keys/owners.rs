@@ -42,7 +42,9 @@ pub(super) async fn find(
     if taken.is_empty() && key.has_all_entries() {
         return Ok(Ownership::default());
     }
-    let is_searched = |shard: ShardId, n: usize| lock == SearchLock::ForUpdate || candidates[n].row.shard != shard;
+    let is_searched = |shard: ShardId, n: usize| {
+        lock == SearchLock::ForUpdate || candidates[n].row.shard != shard
+    };
     let mut hinted = SearchScope::new();
     for entry in &taken {
         let Some(shard) = entry.owner.shard(&cx.keys.table) else {
@@ -52,23 +54,57 @@ pub(super) async fn find(
             hinted.entry(shard).or_default().push(*position);
         }
     }
-    let search = Search { cx, key, values: &values, lock };
+    let search = Search {
+        cx,
+        key,
+        values: &values,
+        lock,
+    };
     let mut owners = search.read(s, &hinted).await?;
-    let is_failing = |owners: &[(usize, FoundRow)]| lock == SearchLock::OtherShards && !owners.is_empty();
-    let has_no_owner = |owners: &[(usize, FoundRow)], n: usize| owners.iter().all(|(other, _)| *other != n);
-    let contended = Vec::from_iter(taken.iter().flat_map(|entry| entry.positions.iter().copied()));
+    let is_failing =
+        |owners: &[(usize, FoundRow)]| lock == SearchLock::OtherShards && !owners.is_empty();
+    let has_no_owner =
+        |owners: &[(usize, FoundRow)], n: usize| owners.iter().all(|(other, _)| *other != n);
+    let contended = Vec::from_iter(
+        taken
+            .iter()
+            .flat_map(|entry| entry.positions.iter().copied()),
+    );
     if !is_failing(&owners) {
-        let mut open = if key.has_all_entries() { contended.clone() } else { Vec::from_iter(0..values.len()) };
+        let mut open = if key.has_all_entries() {
+            contended.clone()
+        } else {
+            Vec::from_iter(0..values.len())
+        };
         open.retain(|n| has_no_owner(&owners, *n));
-        let on = |shard: &ShardId| (*shard, Vec::from_iter(open.iter().copied().filter(|n| is_searched(*shard, *n))));
-        let scope = cx.keys.shards().iter().map(on).filter(|(_, positions)| !positions.is_empty());
+        let on = |shard: &ShardId| {
+            (
+                *shard,
+                Vec::from_iter(open.iter().copied().filter(|n| is_searched(*shard, *n))),
+            )
+        };
+        let scope = cx
+            .keys
+            .shards()
+            .iter()
+            .map(on)
+            .filter(|(_, positions)| !positions.is_empty());
         owners.extend(search.run(s, scope.collect()).await?);
     }
     if let Some(index) = key.index().filter(|_| !is_failing(&owners)) {
         let stale = contended.iter().filter(|n| has_no_owner(&owners, **n));
-        entries::take_over(s, cx, (key, index), &Vec::from_iter(stale.map(|n| entries[*n]))).await?;
+        entries::take_over(
+            s,
+            cx,
+            (key, index),
+            &Vec::from_iter(stale.map(|n| entries[*n])),
+        )
+        .await?;
     }
     let has_repeats = taken.iter().any(|entry| entry.positions.len() > 1)
         || values.iter().collect::<HashSet<_>>().len() < values.len();
-    Ok(Ownership { owners, has_repeats })
+    Ok(Ownership {
+        owners,
+        has_repeats,
+    })
 }

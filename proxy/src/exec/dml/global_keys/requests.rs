@@ -90,15 +90,24 @@ async fn exchange(
     }
     let mut responses = Vec::with_capacity(statements.len());
     for (shard, _) in statements {
-        responses.push(conns.server_conn(*shard)?.read_response(Expect::Result).await?);
+        responses.push(
+            conns
+                .server_conn(*shard)?
+                .read_response(Expect::Result)
+                .await?,
+        );
     }
     Ok(responses)
 }
 
 /// Fails with the error of a shard, preferring a deadlock, which has ended the transaction.
-pub(super) fn first_error(mut responses: Vec<ServerResponse>) -> Result<Vec<ServerResponse>, ExecError> {
+pub(super) fn first_error(
+    mut responses: Vec<ServerResponse>,
+) -> Result<Vec<ServerResponse>, ExecError> {
     const DEADLOCK: u16 = 1213;
-    let errors = responses.iter_mut().filter_map(|response| response.err.take());
+    let errors = responses
+        .iter_mut()
+        .filter_map(|response| response.err.take());
     match errors.min_by_key(|err| err.code != DEADLOCK) {
         Some(err) => Err(ExecError::Server(err)),
         None => Ok(responses),
@@ -106,12 +115,19 @@ pub(super) fn first_error(mut responses: Vec<ServerResponse>) -> Result<Vec<Serv
 }
 
 /// Decodes the rows of a text protocol response.
-pub(super) fn rows_of(s: &Session, shard: ShardId, response: &ServerResponse) -> Result<Vec<TextRow>, ExecError> {
+pub(super) fn rows_of(
+    s: &Session,
+    shard: ShardId,
+    response: &ServerResponse,
+) -> Result<Vec<TextRow>, ExecError> {
     Ok(response.rows().map_err(|e| malformed(s, shard, e))?.1)
 }
 
 /// The error for a response that cannot be decoded.
 pub(super) fn malformed(s: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
-    let (shard, what) = (s.worker.catalog().shard_name(shard).to_string(), why.to_string());
+    let (shard, what) = (
+        s.worker.catalog().shard_name(shard).to_string(),
+        why.to_string(),
+    );
     AvailabilityError::ProtocolViolation { shard, what }.into()
 }

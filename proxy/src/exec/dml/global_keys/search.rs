@@ -53,7 +53,11 @@ pub(super) struct Search<'a> {
 
 impl Search<'_> {
     /// Locks and returns the rows, each with the position of its value. Missing values get gap locks.
-    pub(super) async fn read(self, s: &mut Session, scope: &SearchScope) -> Result<Vec<(usize, FoundRow)>, ExecError> {
+    pub(super) async fn read(
+        self,
+        s: &mut Session,
+        scope: &SearchScope,
+    ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
         let keys = self.cx.keys;
         let (lock, written) = match self.lock {
             SearchLock::OtherShards => ("LOCK IN SHARE MODE", None),
@@ -67,7 +71,11 @@ impl Search<'_> {
                 let (shard, values) = (*shard, keys.read_row(row.get(1..).unwrap_or_default())?);
                 let equal = ordinals(row.first().and_then(Option::as_deref));
                 let row = FoundRow { shard, values };
-                found.extend(equal.iter().filter_map(|n| Some((*positions.get(*n)?, row.clone()))));
+                found.extend(
+                    equal
+                        .iter()
+                        .filter_map(|n| Some((*positions.get(*n)?, row.clone()))),
+                );
             }
         }
         Ok(found)
@@ -75,7 +83,11 @@ impl Search<'_> {
 
     /// Like [`Self::read`], for values that probably do not exist: it locks no gaps on shards that have none
     /// of them, and waits for provisional deletes.
-    pub(super) async fn run(self, s: &mut Session, mut scope: SearchScope) -> Result<Vec<(usize, FoundRow)>, ExecError> {
+    pub(super) async fn run(
+        self,
+        s: &mut Session,
+        mut scope: SearchScope,
+    ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
         let (until, mut rereads) = (Instant::now() + IN_DOUBT_WAIT, 0);
         let (mut suspects, mut found) = (self.probe(s, &scope).await?, Vec::new());
         loop {
@@ -89,8 +101,15 @@ impl Search<'_> {
                 return Ok(found);
             }
             let presence = self.presence(s, &scope).await?;
-            let having = |wanted| scope.iter().zip(&presence).filter(move |(_, p)| **p == wanted);
-            suspects = having(RowPresence::Present).map(|((shard, at), _)| (*shard, at.clone())).collect();
+            let having = |wanted| {
+                scope
+                    .iter()
+                    .zip(&presence)
+                    .filter(move |(_, p)| **p == wanted)
+            };
+            suspects = having(RowPresence::Present)
+                .map(|((shard, at), _)| (*shard, at.clone()))
+                .collect();
             if having(RowPresence::InDoubt).next().is_none() {
                 rereads += 1;
                 if suspects.is_empty() || rereads > REREADS_MAX {
@@ -100,7 +119,7 @@ impl Search<'_> {
                 tokio::time::sleep(IN_DOUBT_POLL).await;
             } else {
                 s.branches.rollback_all().await;
-                return Err(TransactionError::RowInDoubt.into());
+                return Err(TransactionError::RolledBackForUndo.into());
             }
         }
     }
@@ -113,9 +132,12 @@ impl Search<'_> {
             return Ok(scope.clone());
         }
         let is_mariadb = s.worker.flavor.get().mariadb;
-        let statements = self.statements(scope, |values| self.cx.keys.probe_rows(self.key, values, is_mariadb));
+        let statements = self.statements(scope, |values| {
+            self.cx.keys.probe_rows(self.key, values, is_mariadb)
+        });
         let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
-        let responses = match tokio::time::timeout(wait, outside_transaction(s, &statements)).await {
+        let responses = match tokio::time::timeout(wait, outside_transaction(s, &statements)).await
+        {
             Ok(Ok(responses)) => responses,
             Ok(Err(error @ ExecError::Gone)) => return Err(error),
             _ => return Ok(scope.clone()),
@@ -128,15 +150,34 @@ impl Search<'_> {
         Ok(suspects)
     }
 
-    async fn presence(self, s: &Session, scope: &SearchScope) -> Result<Vec<RowPresence>, ExecError> {
-        let conditions = self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
-        let (table, reads_table) = (&self.cx.keys.table.name, s.branches.locked().next().is_none());
+    async fn presence(
+        self,
+        s: &Session,
+        scope: &SearchScope,
+    ) -> Result<Vec<RowPresence>, ExecError> {
+        let conditions =
+            self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
+        let (table, reads_table) = (
+            &self.cx.keys.table.name,
+            s.branches.locked().next().is_none(),
+        );
         let each = conditions.iter();
-        let each = each.map(|(shard, condition)| s.worker.row_presence((*shard, table), condition, reads_table));
+        let each = each.map(|(shard, condition)| {
+            s.worker
+                .row_presence((*shard, table), condition, reads_table)
+        });
         Ok(cancellable(&s.worker, &s.io, &s.client.info, try_join_all(each)).await??)
     }
 
-    fn statements(self, scope: &SearchScope, sql: impl Fn(&[&KeyTuple]) -> String) -> Vec<(ShardId, String)> {
-        Vec::from_iter(scope.iter().map(|(shard, positions)| (*shard, sql(&pick(self.values, positions)))))
+    fn statements(
+        self,
+        scope: &SearchScope,
+        sql: impl Fn(&[&KeyTuple]) -> String,
+    ) -> Vec<(ShardId, String)> {
+        Vec::from_iter(
+            scope
+                .iter()
+                .map(|(shard, positions)| (*shard, sql(&pick(self.values, positions)))),
+        )
     }
 }

@@ -10,7 +10,9 @@ use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::exec::session_state::isolation::locks_gaps;
 use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::transaction::cross_shard_write::{self, Write, WriteResult, execute_step, info_number};
+use crate::exec::transaction::cross_shard_write::{
+    self, Write, WriteResult, execute_step, info_number,
+};
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use errors::{Cause, WriteError};
@@ -47,7 +49,9 @@ pub(crate) async fn run(
         }
     });
     let mut done = match done.await {
-        Err(ExecError::Error(e)) if matches!(e.cause(), Cause::Write(WriteError::GlobalKeyUpdated { .. })) => {
+        Err(ExecError::Error(e))
+            if matches!(e.cause(), Cause::Write(WriteError::GlobalKeyUpdated { .. })) =>
+        {
             // SET TRANSACTION applies to the next attempt.
             s.branches.next = next;
             return Ok(None);
@@ -86,7 +90,9 @@ async fn execute(
     cx.check_transactional()?;
     let limit = change.limit(&run.route_context(s).args);
     // One more row than an UPDATE may change shows that its LIMIT chooses among the rows.
-    let wanted = limit.unwrap_or(u64::MAX).saturating_add(u64::from(!change.deletes));
+    let wanted = limit
+        .unwrap_or(u64::MAX)
+        .saturating_add(u64::from(!change.deletes));
     let (old, is_complete) = read_before(s, (f, change), shards, wanted.min(ROWS_MAX), run).await?;
     let count = old.len() as u64;
     // Without gap locks, a row that is committed meanwhile may take the place of one that was read.
@@ -134,7 +140,11 @@ async fn read_before(
         None => Request::Query(text),
         Some(bound) => {
             let key = statement_key(s, &text, bound.statement.database.on_servers());
-            bound.request_of(text, key, &Vec::from_iter(params.into_iter().map(Param::Client)))
+            bound.request_of(
+                text,
+                key,
+                &Vec::from_iter(params.into_iter().map(Param::Client)),
+            )
         }
     };
     let done = execute_step(s, Write::same(shards, request, false, f.flags)).await?;
@@ -157,7 +167,11 @@ async fn read_before(
 }
 
 /// Reads the rows again by their primary keys.
-async fn read_after(s: &mut Session, cx: KeyContext<'_>, old: &[KeyedRow]) -> Result<Vec<KeyedRow>, ExecError> {
+async fn read_after(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    old: &[KeyedRow],
+) -> Result<Vec<KeyedRow>, ExecError> {
     let Some(key) = cx.keys.primary() else {
         return Ok(old.to_vec());
     };
@@ -168,8 +182,19 @@ async fn read_after(s: &mut Session, cx: KeyContext<'_>, old: &[KeyedRow]) -> Re
             scope.entry(candidate.row.shard).or_default().push(n);
         }
         let values = Vec::from_iter(chunk.iter().map(|c| &c.value));
-        let search = Search { cx, key, values: &values, lock: SearchLock::ForUpdate };
-        new.extend(search.read(s, &scope).await?.into_iter().map(|(_, row)| row.values));
+        let search = Search {
+            cx,
+            key,
+            values: &values,
+            lock: SearchLock::ForUpdate,
+        };
+        new.extend(
+            search
+                .read(s, &scope)
+                .await?
+                .into_iter()
+                .map(|(_, row)| row.values),
+        );
     }
     cx.locate(s, &new).await
 }

@@ -77,17 +77,31 @@ pub(super) async fn write(
         by_expression: None,
     };
     if inserter.needs_client_settings() {
-        gather.conn()?.plan_session(&client_settings(&s.worker, &s.client), None);
+        gather
+            .conn()?
+            .plan_session(&client_settings(&s.worker, &s.client), None);
         check_timestamps(gather, staging).await?;
     }
-    match GlobalKeys::of(run.catalog, &staging.table)?.filter(|keys| gives_ids || keys.has_indexed_key()) {
+    match GlobalKeys::of(run.catalog, &staging.table)?
+        .filter(|keys| gives_ids || keys.has_indexed_key())
+    {
         Some(keys) => Box::pin(inserter.with_global_keys(s, gather, &keys)).await?,
         None => drop(inserter.step(s, gather, &staging.new_rows(), &[]).await?),
     }
-    let Inserter { ids, sum, by_expression, .. } = inserter;
+    let Inserter {
+        ids,
+        sum,
+        by_expression,
+        ..
+    } = inserter;
     let last_id = sum.last_id;
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
-    report(response, sum, ids.as_ref(), (counts_itself, run.plan.flags.loads));
+    report(
+        response,
+        sum,
+        ids.as_ref(),
+        (counts_itself, run.plan.flags.loads),
+    );
     report_id(s, (staging, added, run), allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
@@ -132,7 +146,8 @@ impl Inserter<'_> {
             }
             let write = async |s: &mut Session, placed: &[(usize, ShardId)]| {
                 let number = |row: Option<&(usize, ShardId)>| row.map_or(0, |(n, _)| numbers[*n]);
-                let select = staging.new_rows_between(number(placed.first()), number(placed.last()));
+                let select =
+                    staging.new_rows_between(number(placed.first()), number(placed.last()));
                 self.step(s, gather, &select, placed).await
             };
             let deleted = duplicates::insert(s, (cx, handling), &rows, write).await?;
@@ -172,13 +187,22 @@ impl Inserter<'_> {
             insert_id: (of_tail.last_insert_id || has_triggers).then_some(insert_id),
             tail_params: tail_bound.map(|b| (b, added.params_before)),
         };
-        let insert = RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
+        let insert =
+            RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
         let mut writer = Writer::new(sources, vec![insert], options);
         let work = async {
             let written = async {
-                rows(gather, (staging, select, placed), run, &mut self.ids, &mut writer).await?;
+                rows(
+                    gather,
+                    (staging, select, placed),
+                    run,
+                    &mut self.ids,
+                    &mut writer,
+                )
+                .await?;
                 writer.flush().await?;
-                let set = set_by_tail(&mut writer, of_tail, is_id_known(run, self.allocated)).await?;
+                let set =
+                    set_by_tail(&mut writer, of_tail, is_id_known(run, self.allocated)).await?;
                 self.by_expression = set.or(self.by_expression);
                 Ok(())
             };

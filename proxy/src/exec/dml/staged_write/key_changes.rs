@@ -30,11 +30,15 @@ pub(super) async fn apply(
         has_new_values |= !new.is_empty();
     }
     after = 0;
-    while has_new_values && let Some((old, new)) = next_changes(s, gather, (staging, cx), &mut after).await? {
+    while has_new_values
+        && let Some((old, new)) = next_changes(s, gather, (staging, cx), &mut after).await?
+    {
         claim(s, cx, (&old, &new)).await?;
     }
     let mut added = NewRows::of(staging, &[], false);
-    while staged.upsert.is_some() && let Some((_, rows)) = added.next(s, gather, cx).await? {
+    while staged.upsert.is_some()
+        && let Some((_, rows)) = added.next(s, gather, cx).await?
+    {
         claim(s, cx, (&[], &rows)).await?;
     }
     Ok(())
@@ -90,10 +94,18 @@ impl<'a> NewRows<'a> {
         cx: KeyContext<'_>,
     ) -> Result<Option<(Vec<u64>, Vec<KeyedRow>)>, ExecError> {
         let (mut numbers, mut rows, mut generated) = (Vec::new(), Vec::new(), Vec::new());
-        for (number, row) in read(gather, &self.staging.new_keys(cx.keys, self.after, VALUES_MAX)).await? {
+        for (number, row) in read(
+            gather,
+            &self.staging.new_keys(cx.keys, self.after, VALUES_MAX),
+        )
+        .await?
+        {
             let mut values = cx.keys.read_row(&row)?;
             let id = cx.keys.id_position().map(|at| &mut values[at]);
-            let missing = id.filter(|id| id.as_ref().is_none_or(|id| id == b"0" && !self.zero_is_value));
+            let missing = id.filter(|id| {
+                id.as_ref()
+                    .is_none_or(|id| id == b"0" && !self.zero_is_value)
+            });
             generated.push(missing.is_some());
             if let Some(id) = missing {
                 *id = self.generated.next().map(|id| id.to_string().into_bytes());
@@ -122,5 +134,7 @@ async fn read(gather: &mut GatherConn, select: &str) -> Result<Vec<(u64, TextRow
         Some((number.parse().ok()?, row))
     };
     let rows = rows.into_iter().filter(|row| !row.is_empty()).map(numbered);
-    Ok(rows.collect::<Option<_>>().ok_or_else(|| conn.broken("a row number is not an integer"))?)
+    Ok(rows
+        .collect::<Option<_>>()
+        .ok_or_else(|| conn.broken("a row number is not an integer"))?)
 }

@@ -287,7 +287,10 @@ impl Applier<'_, '_> {
         let id = table.auto_increment.as_ref().filter(|_| !is_single);
         let at = id.and_then(|id| self.classifier.index_of(&id.column));
         let given = at.filter(|i| old[*i].1 != new[*i].1).map(|i| new[i]);
-        if given.is_some() && table.sequence_key().is_some() && !self.classifier.target.is_transactional {
+        if given.is_some()
+            && table.sequence_key().is_some()
+            && !self.classifier.target.is_transactional
+        {
             return Err(explicit_id_refusal(table, "its storage engine cannot roll back").into());
         }
         if let Some(ParamRef::Int(id)) =

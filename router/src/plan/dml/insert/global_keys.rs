@@ -5,7 +5,9 @@ use super::on_duplicate::{DuplicateHandling, may_give};
 use super::{InsertPart, InsertPlan, RowId, RowIds, route};
 use crate::Refusal;
 use crate::args::{Args, StringEncoding, ValueSource};
-use crate::global_keys::{Enforcement, GlobalKeys, KeyPart, KeyedRow, OwnerHint, RowValues, StoredValue};
+use crate::global_keys::{
+    Enforcement, GlobalKeys, KeyPart, KeyedRow, OwnerHint, RowValues, StoredValue,
+};
 use crate::plan::{Plan, Planner, QueryPlan, RouteContext};
 use catalog::{KeyUsage, SameName, ShardId, Table};
 use errors::InsertError;
@@ -46,9 +48,14 @@ pub fn explicit_id_refusal(table: &Table, why: &'static str) -> Refusal {
 }
 
 impl InsertPlan {
-    pub(super) fn plan_global_keys(&self, planner: Planner<'_>) -> Result<Option<Box<GlobalInsert>>, Refusal> {
+    pub(super) fn plan_global_keys(
+        &self,
+        planner: Planner<'_>,
+    ) -> Result<Option<Box<GlobalInsert>>, Refusal> {
         let (table, insert) = (&self.table, &self.insert);
-        let may_give_id = table.sequence_key().is_some_and(|id| may_give(insert, table, id));
+        let may_give_id = table
+            .sequence_key()
+            .is_some_and(|id| may_give(insert, table, id));
         if self.is_through_view || !may_give_id && table.indexed_keys().next().is_none() {
             return Ok(None);
         }
@@ -56,13 +63,18 @@ impl InsertPlan {
             return Ok(None);
         };
         let position = |part: &KeyPart| match insert.columns.as_deref() {
-            None | Some([]) => table.definition.visible().position(|c| c.name == part.column.name),
+            None | Some([]) => table
+                .definition
+                .visible()
+                .position(|c| c.name == part.column.name),
             Some(names) => names.iter().position(|c| c.is_name(&part.column.name)),
         };
-        let staged = planner.staged_insert(insert, table).and_then(|plan| match plan {
-            Plan::Query(staged) => Ok(staged),
-            _ => Err(crate::plan::no_shards()),
-        });
+        let staged = planner
+            .staged_insert(insert, table)
+            .and_then(|plan| match plan {
+                Plan::Query(staged) => Ok(staged),
+                _ => Err(crate::plan::no_shards()),
+            });
         Ok(Some(Box::new(GlobalInsert {
             handling: DuplicateHandling::of(planner, Some(&keys), insert)?,
             positions: keys.columns.iter().map(position).collect(),
@@ -75,17 +87,25 @@ impl InsertPlan {
     pub fn global_values(&self, args: &Args<'_>, ids: &RowIds) -> Result<InsertKeys<'_>, Refusal> {
         let gives_id = ids.explicit_max.is_some() && self.table.sequence_key().is_some();
         if gives_id && self.is_through_view {
-            return Err(explicit_id_refusal(&self.table, "the statement uses a view"));
+            return Err(explicit_id_refusal(
+                &self.table,
+                "the statement uses a view",
+            ));
         }
         let global = self.global.as_deref();
         let Some(global) = global.filter(|g| gives_id || g.keys.has_indexed_key()) else {
             return Ok(InsertKeys::Local);
         };
         let rows = ids.rows.iter().enumerate();
-        let values = rows.map(|(row, id)| self.row_values(global, (row, *id == RowId::Generated), args));
+        let values =
+            rows.map(|(row, id)| self.row_values(global, (row, *id == RowId::Generated), args));
         match values.collect() {
             Some(values) => Ok(InsertKeys::Known(global, values)),
-            None => global.staged.as_ref().map(InsertKeys::Staged).map_err(Clone::clone),
+            None => global
+                .staged
+                .as_ref()
+                .map(InsertKeys::Staged)
+                .map_err(Clone::clone),
         }
     }
 
@@ -130,7 +150,11 @@ impl InsertPlan {
         let (mut generated, id_position) = (generated.iter().copied(), global.keys.id_position());
         let keyed = |(row, mut values): (usize, RowValues)| {
             let has_generated_id = ids.rows.get(row) == Some(&RowId::Generated);
-            let id = if has_generated_id { generated.next() } else { None };
+            let id = if has_generated_id {
+                generated.next()
+            } else {
+                None
+            };
             if let (Some(id), Some(at)) = (id, id_position) {
                 values[at] = Some(id.to_string().into_bytes());
             }

@@ -53,7 +53,9 @@ fn implicit_default(kind: &KeyType) -> Result<KeyValue, Unroutable> {
             kind.from_text(b"", true, KeyUsage::Store)
         }
         KeyType::Uuid => kind.from_hex(vec![0; 16], KeyUsage::Store),
-        KeyType::Date | KeyType::DateTime { .. } | KeyType::Timestamp { .. } => Err(NULL_AMONG_ROWS),
+        KeyType::Date | KeyType::DateTime { .. } | KeyType::Timestamp { .. } => {
+            Err(NULL_AMONG_ROWS)
+        }
     }
 }
 

@@ -75,7 +75,12 @@ impl DuplicateHandling {
         let how = |at: &usize| {
             let column = &keys.columns[*at].column;
             if columns.iter().any(|c| c.is_name(&column.name)) {
-                assigned(planner, (insert, table), &column.name, column.auto_increment)
+                assigned(
+                    planner,
+                    (insert, table),
+                    &column.name,
+                    column.auto_increment,
+                )
             } else {
                 Assigned::Itself
             }
@@ -91,14 +96,21 @@ impl DuplicateHandling {
             computes_global_key: keys.global().any(computes),
         };
         let is_found_again = !keys.has_untracked_key
-            && !keys.keys.iter().any(|key| !key.is_global() && computes(key))
+            && !keys
+                .keys
+                .iter()
+                .any(|key| !key.is_global() && computes(key))
             && keys.primary().is_some_and(|key| {
-                !computes(key) && !(changes(key) && has(key, Assigned::Itself) && keys.keys.len() > 1)
+                !computes(key)
+                    && !(changes(key) && has(key, Assigned::Itself) && keys.keys.len() > 1)
             });
-        let has_checked_values =
-            keys.has_indexed_key() || table.sequence_key().is_some_and(|id| may_give(insert, table, id));
+        let has_checked_values = keys.has_indexed_key()
+            || table
+                .sequence_key()
+                .is_some_and(|id| may_give(insert, table, id));
         if effects.changes_global_key && has_checked_values && !is_found_again {
-            let why = "ON DUPLICATE KEY UPDATE changes both that key and the one that identifies the row";
+            let why =
+                "ON DUPLICATE KEY UPDATE changes both that key and the one that identifies the row";
             let table = table.name.to_string();
             return Err(WriteError::CrossShardDuplicate { table, why }.into());
         }

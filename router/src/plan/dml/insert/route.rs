@@ -328,7 +328,11 @@ impl InsertPlan {
 
     fn show(&self, row: usize, at: Option<usize>, args: &Args<'_>) -> String {
         let value = at.and_then(|i| self.values(row).get(i));
-        args.show(value.and_then(ValueSource::of_value).unwrap_or(ValueSource::Null))
+        args.show(
+            value
+                .and_then(ValueSource::of_value)
+                .unwrap_or(ValueSource::Null),
+        )
     }
 }
 

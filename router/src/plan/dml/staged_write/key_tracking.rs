@@ -74,7 +74,11 @@ impl TrackedChange {
 
 impl Planner<'_> {
     /// Adds key tracking to the plan of an UPDATE or DELETE that may change a global key.
-    pub(crate) fn with_key_tracking(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Result<Plan, Refusal> {
+    pub(crate) fn with_key_tracking(
+        self,
+        plan: Plan,
+        analysis: Option<&Analysis<'_>>,
+    ) -> Result<Plan, Refusal> {
         let Plan::Query(mut f) = plan else {
             return Ok(plan);
         };
@@ -131,7 +135,9 @@ impl Planner<'_> {
                 token.kind == TokenKind::Op(Op::Semicolon)
                     || !is_name && words.iter().any(|w| is_word(self.text, token, w))
             };
-            sql::parse::top_level(self.tokens).find(is_it).unwrap_or(self.tokens.len()) as u32
+            sql::parse::top_level(self.tokens)
+                .find(is_it)
+                .unwrap_or(self.tokens.len()) as u32
         };
         let start = find(&[b"WHERE", b"ORDER", b"LIMIT"]);
         let (table, condition) = if deletes {
@@ -144,11 +150,15 @@ impl Planner<'_> {
             };
             let set = find(&[b"SET"]);
             let first = (1..set).find(|at| !is_modifier(at))?;
-            (TokenRange::new(first, set), TokenRange::new(start, find(&[b"ORDER", b"LIMIT"])))
+            (
+                TokenRange::new(first, set),
+                TokenRange::new(start, find(&[b"ORDER", b"LIMIT"])),
+            )
         };
         let flags = StatementFlags::of(self.text, self.tokens.get(start as usize..)?);
         let calls_stored_function = a.calls.iter().any(|call| {
-            (call.function.is_none() || call.is_stored) && call.tokens.is_none_or(|t| t.start >= start)
+            (call.function.is_none() || call.is_stored)
+                && call.tokens.is_none_or(|t| t.start >= start)
         });
         let is_repeatable = !(flags.non_deterministic
             || flags.uses_session_values()

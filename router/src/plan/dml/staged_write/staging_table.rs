@@ -138,22 +138,38 @@ impl StagingTable {
     pub fn new_rows_between(&self, first: u64, last: u64) -> String {
         let columns = TransferEncoding::of(&self.table).select_list("", &self.target.columns);
         let (new, row) = (self.new_rows_source(), quote_name(ROW_COLUMN));
-        format!("SELECT {columns} {new} AND {row} BETWEEN {first} AND {last} ORDER BY {row} {NO_LIMIT}")
+        format!(
+            "SELECT {columns} {new} AND {row} BETWEEN {first} AND {last} ORDER BY {row} {NO_LIMIT}"
+        )
     }
 
     /// A query for the next `rows` new rows after row number `after`: the row number, then the tracked
     /// columns.
     pub fn new_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
-        let (new, row, list) = (self.new_rows_source(), quote_name(ROW_COLUMN), keys.select_list(""));
-        format!("SELECT CAST({row} AS BINARY), {list} {new} AND {row} > {after} ORDER BY {row} LIMIT {rows}")
+        let (new, row, list) = (
+            self.new_rows_source(),
+            quote_name(ROW_COLUMN),
+            keys.select_list(""),
+        );
+        format!(
+            "SELECT CAST({row} AS BINARY), {list} {new} AND {row} > {after} ORDER BY {row} LIMIT {rows}"
+        )
     }
 
     /// A query for the next `rows` rows after row number `after` whose tracked columns changed or, if they
     /// have index entries, that were deleted: the row number, the same again unless the row was deleted, the
     /// old values and the new ones.
     pub fn changed_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
-        let (row, old, new) = (quote_name(ROW_COLUMN), keys.select_list("b."), keys.select_list("a."));
-        let join = if keys.has_indexed_key() { "LEFT JOIN" } else { "JOIN" };
+        let (row, old, new) = (
+            quote_name(ROW_COLUMN),
+            keys.select_list("b."),
+            keys.select_list("a."),
+        );
+        let join = if keys.has_indexed_key() {
+            "LEFT JOIN"
+        } else {
+            "JOIN"
+        };
         format!(
             "SELECT CAST(b.{row} AS BINARY), a.{row}, {old}, {new} FROM {} b {join} {} a \
              ON a.{row} = b.{row} WHERE b.{row} > {after} \

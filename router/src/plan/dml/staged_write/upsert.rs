@@ -96,7 +96,8 @@ impl Planner<'_> {
         })?;
         // A subquery on the target table may read any row.
         let has_subquery = self.has_word(b"SELECT") || self.has_word(b"TABLE");
-        let needs_all = has_subquery && self.may_read(table) || table.indexed_keys().next().is_some();
+        let needs_all =
+            has_subquery && self.may_read(table) || table.indexed_keys().next().is_some();
         let keys = keys(insert, table, &columns).filter(|_| !needs_all);
         let staged = StagedWrite {
             targets: vec![table.clone()],
@@ -193,7 +194,9 @@ fn equal(
         KeyType::Integer { .. } | KeyType::Decimal { .. } => ComparedKind::Number,
         KeyType::Date | KeyType::DateTime { .. } => ComparedKind::DateTime,
         // The condition is evaluated in UTC.
-        KeyType::Timestamp { .. } if args.context.zone == SessionZone::UTC => ComparedKind::DateTime,
+        KeyType::Timestamp { .. } if args.context.zone == SessionZone::UTC => {
+            ComparedKind::DateTime
+        }
         KeyType::Timestamp { .. } => return None,
         KeyType::Bytes { .. } | KeyType::Binary { .. } | KeyType::Uuid => return None,
     };

@@ -109,7 +109,8 @@ impl Planner<'_> {
             .filter(is_alone)
             .flat_map(|i| a.pushdown_predicates(i));
         let first = self.tokens.first();
-        let is_read = !self.flags.locking && first.is_some_and(|t| is_word(self.text, *t, b"SELECT"));
+        let is_read =
+            !self.flags.locking && first.is_some_and(|t| is_word(self.text, *t, b"SELECT"));
         let relevance = a.relevance_order().filter(|(i, _)| is_read && is_alone(i));
         let relevance = relevance.and_then(|(i, search)| {
             let table = a.instances[i].table()?;
