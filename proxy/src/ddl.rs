@@ -7,6 +7,7 @@ pub(crate) mod dispatch;
 mod global_index;
 pub(crate) mod job;
 pub(crate) mod lock;
+mod planned_keys;
 pub(crate) mod stored_object;
 pub(crate) mod table;
 
@@ -45,7 +46,7 @@ struct DdlExecutor<'s> {
     /// The catalog at the start of the statement.
     initial_catalog: Arc<Catalog>,
     /// The plan for the foreign keys of CREATE TABLE or ALTER TABLE.
-    planned_keys: Option<table::foreign_keys::PlannedKeys>,
+    planned_keys: Option<planned_keys::PlannedKeys>,
     /// The OK packets of all shards, summed.
     ok: OkPacket,
     /// Notes and warnings for the client.

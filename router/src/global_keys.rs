@@ -6,7 +6,7 @@ mod statements;
 mod value;
 
 pub use owner_hint::OwnerHint;
-pub use statements::{Entry, ordinals};
+pub use statements::{IndexEntry, KeyReadLock, ordinals};
 pub use value::{KeyPart, KeyTuple, RowValues, StoredValue};
 
 use crate::Refusal;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 /// How the proxy enforces a unique key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Enforcement {
+pub enum KeyEnforcement {
     /// Not at all: each shard does, or the application.
     None,
     /// Explicit ids are searched for on all shards.
@@ -39,26 +39,29 @@ pub struct TrackedKey {
     /// The positions of the key's columns in [`GlobalKeys::columns`].
     pub columns: Vec<usize>,
     /// How the proxy enforces the key.
-    pub enforcement: Enforcement,
+    pub enforcement: KeyEnforcement,
 }
 
 impl TrackedKey {
     /// True if the proxy enforces the key.
     pub fn is_global(&self) -> bool {
-        self.enforcement != Enforcement::None
+        self.enforcement != KeyEnforcement::None
     }
 
     /// The key's index table, if it has one.
     pub fn index(&self) -> Option<&Arc<Table>> {
         match &self.enforcement {
-            Enforcement::Index(table, _) => Some(table),
+            KeyEnforcement::Index(table, _) => Some(table),
             _ => None,
         }
     }
 
     /// True if a value without an index entry is known to be unused.
     pub fn has_all_entries(&self) -> bool {
-        matches!(self.enforcement, Enforcement::Index(_, IndexState::Public))
+        matches!(
+            self.enforcement,
+            KeyEnforcement::Index(_, IndexState::Public)
+        )
     }
 
     /// The key's value in a row; `None` if a part is NULL, which never conflicts.
@@ -132,24 +135,24 @@ impl GlobalKeys {
     fn add_key(&mut self, catalog: &Catalog, key: &UniqueKey) -> Result<(), Refusal> {
         let table = self.table.clone();
         let enforcement = match table.uniqueness(key) {
-            Uniqueness::Local | Uniqueness::Trusted => Enforcement::None,
-            Uniqueness::Sequence => Enforcement::Sequence,
-            Uniqueness::Unindexed => Enforcement::Scan,
+            Uniqueness::Local | Uniqueness::Trusted => KeyEnforcement::None,
+            Uniqueness::Sequence => KeyEnforcement::Sequence,
+            Uniqueness::Unindexed => KeyEnforcement::Scan,
             Uniqueness::Indexed(index) => match catalog.index_table(&table, index) {
-                Some(entries) => Enforcement::Index(entries.clone(), index.state),
-                None => Enforcement::Scan,
+                Some(entries) => KeyEnforcement::Index(entries.clone(), index.state),
+                None => KeyEnforcement::Scan,
             },
         };
         let names = Some(&key.columns).filter(|_| key.partial.is_empty());
         let columns = names.and_then(|names| self.track(names.iter().map(String::as_str)));
         let columns = match enforcement {
             // Unique ids imply a unique key.
-            Enforcement::Sequence => columns.or_else(|| self.track(table.sequence_key())),
+            KeyEnforcement::Sequence => columns.or_else(|| self.track(table.sequence_key())),
             _ => columns,
         };
         let Some(columns) = columns else {
             self.has_untracked_key = true;
-            if matches!(enforcement, Enforcement::None | Enforcement::Sequence) {
+            if matches!(enforcement, KeyEnforcement::None | KeyEnforcement::Sequence) {
                 return Ok(());
             }
             let (key, table) = (key.name.clone(), table.name.to_string());
@@ -160,7 +163,7 @@ impl GlobalKeys {
             name: key.name.clone(),
             columns,
             enforcement: if is_repeated {
-                Enforcement::None
+                KeyEnforcement::None
             } else {
                 enforcement
             },
@@ -205,7 +208,7 @@ impl GlobalKeys {
     /// True if rows with generated ids need work too.
     pub fn has_indexed_key(&self) -> bool {
         self.global()
-            .any(|key| key.enforcement != Enforcement::Sequence)
+            .any(|key| key.enforcement != KeyEnforcement::Sequence)
     }
 
     /// True if the statements must run with `time_zone = '+00:00'`.

@@ -39,6 +39,11 @@ fn invalid(why: impl Into<String>) -> MetaError {
     Rejected::Invalid(why.into()).into()
 }
 
+fn rebuild_indexes(database: String, table: String) -> Change {
+    let rebuild = IndexCommand::Rebuild(TableName::new(database, table));
+    Change::Catalog(Command::Index(rebuild))
+}
+
 /// Builds a change that instructs the driver of a resharding job.
 fn reshard_step(job: u64, step: ReshardStep) -> Change {
     let (job, driver) = (JobId(job), 0);
@@ -475,10 +480,7 @@ impl Controller {
                 let table = TableName::new(database, table);
                 Change::Catalog(Command::DropRule { table })
             }
-            AdminCommand::RebuildIndexes { database, table } => {
-                let rebuild = IndexCommand::Rebuild(TableName::new(database, table));
-                Change::Catalog(Command::Index(rebuild))
-            }
+            AdminCommand::RebuildIndexes { database, table } => rebuild_indexes(database, table),
             AdminCommand::RaiseSequence {
                 database,
                 table,
@@ -498,11 +500,10 @@ impl Controller {
             AdminCommand::SetReshardGoal { job, goal } => {
                 reshard_step(job, ReshardStep::SetGoal(goal))
             }
-            AdminCommand::ControlJob { job, request } => Change::Catalog(job_control::command(
-                &self.cluster.catalog(),
-                JobId(job),
-                request,
-            )?),
+            AdminCommand::ControlJob { job, request } => {
+                let catalog = self.cluster.catalog();
+                Change::Catalog(job_control::command(&catalog, JobId(job), request)?)
+            }
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::ImportTable { .. }
             | AdminCommand::ImportDatabase { .. }

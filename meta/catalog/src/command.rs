@@ -333,40 +333,22 @@ impl Command {
                 let rules = Vec::from_iter(rules.iter().map(ForeignKeyRule::to_string));
                 format!("declared for {object}: {}", rules.join(" "))
             }
-            Command::RenameReferencedColumns { .. } => return None,
-            Command::PutRoutines(routines) => {
-                let defined = routines.iter().filter(|r| r.definition.is_some());
-                let names = defined
-                    .map(|r| r.id.to_string())
-                    .reduce(|a, b| a + ", " + &b)?;
-                format!("installed on all shards: {names}")
-            }
+            Command::PutRoutines(routines) => installed_text(routines)?,
             Command::DropRoutine(id) => format!("dropped {id}"),
             Command::StartJob(new) => new.statement_text(),
             Command::Job { job, transition } => transition.audit_text(*job),
             Command::AsJobOwner { command, .. } => command.audit_text()?,
             Command::FinishProvisioning { job } => format!("finished provisioning job {}", job.0),
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
-            Command::CreateUser { name, .. } => format!("created user {name}"),
-            Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
-            Command::SetReadPreference { name, reads } => {
-                format!("set the read preference of user {name} to {reads}")
-            }
-            Command::DropUser { name } => format!("dropped user {name}"),
-            Command::Grant {
-                name,
-                database,
-                privileges,
-            } => format!("granted {privileges} on {database} to user {name}"),
-            Command::Revoke {
-                name,
-                database,
-                privileges,
-            } => format!("revoked {privileges} on {database} from user {name}"),
+            Command::CreateUser { .. }
+            | Command::SetPassword { .. }
+            | Command::SetReadPreference { .. }
+            | Command::DropUser { .. }
+            | Command::Grant { .. }
+            | Command::Revoke { .. } => self.user_audit_text()?,
             Command::Index(IndexCommand::Rebuild(table)) => {
                 format!("rebuild the global indexes of {table}")
             }
-            Command::Index(_) => return None,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
@@ -389,11 +371,41 @@ impl Command {
             }
             Command::PutSilence(silence) => format!("silenced {}", silence.describe_match()),
             Command::DropSilence { number } => format!("removed silence {number}"),
-            Command::Progress { .. } | Command::AdvanceJob { .. } | Command::FinishJob { .. } => {
-                return None;
-            }
+            Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
+            Command::FinishJob { .. } | Command::Index(_) => return None,
+            Command::RenameReferencedColumns { .. } => return None,
         })
     }
+
+    fn user_audit_text(&self) -> Option<String> {
+        Some(match self {
+            Command::CreateUser { name, .. } => format!("created user {name}"),
+            Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
+            Command::SetReadPreference { name, reads } => {
+                format!("set the read preference of user {name} to {reads}")
+            }
+            Command::DropUser { name } => format!("dropped user {name}"),
+            Command::Grant {
+                name,
+                database,
+                privileges,
+            } => format!("granted {privileges} on {database} to user {name}"),
+            Command::Revoke {
+                name,
+                database,
+                privileges,
+            } => format!("revoked {privileges} on {database} from user {name}"),
+            _ => return None,
+        })
+    }
+}
+
+fn installed_text(routines: &[StoredRoutine]) -> Option<String> {
+    let defined = routines.iter().filter(|r| r.definition.is_some());
+    let names = defined
+        .map(|r| r.id.to_string())
+        .reduce(|a, b| a + ", " + &b)?;
+    Some(format!("installed on all shards: {names}"))
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ area! {
     /// The key lacks the sharding key, and has a column prefix, an expression or a type that a global index
     /// does not support.
     UnenforceableKey { key: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Unique key {key} of {table} cannot be enforced across shards; drop it, or add the sharding key to it";
+        "Unique key {key} of {table} cannot be enforced across shards; drop it, or add the sharding key";
 
     /// The entries of a global index are sharded by their values, with the restrictions of a sharding key.
     UnindexableValue { value: String, key: String, table: String, why: &'static str }

@@ -7,7 +7,7 @@
 //! A provisional commit holds no locks, and its undo restores deleted rows without their entries. So the
 //! before images in a chunk get entries too; gap locks keep an undo from completing between the two reads.
 
-use super::IndexError;
+use super::error::IndexError;
 use super::key_access::{KeyAccess, LOCKED_VALUES_MAX, RowEntry};
 use super::key_reader::{BATCH_VALUES, Bound, CHUNK_ROWS, shared_lock};
 use crate::ReshardError;

@@ -1,7 +1,8 @@
 //! Runs index jobs for the job runner; see [`catalog::index_job`].
 
 use super::build::IndexBuild;
-use super::{IndexError, stale_entries};
+use super::error::IndexError;
+use super::stale_entries;
 use crate::ReshardError;
 use crate::cutover::drain::wait_for_epoch;
 use crate::model::affected_shards::shards_with;

@@ -1,6 +1,6 @@
 //! Compares the rows of one unique key with its index entries, across shards.
 
-use super::IndexError;
+use super::error::IndexError;
 use super::key_reader::KeyReader;
 use crate::ReshardError;
 use crate::model::row_placement::RowPlacer;

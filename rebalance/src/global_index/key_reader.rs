@@ -1,10 +1,10 @@
 //! Reads the values of one unique key from a base table or from an index table, by range or by value.
 
-use super::IndexError;
+use super::error::IndexError;
 use crate::model::primary_key::{Literal, PrimaryKey};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
 use catalog::{Placement, ShardId};
-use router::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey, ordinals};
+use router::global_keys::{GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_name;
 use std::sync::Arc;
@@ -223,7 +223,7 @@ impl KeyReader {
         conn: &mut ServerConn,
         values: &[&KeyTuple],
     ) -> Result<Vec<usize>, IndexError> {
-        let sql = self.keys.find_rows(&self.key, values, shared_lock(conn));
+        let sql = self.keys.find_rows(&self.key, values, KeyReadLock::Shared);
         let (_, rows) = conn.run(&sql).await?.rows()?;
         let cells = rows.iter().filter_map(|row| row.first());
         let found = cells.flat_map(|cell| ordinals(cell.as_deref()));

@@ -1,7 +1,7 @@
 //! Finds and removes index entries that have no row.
 
-use super::IndexError;
 use super::build::BuildPace;
+use super::error::IndexError;
 use super::key_access::KeyAccess;
 use super::key_reader::{BATCH_VALUES, Bound, CHUNK_ROWS};
 use catalog::ShardId;

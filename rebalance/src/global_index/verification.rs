@@ -2,7 +2,7 @@
 //!
 //! Reads without locks find suspects. Only these are locked, and reported if they stay wrong.
 
-use super::IndexError;
+use super::error::IndexError;
 use super::key_access::{KeyAccess, LOCKED_VALUES_MAX, Presence};
 use super::key_reader::CHUNK_ROWS;
 use super::stale_entries::EntryScan;
@@ -11,7 +11,7 @@ use crate::server::connections::Servers;
 use catalog::global_index::Uniqueness;
 use catalog::{Catalog, ShardId, Table};
 use meta_client::MetaService;
-use router::global_keys::{Enforcement, GlobalKeys, KeyTuple, RowValues};
+use router::global_keys::{GlobalKeys, KeyEnforcement, KeyTuple, RowValues};
 use shard::ShardDirectory;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ pub async fn verify(
         let is_trusted =
             declared.any(|k| k.name == key.name && table.uniqueness(k) == Uniqueness::Trusted);
         if is_trusted || !key.has_all_entries() {
-            key.enforcement = Enforcement::Scan;
+            key.enforcement = KeyEnforcement::Scan;
         }
         let report = KeyReport {
             key: key.name.clone(),

@@ -11,7 +11,16 @@ use errors::WriteError;
 use sql::ident::quote_name;
 
 /// An index entry: a key's value, and the sharding key of its row.
-pub type Entry<'e> = (&'e KeyTuple, &'e OwnerHint);
+pub type IndexEntry<'e> = (&'e KeyTuple, &'e OwnerHint);
+
+/// The lock that a read takes on the rows it finds.
+#[derive(Clone, Copy)]
+pub enum KeyReadLock {
+    /// A shared lock.
+    Shared,
+    /// An exclusive lock.
+    Exclusive,
+}
 
 /// Parses the first column of [`GlobalKeys::find_rows`] and [`GlobalKeys::contended_entries`]: the positions
 /// of the given values that equal the result row's.
@@ -46,7 +55,11 @@ impl GlobalKeys {
 
     /// A locking read of the rows that have one of these values of `key`. It returns [`ordinals`], then the
     /// tracked columns.
-    pub fn find_rows(&self, key: &TrackedKey, values: &[&KeyTuple], lock: &str) -> String {
+    pub fn find_rows(&self, key: &TrackedKey, values: &[&KeyTuple], lock: KeyReadLock) -> String {
+        let lock = match lock {
+            KeyReadLock::Shared => "LOCK IN SHARE MODE",
+            KeyReadLock::Exclusive => "FOR UPDATE",
+        };
         format!(
             "SELECT {}, {} {} {NO_LIMIT} {lock}",
             self.ordinal_list(key, &self.row_columns(key), values),
@@ -93,7 +106,7 @@ impl GlobalKeys {
     pub fn claim_entries(
         &self,
         (key, index): (&TrackedKey, &Table),
-        entries: &[Entry<'_>],
+        entries: &[IndexEntry<'_>],
         token: u64,
     ) -> String {
         let insert = self.insert_entries((key, index), entries);
@@ -104,7 +117,7 @@ impl GlobalKeys {
     pub fn overwrite_entries(
         &self,
         (key, index): (&TrackedKey, &Table),
-        entries: &[Entry<'_>],
+        entries: &[IndexEntry<'_>],
     ) -> String {
         let (insert, owner) = (
             self.insert_entries((key, index), entries),
@@ -158,9 +171,9 @@ impl GlobalKeys {
     pub fn insert_entries(
         &self,
         (key, index): (&TrackedKey, &Table),
-        entries: &[Entry<'_>],
+        entries: &[IndexEntry<'_>],
     ) -> String {
-        let row = |(value, owner): &Entry<'_>| {
+        let row = |(value, owner): &IndexEntry<'_>| {
             let literals = Vec::from_iter(self.literals(key, value)).join(", ");
             format!("({literals}, {})", hex_literal("_binary", owner.stored()))
         };

@@ -1,7 +1,7 @@
 //! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
 use crate::Refusal;
-use crate::global_keys::{Enforcement, GlobalKeys};
+use crate::global_keys::{GlobalKeys, KeyEnforcement};
 use crate::plan::dml::insert::{InsertKeys, InsertPlan, PartSql};
 use crate::plan::dml::staged_write::StagedEffect;
 use crate::plan::select::gather::fetch::TableFetch;
@@ -170,7 +170,7 @@ fn insert(p: &InsertPlan, cx: &RouteContext<'_>, out: &mut Lines) {
 fn global_keys(keys: &GlobalKeys, with_ids: bool, out: &mut Lines) {
     for key in keys.global() {
         let how = match key.enforcement {
-            Enforcement::Sequence if !with_ids => continue,
+            KeyEnforcement::Sequence if !with_ids => continue,
             _ if key.has_all_entries() => "global index",
             _ => "new values are searched for on the other shards",
         };

@@ -1,4 +1,6 @@
 """Copies rows with their ids: mariadb-dump, mydumper with myloader, and pt-archiver."""
+import os
+
 import pymysql
 
 from application import HOST, PASSWORD, PORT, USER, WORK, run
@@ -64,7 +66,9 @@ def dump_and_restore():
 def dump_and_load_in_parallel():
     dump = WORK / "mydumper"
     run("mydumper", *LOGIN, "--lock-all-tables", "--rows", "300", "--database", "tools", "--outputdir", dump)
-    run("myloader", *LOGIN, "--database", "loaded", "--directory", dump)
+    # See docs/guides/backup.md: in this mode, loading a parent and its child at once can deadlock.
+    threads = "1" if os.environ.get("SHARDWRIGHT_TRANSACTION_MODE") == "compensating" else "4"
+    run("myloader", *LOGIN, "--threads", threads, "--database", "loaded", "--directory", dump)
     check_copy("loaded")
 
 

@@ -33,8 +33,8 @@ pub async fn check_emails(shards: &mut [Conn], database: &str, tables: &[&str]) 
     for shard in shards {
         let weights = |column: &str, table: &str| {
             format!(
-                "SELECT HEX(WEIGHT_STRING(TRIM({column}))) FROM {database}.{table} WHERE {column} IS NOT NULL \
-                 FOR UPDATE"
+                "SELECT HEX(WEIGHT_STRING(TRIM({column}))) FROM {database}.{table} \
+                 WHERE {column} IS NOT NULL FOR UPDATE"
             )
         };
         for table in tables {

@@ -114,7 +114,6 @@ async fn statements_that_would_misplace_rows_are_refused() {
         "ALTER TABLE t ADD (y INT, x SERIAL)",
         "ALTER TABLE t ADD x INT SERIAL DEFAULT VALUE",
         "ALTER TABLE t MODIFY a SERIAL",
-        "ALTER TABLE t DROP PRIMARY KEY, MODIFY a INT KEY",
         "ALTER TABLE r ADD f INT DEFAULT (@@server_id)",
         "SET character_set_connection = utf16",
         "SET collation_connection = utf32_bin",

@@ -29,7 +29,8 @@ pub(super) fn is_self_contained(
     let is_outside = |name: String| {
         missing.contains(&&*name) || name != view.database && router::scope::is_system_schema(&name)
     };
-    let is_here = |placement: &Placement| matches!(placement, Placement::Single(s) | Placement::View(s) if *s == shard);
+    let is_here =
+        |p: &Placement| matches!(p, Placement::Single(s) | Placement::View(s) if *s == shard);
     !needs_session
         && functions.is_some_and(|called| called.is_empty())
         && names.unknown.is_none()

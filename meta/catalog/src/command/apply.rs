@@ -74,6 +74,26 @@ impl Catalog {
                     self.set_definition(t)?;
                 }
             }
+            Command::CreateUser { .. }
+            | Command::SetPassword { .. }
+            | Command::SetReadPreference { .. }
+            | Command::DropUser { .. }
+            | Command::Grant { .. }
+            | Command::Revoke { .. } => self.change_users(command)?,
+            Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,
+            Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
+            Command::NameCluster { name } => self.name_cluster(name)?,
+            Command::SetNameCase { lower_case } => self.set_name_case(*lower_case)?,
+            Command::Set { name, value } => self.set(name, value.as_deref())?,
+            Command::SetGlobals { values } => self.set_globals(values)?,
+            Command::PutSilence(silence) => self.put_silence(silence)?,
+            Command::DropSilence { number } => self.drop_silence(*number)?,
+        }
+        Ok(())
+    }
+
+    fn change_users(&mut self, command: &Command) -> Result<(), Rejected> {
+        match command {
             Command::CreateUser { name, password } => self.create_user(name, password)?,
             Command::SetPassword { name, password } => self.set_password(name, password)?,
             Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
@@ -91,14 +111,7 @@ impl Catalog {
                 database,
                 privileges,
             } => self.user_mut(name)?.revoke(database, *privileges)?,
-            Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,
-            Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
-            Command::NameCluster { name } => self.name_cluster(name)?,
-            Command::SetNameCase { lower_case } => self.set_name_case(*lower_case)?,
-            Command::Set { name, value } => self.set(name, value.as_deref())?,
-            Command::SetGlobals { values } => self.set_globals(values)?,
-            Command::PutSilence(silence) => self.put_silence(silence)?,
-            Command::DropSilence { number } => self.drop_silence(*number)?,
+            _ => {}
         }
         Ok(())
     }

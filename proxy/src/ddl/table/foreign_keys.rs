@@ -2,6 +2,7 @@
 //! is declared NOT ENFORCED, and no referential action may change a sharding key.
 
 use crate::ddl::DdlExecutor;
+use crate::ddl::planned_keys::PlannedKeys;
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::settings::is_on;
@@ -19,23 +20,6 @@ use sql::ddl::{AlterAction, ConstraintClauses, Ddl, DeclaredIndex, ForeignKeyCla
 use sql::shard_by::Rule;
 use sql::splice::Splices;
 use sql::{Lexed, ObjectName};
-
-/// The plan for the foreign keys of the statement that is running.
-pub(crate) struct PlannedKeys {
-    table: TableName,
-    plan: KeyPlan,
-    /// ALTER TABLE as the shards get it, and as the client has sent it.
-    rewritten: Option<(String, String)>,
-}
-
-impl PlannedKeys {
-    /// Returns the client's statement if `sql` was derived from it. A job is identified by the former, since
-    /// the latter depends on which shards have applied it.
-    pub(crate) fn client_statement(&self, sql: &str) -> Option<String> {
-        let (rewritten, sent) = self.rewritten.as_ref()?;
-        (rewritten == sql).then(|| sent.clone())
-    }
-}
 
 impl DdlExecutor<'_> {
     /// Plans the keys of CREATE TABLE and prepares their parents. Returns the changes to the statement. See

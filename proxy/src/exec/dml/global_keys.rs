@@ -4,6 +4,7 @@
 //! value is unique if its index entry is new. Otherwise the other shards are searched for it. Rows are
 //! written before that search, so of two racing statements at least one meets the other's row.
 
+mod context;
 pub(super) mod duplicates;
 mod entries;
 pub(crate) mod insert;
@@ -13,64 +14,14 @@ mod search;
 pub(crate) mod update_delete;
 
 use super::auto_increment::reserve_explicit_ids;
-use crate::exec::any_shard;
-use crate::exec::backend::collation_weights;
 use crate::session::{ExecError, Session, err_packet};
-use catalog::Catalog;
+pub(super) use context::{KeyContext, VALUES_MAX};
 use owners::Candidate;
-use router::Refusal;
-use router::args::text_keys::TextKeyCache;
-use router::global_keys::{GlobalKeys, KeyTuple, KeyedRow, RowValues, TrackedKey};
-use router::plan::dml::insert::explicit_id_refusal;
+use router::global_keys::{KeyTuple, KeyedRow, TrackedKey};
 use search::SearchLock;
 use std::collections::HashSet;
 
-/// The maximum number of values in one statement. A server compares each pair of ORed conditions.
-pub(super) const VALUES_MAX: usize = 500;
-
-/// The keys of a table, with the catalog that the statement was planned against.
-#[derive(Clone, Copy)]
-pub(super) struct KeyContext<'a> {
-    pub keys: &'a GlobalKeys,
-    pub catalog: &'a Catalog,
-}
-
 impl KeyContext<'_> {
-    /// Evaluates `place`, again after fetching the collation weights that it lacked.
-    async fn with_weights<T>(self, s: &Session, place: impl Fn(&TextKeyCache) -> T) -> T {
-        let placed = place(&s.worker.text_keys);
-        if s.worker.text_keys.has_misses()
-            && collation_weights::fetch_missing(&s.worker, self.catalog, any_shard(s, self.catalog))
-                .await
-        {
-            return place(&s.worker.text_keys);
-        }
-        placed
-    }
-
-    /// Computes the placement of rows that a server returned.
-    pub(super) async fn locate(
-        self,
-        s: &Session,
-        rows: &[RowValues],
-    ) -> Result<Vec<KeyedRow>, ExecError> {
-        let each = |text_keys: &TextKeyCache| {
-            Vec::from_iter(rows.iter().map(|row| self.keys.locate(row, text_keys)))
-        };
-        let located = self.with_weights(s, each).await;
-        Ok(located.into_iter().collect::<Result<_, Refusal>>()?)
-    }
-
-    /// Refuses explicit ids that could not be rolled back if they turn out to be duplicates.
-    pub(super) fn check_transactional(self) -> Result<(), ExecError> {
-        let table = &self.keys.table;
-        if table.definition.non_transactional {
-            Err(explicit_id_refusal(table, "its storage engine cannot roll back").into())
-        } else {
-            Ok(())
-        }
-    }
-
     /// Returns the values of `key` that `rows` have and `others` do not. For an index, a value whose row has
     /// another sharding key counts as different, so that its entry is rewritten.
     fn only_in<'r>(

@@ -383,10 +383,7 @@ impl Planner<'_> {
             row_by_row: None,
         };
         let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
-        let why = match insert.source {
-            InsertSource::Select(_) => "it inserts the result of a query",
-            _ => "a server must evaluate the inserted values",
-        };
+        let why = staging_reason(insert);
         self.check_reopen(Some(&table.name), why)?;
         let mut cross_shard = self.staged(inner, keyed, analysis, why.to_string(), staged)?;
         if let (Some(shard), Ok(gather)) = (seq_shard, &mut cross_shard.gather) {
@@ -592,4 +589,11 @@ pub(crate) fn writes_reference(a: &Analysis<'_>) -> bool {
 /// True if a write changes a reference table, whose rows are on all shards, and also uses other tables.
 fn changes_reference(a: &Analysis<'_>) -> bool {
     writes_reference(a) && a.any_placement(|p| *p != Placement::Reference)
+}
+
+fn staging_reason(insert: &Insert) -> &'static str {
+    match insert.source {
+        InsertSource::Select(_) => "it inserts the result of a query",
+        _ => "a server must evaluate the inserted values",
+    }
 }

@@ -39,23 +39,12 @@ pub(crate) fn locking_clause(text: &[u8], tokens: &[Token]) -> TokenRange {
 impl Planner<'_> {
     /// Plans a statement that reads or modifies rows, or that can run on any shard.
     pub(crate) fn rows(self, statement: &Statement) -> Result<Plan, Refusal> {
-        let names = self.names;
-        if let Some(t) = &names.pending {
-            // Some shards may already have the table, but a partly created table must not be visible.
-            return Err(Refusal::no_such_table(&t.database, &t.table));
-        }
-        if let Some(t) = &names.unknown {
-            return Err(if self.ctx.flavor.mariadb {
-                Refusal::no_such_table(&t.database, &t.table)
-            } else {
-                Refusal::unknown_database(&t.database)
-            });
-        }
+        self.check_tables_exist()?;
         let view = crate::views::changed_through(self, statement)?;
         if self.is_compound(statement) {
             crate::routine::check(self.text, self.tokens)?;
         }
-        let common = names.common_placement();
+        let common = self.names.common_placement();
         let body = body(self.text, self.tokens);
         let tree = self
             .needs_parse(statement, &common)
@@ -108,6 +97,22 @@ impl Planner<'_> {
             (_, common) => self.other(statement, &common)?,
         };
         self.checked(statement, plan, analysis.as_ref())
+    }
+
+    fn check_tables_exist(self) -> Result<(), Refusal> {
+        let names = self.names;
+        if let Some(t) = &names.pending {
+            // Some shards may already have the table, but a partly created table must not be visible.
+            return Err(Refusal::no_such_table(&t.database, &t.table));
+        }
+        if let Some(t) = &names.unknown {
+            return Err(if self.ctx.flavor.mariadb {
+                Refusal::no_such_table(&t.database, &t.table)
+            } else {
+                Refusal::unknown_database(&t.database)
+            });
+        }
+        Ok(())
     }
 
     /// Refuses ROWNUM in cross-shard DML. Under sql_mode ORACLE it looks like a column, and each shard would

@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-const TABLE: &str = "CREATE TABLE member (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(20), \
-                     UNIQUE KEY uq_email (email)) SHARD BY HASH (k)";
+const TABLE: &str = "CREATE TABLE member (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, \
+                     email VARCHAR(20), UNIQUE KEY uq_email (email)) SHARD BY HASH (k)";
 
 fn statement(rng: &mut Rng) -> String {
     let (id, k) = (1 + rng.below(30), rng.below(12));
@@ -210,8 +210,9 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
     bed.cluster.set("fence_after_ms", "5000");
     bed.cluster.set("transaction_mode", mode);
     // The first resharding job creates the index, and the second changes the owners of its entries.
-    let fill = "INSERT INTO member (id, k, email) WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n \
-                WHERE i < 69) SELECT 1000000 + a.i * 70 + b.i, 100 + a.i, CONCAT('old', a.i, '.', b.i) FROM n a, n b";
+    let fill = "INSERT INTO member (id, k, email) \
+                WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 69) \
+                SELECT 1000000 + a.i * 70 + b.i, 100 + a.i, CONCAT('old', a.i, '.', b.i) FROM n a, n b";
     bed.set_up(&[TABLE.replace("HASH (k)", "HASH (email)"), fill.to_string()])
         .await;
     for (seed, rule) in [(0, "HASH (k)"), (10, "HASH (id)")] {

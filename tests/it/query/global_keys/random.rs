@@ -10,10 +10,14 @@ pub const TABLES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Sharded by the primary key; a global primary key; explicit ids; and generated ids, which are not compared.
 const DEFINITIONS: [&str; 4] = [
-    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT, UNIQUE (k, v)) COMMENT 'shard by hash(id)'",
-    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) COMMENT 'shard by hash(k)'",
-    "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) COMMENT 'shard by hash(k)'",
-    "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) COMMENT 'shard by hash(id)'",
+    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT, UNIQUE (k, v)) \
+     COMMENT 'shard by hash(id)'",
+    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
+     COMMENT 'shard by hash(k)'",
+    "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
+     COMMENT 'shard by hash(k)'",
+    "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
+     COMMENT 'shard by hash(id)'",
 ];
 
 struct Generator {

@@ -3,15 +3,15 @@
 //! Under LOCK TABLES the session cannot use the index table, and cannot commit atomically. Entries are then
 //! committed before their rows and never deleted, so that a failure leaves at most entries without rows.
 
+use super::context::{KeyContext, VALUES_MAX};
 use super::requests::{first_error, in_transaction, outside_transaction, rows_of};
-use super::{KeyContext, VALUES_MAX};
 use crate::exec::transaction::cross_shard_write::info_number;
 use crate::session::{ExecError, Session};
 use catalog::{ShardId, Table};
 use errors::WriteError;
 use router::Refusal;
 use router::args::text_keys::TextKeyCache;
-use router::global_keys::{Entry, KeyTuple, OwnerHint, TrackedKey, ordinals};
+use router::global_keys::{IndexEntry, KeyTuple, OwnerHint, TrackedKey, ordinals};
 use shard::conn::ServerResponse;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -32,7 +32,7 @@ pub(super) async fn insert(
     s: &mut Session,
     cx: KeyContext<'_>,
     (key, index): (&TrackedKey, &Table),
-    entries: &[Entry<'_>],
+    entries: &[IndexEntry<'_>],
 ) -> Result<Vec<TakenEntry>, ExecError> {
     // The table of a CREATE TABLE ... SELECT is dropped unless all its rows are committed.
     let is_safe = is_locked(s) || s.client.ddl.filling.is_some();
@@ -73,7 +73,7 @@ pub(super) async fn take_over(
     s: &mut Session,
     cx: KeyContext<'_>,
     (key, index): (&TrackedKey, &Table),
-    entries: &[Entry<'_>],
+    entries: &[IndexEntry<'_>],
 ) -> Result<(), ExecError> {
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
     let (placed, _) = place(s, cx, (key, index), &values).await;

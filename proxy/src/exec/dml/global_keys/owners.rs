@@ -1,7 +1,8 @@
 //! Claims values of one key, and finds the rows that already have them.
 
+use super::context::KeyContext;
+use super::entries;
 use super::search::{FoundRow, Search, SearchLock, SearchScope};
-use super::{KeyContext, entries};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::global_keys::{KeyTuple, KeyedRow, TrackedKey};
@@ -45,15 +46,7 @@ pub(super) async fn find(
     let is_searched = |shard: ShardId, n: usize| {
         lock == SearchLock::ForUpdate || candidates[n].row.shard != shard
     };
-    let mut hinted = SearchScope::new();
-    for entry in &taken {
-        let Some(shard) = entry.owner.shard(&cx.keys.table) else {
-            continue;
-        };
-        for position in entry.positions.iter().filter(|n| is_searched(shard, **n)) {
-            hinted.entry(shard).or_default().push(*position);
-        }
-    }
+    let hinted = hinted_scope(cx, &taken, is_searched);
     let search = Search {
         cx,
         key,
@@ -77,19 +70,8 @@ pub(super) async fn find(
             Vec::from_iter(0..values.len())
         };
         open.retain(|n| has_no_owner(&owners, *n));
-        let on = |shard: &ShardId| {
-            (
-                *shard,
-                Vec::from_iter(open.iter().copied().filter(|n| is_searched(*shard, *n))),
-            )
-        };
-        let scope = cx
-            .keys
-            .shards()
-            .iter()
-            .map(on)
-            .filter(|(_, positions)| !positions.is_empty());
-        owners.extend(search.run(s, scope.collect()).await?);
+        let scope = full_scope(cx, &open, is_searched);
+        owners.extend(search.run(s, scope).await?);
     }
     if let Some(index) = key.index().filter(|_| !is_failing(&owners)) {
         let stale = contended.iter().filter(|n| has_no_owner(&owners, **n));
@@ -107,4 +89,40 @@ pub(super) async fn find(
         owners,
         has_repeats,
     })
+}
+
+/// The shards that existing entries name as the owners of their values.
+fn hinted_scope(
+    cx: KeyContext<'_>,
+    taken: &[entries::TakenEntry],
+    is_searched: impl Fn(ShardId, usize) -> bool,
+) -> SearchScope {
+    let mut scope = SearchScope::new();
+    for entry in taken {
+        let Some(shard) = entry.owner.shard(&cx.keys.table) else {
+            continue;
+        };
+        for position in entry.positions.iter().filter(|n| is_searched(shard, **n)) {
+            scope.entry(shard).or_default().push(*position);
+        }
+    }
+    scope
+}
+
+/// All shards that may have the values at these positions.
+fn full_scope(
+    cx: KeyContext<'_>,
+    positions: &[usize],
+    is_searched: impl Fn(ShardId, usize) -> bool,
+) -> SearchScope {
+    let on = |shard: &ShardId| {
+        let searched = positions.iter().filter(|n| is_searched(*shard, **n));
+        (*shard, Vec::from_iter(searched.copied()))
+    };
+    let shards = cx.keys.shards();
+    shards
+        .iter()
+        .map(on)
+        .filter(|(_, at)| !at.is_empty())
+        .collect()
 }

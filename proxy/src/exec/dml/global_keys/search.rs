@@ -1,7 +1,7 @@
 //! Finds the rows that have given values of a unique key, including rows that other transactions are writing
 //! or that an undo may restore.
 
-use super::KeyContext;
+use super::context::KeyContext;
 use super::entries::pick;
 use super::requests::{in_transaction, outside_transaction, rows_of};
 use crate::exec::backend::side_connections::may_starve;
@@ -10,7 +10,7 @@ use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::try_join_all;
-use router::global_keys::{KeyTuple, RowValues, TrackedKey, ordinals};
+use router::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use txn::undo::provisional_deletes::RowPresence;
@@ -60,8 +60,8 @@ impl Search<'_> {
     ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
         let keys = self.cx.keys;
         let (lock, written) = match self.lock {
-            SearchLock::OtherShards => ("LOCK IN SHARE MODE", None),
-            SearchLock::ForUpdate => ("FOR UPDATE", Some(&keys.table.name)),
+            SearchLock::OtherShards => (KeyReadLock::Shared, None),
+            SearchLock::ForUpdate => (KeyReadLock::Exclusive, Some(&keys.table.name)),
         };
         let statements = self.statements(scope, |values| keys.find_rows(self.key, values, lock));
         let responses = in_transaction(s, keys, written, &statements).await?;

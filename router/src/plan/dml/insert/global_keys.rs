@@ -6,7 +6,7 @@ use super::{InsertPart, InsertPlan, RowId, RowIds, route};
 use crate::Refusal;
 use crate::args::{Args, StringEncoding, ValueSource};
 use crate::global_keys::{
-    Enforcement, GlobalKeys, KeyPart, KeyedRow, OwnerHint, RowValues, StoredValue,
+    GlobalKeys, KeyEnforcement, KeyPart, KeyedRow, OwnerHint, RowValues, StoredValue,
 };
 use crate::plan::{Plan, Planner, QueryPlan, RouteContext};
 use catalog::{KeyUsage, SameName, ShardId, Table};
@@ -121,9 +121,9 @@ impl InsertPlan {
         let is_needed = |at: usize| {
             let mut with_column = keys.keys.iter().filter(|key| key.columns.contains(&at));
             with_column.any(|key| match key.enforcement {
-                Enforcement::None => is_upsert,
-                Enforcement::Sequence => is_upsert || !is_generated,
-                Enforcement::Index(..) | Enforcement::Scan => true,
+                KeyEnforcement::None => is_upsert,
+                KeyEnforcement::Sequence => is_upsert || !is_generated,
+                KeyEnforcement::Index(..) | KeyEnforcement::Scan => true,
             })
         };
         let value = |(at, part): (usize, &KeyPart)| {
@@ -140,7 +140,7 @@ impl InsertPlan {
         keys.columns.iter().enumerate().map(value).collect()
     }
 
-    /// Completes the values from [`Self::global_values`] with the generated ids and the placement of each row.
+    /// Completes the values from [`Self::global_values`] with each row's generated id and shard.
     pub fn keyed_rows(
         &self,
         (global, values): (&GlobalInsert, Vec<RowValues>),
