@@ -77,9 +77,6 @@ pub(crate) async fn start(
     cluster: &Cluster,
     request: ReshardParams,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
-    if let ReshardOperation::RulesFile { database, text } = request.operation.clone() {
-        return rules_file::start(cluster, (&database, &text), request).await;
-    }
     let catalog = cluster.catalog();
     let plan = examine(cluster, &catalog, &request).await?;
     if !plan.obstacles.is_empty() {

@@ -11,6 +11,7 @@ use crate::transactions::{self, ResolveParams};
 use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provisioning, reshard};
 use admin_types::advice::AdviceRequest;
 use admin_types::report::{Finding, Report, Severity};
+use admin_types::reshard::ReshardOperation;
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::{ChangeResult, JobId, TableName};
 use meta_client::{BoxFuture, MetaError};
@@ -335,7 +336,7 @@ async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<Sha
             }
             ShardTask::Reshard { params, reply } => {
                 spawn(&cluster, reply, async move |c| {
-                    reshard::start(c, *params).await
+                    start_reshard(c, *params).await
                 });
             }
             ShardTask::Import { params, reply } => {
@@ -420,4 +421,16 @@ async fn claim(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
 
 fn inspection_failed(subject: &str, why: String) -> Finding {
     Finding::new(Severity::Critical, subject, why, "try again")
+}
+
+async fn start_reshard(
+    cluster: &Cluster,
+    params: reshard::ReshardParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    match params.operation.clone() {
+        ReshardOperation::RulesFile { database, text } => {
+            reshard::rules_file::start(cluster, (&database, &text), params).await
+        }
+        _ => reshard::start(cluster, params).await,
+    }
 }

@@ -21,7 +21,7 @@ use sql::shard_by::{Rule, ShardBy};
 const NAMES_MAX: usize = 10;
 
 /// Plans or starts what the rules file `text` says about `database`.
-pub(super) async fn start(
+pub(crate) async fn start(
     cluster: &Cluster,
     (database, text): (&str, &str),
     mut request: ReshardParams,
