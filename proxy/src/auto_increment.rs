@@ -54,9 +54,21 @@ impl SessionIds {
     }
 
     /// Returns once no proxy will generate one of `ids`, and no statement of another session that was given
-    /// one is running. The error says why this could not be confirmed in time.
-    pub(crate) async fn reserve(&self, table: TableId, ids: &[u64]) -> Result<(), String> {
-        self.sequences.reserve(table, ids, self.key).await
+    /// one is running. The error says why this could not be confirmed in time. Deregistered proxies cannot be
+    /// asked, so `fence` must end their statements on the shards; it is called once after each departure.
+    pub(crate) async fn reserve(
+        &self,
+        table: TableId,
+        ids: &[u64],
+        fence: impl AsyncFnOnce() -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.sequences.reserve(table, ids, self.key).await?;
+        let unfenced = self.sequences.with(table, |s| s.unfenced_departures());
+        if let Some(departures) = unfenced.flatten() {
+            Box::pin(fence()).await?;
+            self.sequences.with(table, |s| s.set_fenced(departures));
+        }
+        Ok(())
     }
 
     /// Records that the statement has written its rows or has failed.

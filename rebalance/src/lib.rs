@@ -27,6 +27,7 @@ mod verify;
 
 pub use job::execution::STAGE_NO_ROLLBACK;
 pub use model::table_names::MOVE_DATABASE;
+pub use server::fencing::fence_deregistered_proxies;
 
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;

@@ -40,6 +40,13 @@ pub struct LeasedIds {
     pub joins: u64,
 }
 
+impl LeasedIds {
+    /// Number of proxies that had used the sequence and are no longer registered.
+    pub fn departures(&self) -> u64 {
+        self.joins.saturating_sub(self.proxies.len() as u64)
+    }
+}
+
 /// The result of a [`SequenceClaim`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SequenceGrant {

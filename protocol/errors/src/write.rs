@@ -78,7 +78,7 @@ area! {
          atomically; use mode auto, or declare the key with TRUST UNIQUE";
 
     /// The duplicate row may be on another shard than the new row would be. The statement then runs on that
-    /// shard, which works only if the proxy can tell which row a single server would change, and how.
+    /// shard, which works only if the proxy knows which row a single server would change, and how.
     CrossShardDuplicate { table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Cannot handle duplicates of a unique key of {table} across shards, because {why}; use INSERT or \
          UPDATE instead";

@@ -94,6 +94,8 @@ struct Membership {
     last_block: Option<(u64, Instant)>,
     reserve: IdRanges,
     leased: LeasedIds,
+    /// The [`LeasedIds::departures`] whose statements are known to have ended on the shards.
+    fenced_departures: u64,
     /// No proxy will generate a smaller id, except in an outage.
     position: u64,
     /// The claim in flight.
@@ -186,6 +188,15 @@ impl Sequence {
 
     pub(super) fn set_leased(&mut self, leased: LeasedIds) {
         self.own.leased = leased;
+    }
+
+    /// Returns [`LeasedIds::departures`] if one of those proxies may still have a statement running.
+    pub(super) fn unfenced_departures(&self) -> Option<u64> {
+        Some(self.own.leased.departures()).filter(|n| *n > self.own.fenced_departures)
+    }
+
+    pub(super) fn set_fenced(&mut self, departures: u64) {
+        self.own.fenced_departures = departures;
     }
 
     /// Returns the number of ids that may have been out of order since the last call.

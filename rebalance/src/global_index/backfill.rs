@@ -3,6 +3,7 @@
 use super::build::IndexBuild;
 use super::error::IndexError;
 use crate::server::connections::Servers;
+use crate::server::fencing::fence_deregistered_proxies;
 use catalog::{Catalog, Table};
 use meta_client::MetaService;
 use shard::ShardDirectory;
@@ -18,9 +19,11 @@ pub async fn backfill(
     catalog: &Catalog,
     table: &Arc<Table>,
 ) -> Result<(), IndexError> {
+    let sources = table.sharding().map_or(&[][..], |s| s.shards());
+    fence_deregistered_proxies(meta.clone(), shards.clone(), sources).await?;
     let servers = Servers::without_job(meta, shards);
     let mut build = IndexBuild::new(&servers, catalog, table)?;
-    for source in table.sharding().map_or(&[][..], |s| s.shards()) {
+    for source in sources {
         build.fill_from(*source, async |_| Ok(())).await?;
     }
     Ok(())

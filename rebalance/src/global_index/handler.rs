@@ -7,6 +7,7 @@ use crate::ReshardError;
 use crate::cutover::drain::wait_for_epoch;
 use crate::model::affected_shards::shards_with;
 use crate::server::connections::{Role, Servers, ShardConns};
+use crate::server::fencing::fence_deregistered_proxies;
 use catalog::index_job::{IndexCommand, IndexJob, IndexTask};
 use catalog::{
     Catalog, Change, Command, Job, JobKind, JobLease, JobState, ShardId, ShardProgress, Table,
@@ -110,6 +111,9 @@ impl IndexJobHandler {
             until,
         )
         .await?;
+        let (meta, directory) = (self.servers.meta.clone(), self.servers.shards.clone());
+        let sources = Vec::from_iter(job.shards.iter().map(|(shard, _)| *shard));
+        fence_deregistered_proxies(meta, directory, &sources).await?;
         let mut build = IndexBuild::new(&self.servers, &catalog, table_in(&catalog, name)?)?;
         let left = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
         let left: Vec<ShardId> = left.map(|(shard, _)| *shard).collect();

@@ -1,10 +1,39 @@
-//! Fences deregistered proxies before a cutover. They cannot have learned that the tables are buffered, so
-//! their accounts on the shards are terminated before any table is renamed.
+//! Fences deregistered proxies. The epoch barrier does not wait for them, and their statements may still be
+//! running, so their accounts on the shards are terminated before a cutover or an index build.
 
 use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::ShardId;
+use meta_client::MetaService;
+use shard::ShardDirectory;
 use shard::account::ManagementConn;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often, and at what interval, the connections of deregistered proxies are killed until they have ended.
+const FENCE_ATTEMPTS: u32 = 10;
+const FENCE_RETRY: Duration = Duration::from_millis(200);
+
+/// Returns once no proxy that is deregistered by now can write to `shards`, or has a statement running there.
+/// Shards on which all proxies share one account are skipped.
+///
+/// # Errors
+/// A shard or the metadata service is unavailable, or killed connections have not ended within 2 s.
+pub async fn fence_deregistered_proxies(
+    meta: Arc<dyn MetaService>,
+    directory: Arc<ShardDirectory>,
+    shards: &[ShardId],
+) -> Result<(), ReshardError> {
+    let servers = Servers::without_job(meta, directory);
+    let mut fence = Fence::open(&servers, shards).await?;
+    for _ in 1..FENCE_ATTEMPTS {
+        if fence.end_deregistered(&servers).await?.is_none() {
+            return Ok(());
+        }
+        tokio::time::sleep(FENCE_RETRY).await;
+    }
+    fence.fence_deregistered(&servers).await
+}
 
 /// A proxy that cannot be fenced.
 #[derive(Debug, Clone)]
@@ -90,6 +119,15 @@ impl Fence {
         &mut self,
         servers: &Servers,
     ) -> Result<(), ReshardError> {
+        let Some(incarnation) = self.end_deregistered(servers).await? else {
+            return Ok(());
+        };
+        let text = format!("connections of incarnation {incarnation} are still open");
+        Err(ReshardError::new(text))
+    }
+
+    /// Returns a deregistered incarnation whose connections have not ended yet.
+    async fn end_deregistered(&mut self, servers: &Servers) -> Result<Option<u64>, ReshardError> {
         let mut seen = Vec::new();
         for (n, manager) in self.managers.iter_mut().enumerate() {
             let mut there: Vec<u64> = manager
@@ -107,11 +145,10 @@ impl Fence {
             let is_gone = incarnation <= state.last_incarnation
                 && !state.incarnations.contains_key(&incarnation);
             if is_gone && !self.managers[n].end(incarnation).await? {
-                let text = format!("connections of incarnation {incarnation} are still open");
-                return Err(ReshardError::new(text));
+                return Ok(Some(incarnation));
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -15,6 +15,7 @@ pub use trigger::{TriggerHead, trigger};
 
 /// A DDL statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant)] // a statement keeps it in a box
 pub enum Ddl {
     /// CREATE TABLE.
     CreateTable(CreateTable),

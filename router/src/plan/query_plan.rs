@@ -502,8 +502,8 @@ impl QueryPlan {
                 s.shards().first().copied()
             }),
             (Err(_), _) => {
-                let gather = self.cross_shard.as_ref()?.gather.as_ref().ok();
-                gather.filter(|g| g.skips_to_limit)?.gather_shard(cx)
+                let gather = self.cross_shard.as_ref()?.gather.as_ref();
+                gather.ok()?.gather_shard(cx)
             }
         }
     }

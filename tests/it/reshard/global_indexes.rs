@@ -61,6 +61,15 @@ fn table_findings(cluster: &Cluster) -> String {
     of_tables.map(Value::to_string).collect()
 }
 
+/// An inspection stops sampling after a few seconds, so it may miss a table on a busy machine.
+async fn inspection_reports(cluster: &Cluster, texts: &[&str]) {
+    eventually(&format!("inspect reports {texts:?}"), async || {
+        let found = table_findings(cluster);
+        texts.iter().all(|text| found.contains(text))
+    })
+    .await;
+}
+
 async fn assert_duplicate(c: &mut Conn, sql: &str, key: &str) {
     let (code, text) = error_of(c, sql).await;
     assert!(code == 1062 && text.contains(key), "{sql}: {code} {text}");
@@ -187,15 +196,13 @@ async fn direct_writes_are_found_and_repaired() {
         "CREATE TABLE __shardwright_index_left (k0 INT)",
     ];
     run(&mut shards[1], &damage).await;
-    let found = table_findings(&cluster);
-    for text in [
+    let damage = [
         "unique key code: 'b'",
         "no entry",
         "'e'",
         "belongs to no index",
-    ] {
-        assert!(found.contains(text), "{text}: {found}");
-    }
+    ];
+    inspection_reports(&cluster, &damage).await;
     assert_eq!(ctl_at(cluster.admin, &["index", "verify", "g.t"]).0, 20);
     assert_eq!(json(&cluster, &["index", "verify"])[1]["stale_entries"], 1);
     refused(
@@ -235,7 +242,7 @@ async fn direct_writes_are_found_and_repaired() {
     start(&cluster, &["--rule", "g.t", &trusting]);
     finish(&cluster);
     run(&mut c, &["INSERT INTO t (shop, code) VALUES (11, 'a')"]).await;
-    assert!(table_findings(&cluster).contains("unique key code: 'a'"));
+    inspection_reports(&cluster, &["unique key code: 'a'"]).await;
     ctl_ok(
         &cluster,
         &[

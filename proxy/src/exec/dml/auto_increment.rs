@@ -4,6 +4,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::Table;
 use errors::InsertError;
+use rebalance::fence_deregistered_proxies;
 
 /// The largest `auto_increment_increment` that a server accepts.
 const STEP_MAX: u64 = 65_535;
@@ -39,7 +40,15 @@ pub(crate) async fn reserve_explicit_ids(
     table: &Table,
     ids: &[u64],
 ) -> Result<(), ExecError> {
-    let reserved = s.client.ids.reserve(table.id, ids);
+    let shared = &s.worker.shared;
+    let fence = async || {
+        let shards = table.sharding().map_or(&[][..], |rule| rule.shards());
+        let fenced =
+            fence_deregistered_proxies(shared.meta.clone(), shared.directory.clone(), shards);
+        let unfenced = |why| format!("a proxy that has left may still be inserting it: {why}");
+        fenced.await.map_err(unfenced)
+    };
+    let reserved = s.client.ids.reserve(table.id, ids, fence);
     let reserved = cancellable(&s.worker, &s.io, &s.client.info, reserved).await?;
     reserved.map_err(|why| {
         let table = table.name.to_string();

@@ -131,6 +131,48 @@ async fn values_stay_unique_despite_kills_during_commit_without_xa() {
     kills_during_commit(Testbed::with("unique-undo", "compensating", 3, &[]).await).await;
 }
 
+/// The proxy's INSERT outlives its registration, blocked on a shard, and must not take effect later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn id_that_a_fenced_proxy_was_inserting_is_not_duplicated() {
+    let mut bed = Testbed::without_relays("unique-fenced", "xa", 2, &[]).await;
+    let [first, second] = bed.keys[..].try_into().unwrap();
+    let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
+    let insert = format!("INSERT INTO o (k) VALUES ({first})");
+    bed.set_up(&[table.to_string(), insert.clone()]).await;
+    let victim = bed.proxy();
+    let mut blocked = log_in(victim.port).await.unwrap();
+    let mut c = log_in(bed.cluster.port).await.unwrap();
+    let mut locker = log_in(bed.cluster.port).await.unwrap();
+    blocked.query_drop(&insert).await.unwrap();
+    let id = blocked.last_insert_id().unwrap() + 1;
+    let lock = format!("BEGIN; SELECT * FROM o WHERE k = {first} AND id >= {id} FOR UPDATE");
+    locker.query_drop(lock).await.unwrap();
+    tokio::spawn(async move { blocked.query_drop(insert).await });
+    let mut shard = connect(bed.ports[0]).await;
+    let mut other_shard = connect(bed.ports[1]).await;
+    let mut is_inserting = async || {
+        let sql = "SELECT 1 FROM information_schema.PROCESSLIST \
+                   WHERE INFO LIKE '%INSERT INTO o %' AND ID <> CONNECTION_ID()";
+        let here: Option<u8> = shard.query_first(sql).await.unwrap();
+        here.or(other_shard.query_first(sql).await.unwrap())
+            .is_some()
+    };
+    eventually("the INSERT waits", &mut is_inserting).await;
+    bed.cluster.set("fence_after_ms", "5000");
+    signal("-STOP", victim.pid());
+    let explicit = format!("INSERT INTO o VALUES ({id}, {second})");
+    eventually("the id is confirmed", async || {
+        c.query_drop(&explicit).await.is_ok()
+    })
+    .await;
+    assert!(!is_inserting().await);
+    locker.query_drop("COMMIT").await.unwrap();
+    let owners = c.query::<u32, _>(format!("SELECT k FROM o WHERE id = {id}"));
+    assert_eq!(owners.await.unwrap(), [second]);
+    signal("-KILL", victim.pid());
+    bed.cluster.stop();
+}
+
 /// A generated id has no entry whose global row lock could protect it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn id_of_a_provisionally_deleted_row_is_not_free() {

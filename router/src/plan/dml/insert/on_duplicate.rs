@@ -101,8 +101,9 @@ impl DuplicateHandling {
                 .iter()
                 .any(|key| !key.is_global() && computes(key))
             && keys.primary().is_some_and(|key| {
-                !computes(key)
-                    && !(changes(key) && has(key, Assigned::Itself) && keys.keys.len() > 1)
+                let is_ambiguous =
+                    changes(key) && has(key, Assigned::Itself) && keys.keys.len() > 1;
+                !computes(key) && !is_ambiguous
             });
         let has_checked_values = keys.has_indexed_key()
             || table

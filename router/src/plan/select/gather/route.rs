@@ -221,9 +221,11 @@ impl Gather {
         })
     }
 
-    /// The shard that the gather would run on, regardless of its LIMIT.
+    /// The shard that the gather would run on, regardless of its LIMIT and its full-text search strings.
     pub(in crate::plan) fn gather_shard(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
-        Some(self.with_any_limit().route(cx).ok()?.gather_shard)
+        let mut any = self.with_any_limit();
+        any.searches = full_text::FullTextPredicates::default();
+        Some(any.route(cx).ok()?.gather_shard)
     }
 
     fn with_any_limit(&self) -> Self {
