@@ -105,7 +105,8 @@ const INTROSPECTION: [&str; 5] = [
     "SELECT k.table_name, k.constraint_name, k.column_name, k.ordinal_position, k.referenced_table_name, \
      k.referenced_column_name, r.update_rule, r.delete_rule, r.unique_constraint_name \
      FROM information_schema.key_column_usage k JOIN information_schema.referential_constraints r \
-     USING (constraint_schema, constraint_name) WHERE k.table_schema = DATABASE() ORDER BY 1, 2, 4",
+     USING (constraint_schema, constraint_name) \
+     WHERE k.table_schema = DATABASE() AND r.constraint_schema = DATABASE() ORDER BY 1, 2, 4",
     "SELECT constraint_name, constraint_type FROM information_schema.table_constraints \
      WHERE table_schema = DATABASE() AND table_name = 'pay' ORDER BY 1",
     "SELECT table_name, index_name, column_name FROM information_schema.statistics \

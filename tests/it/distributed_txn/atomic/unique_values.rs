@@ -141,8 +141,12 @@ async fn id_that_a_fenced_proxy_was_inserting_is_not_duplicated() {
     bed.set_up(&[table.to_string(), insert.clone()]).await;
     let victim = bed.proxy();
     let mut blocked = log_in(victim.port).await.unwrap();
-    let mut c = log_in(bed.cluster.port).await.unwrap();
-    let mut locker = log_in(bed.cluster.port).await.unwrap();
+    let (mut c, mut locker) = (
+        connect(bed.cluster.port).await,
+        connect(bed.cluster.port).await,
+    );
+    c.query_drop("USE bank").await.unwrap();
+    locker.query_drop("USE bank").await.unwrap();
     blocked.query_drop(&insert).await.unwrap();
     let id = blocked.last_insert_id().unwrap() + 1;
     let lock = format!("BEGIN; SELECT * FROM o WHERE k = {first} AND id >= {id} FOR UPDATE");
