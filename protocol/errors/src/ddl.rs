@@ -72,14 +72,14 @@ area! {
     CrossShardForeignKey { table: String, other: String, colocated: String, not_enforced: String } =
         ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The foreign key of {table} to {other} would cross shards; run one of these statements, then retry: \
-         {colocated}; {not_enforced};";
+         {colocated}; {not_enforced}";
 
     /// The foreign key would cross shards, and adding the sharding key to it would not help. Change the
     /// sharding rules, make the parent a reference table, or declare that the key is not enforced.
     ForeignKeyNotColocated { table: String, other: String, why: &'static str, not_enforced: String } =
         ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The foreign key of {table} to {other} would cross shards, and cannot be COLOCATED: {why}. To keep \
-         it unchecked, run this statement, then retry: {not_enforced};";
+         it unchecked, run this statement, then retry: {not_enforced}";
 
     /// No shard has a foreign key that is not enforced, so the proxy validates its name and columns.
     InvalidForeignKey { key: String, table: String, why: String } = ER_NOT_SUPPORTED_YET, Mistake, No:

@@ -11,9 +11,12 @@ use crate::server::connections::Servers;
 use catalog::definition::ForeignKey;
 use catalog::{SameName, TableName};
 use schema::foreign_key_text::constraint;
-use schema::read::{ForeignKeyReference, own_foreign_keys, references};
-use shard::ServerConn;
-use sql::ident::quote_name;
+use schema::read::{ForeignKeyReference, own_foreign_keys, references, table_comment};
+use shard::{ServerConn, ShardError};
+use sql::ident::{quote_name, quote_string};
+
+/// ER_CANT_DROP_FIELD_OR_KEY.
+const CANT_DROP_KEY: u16 = 1091;
 
 /// Session settings for changing foreign keys: the rows are already verified, and tables outside the job are
 /// in use.
@@ -42,8 +45,25 @@ pub(crate) async fn sync(
         // The binlog reader recognizes the job's own statements by this database name.
         let (table, changes) = (quoted(name), changes.join(", "));
         let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
-        conn.run(&sql).await?;
+        match conn.run(&sql).await {
+            Err(ShardError::Server { err, .. }) if err.code == CANT_DROP_KEY => {
+                reload_keys(conn, name).await?;
+                conn.run(&sql).await?
+            }
+            done => done?,
+        };
     }
+    Ok(())
+}
+
+/// Makes InnoDB read a table's foreign keys again, with a change that has no effect. After a RENAME TABLE was
+/// rolled back, MySQL 8 keeps them under their new names, and cannot drop them.
+async fn reload_keys(conn: &mut ServerConn, name: &TableName) -> Result<(), ReshardError> {
+    let comment = quote_string(&table_comment(conn, name).await?, false);
+    let table = quoted(name);
+    let sql =
+        format!("ALTER TABLE {table} ALGORITHM = INPLACE, COMMENT {comment} /* {MOVE_DATABASE} */");
+    conn.run(&sql).await?;
     Ok(())
 }
 

@@ -134,6 +134,20 @@ pub async fn own_foreign_keys(
     Ok(rows.iter().map(|r| r.text(0)).collect())
 }
 
+/// Returns a table's comment; empty if there is no such table.
+pub async fn table_comment(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
+    let (db, table) = (
+        quote_string(&name.database, false),
+        quote_string(&name.table, false),
+    );
+    let sql = format!(
+        "SELECT TABLE_COMMENT FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA = {db} AND TABLE_NAME = {table}"
+    );
+    let rows = rows(conn, &sql).await?;
+    Ok(rows.first().map(|r| r.text(0)).unwrap_or_default())
+}
+
 async fn tables(conn: &mut ServerConn, scope: &Scope<'_>) -> Result<TableInfos, ShardError> {
     let mut out = columns(conn, scope).await?;
     if !out.is_empty() {
