@@ -145,7 +145,9 @@ impl<'a> ClaimedRows<'a> {
                 DuplicateHandling::Error | DuplicateHandling::Ignore => true,
                 DuplicateHandling::Replace => is_local,
                 DuplicateHandling::Update(effects) if effects.changes_global_key => {
-                    is_local && !effects.computes_global_key
+                    // Assigning part of a key can produce the value that another new row has claimed.
+                    let is_composite = self.cx.keys.global().any(|key| key.columns.len() > 1);
+                    is_local && !effects.computes_global_key && !is_composite
                 }
                 DuplicateHandling::Update(_) => is_local || !self.may_conflict_locally(),
             }
