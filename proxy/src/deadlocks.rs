@@ -12,7 +12,7 @@ use crate::worker::lock_waits::address;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use peers::call::{AbortVictim, Contender, ContendersRequest};
-use shard::commands::lock_waits::{LockBlocker, RowLockWait};
+use shard::commands::lock_waits::{LockBlocker, ServerLockWait};
 use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
@@ -67,7 +67,7 @@ struct Detector {
 type ShardReply = (
     ShardId,
     String,
-    Result<(ServerConn, Option<Vec<RowLockWait>>), ShardError>,
+    Result<(ServerConn, Option<Vec<ServerLockWait>>), ShardError>,
 );
 
 impl Detector {
@@ -198,7 +198,7 @@ async fn query_shard(
             Some(conn) => conn,
             None => ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await?,
         };
-        let waits = conn.row_lock_waits().await?;
+        let waits = conn.lock_waits().await?;
         Ok::<_, ShardError>((conn, waits))
     };
     let limit = login.timeouts.ping;
@@ -225,7 +225,7 @@ fn statement(proxy: u64, c: &Contender) -> DistributedStatement {
     }
 }
 
-fn lock_wait(server: &Arc<str>, wait: RowLockWait) -> LockWait {
+fn lock_wait(server: &Arc<str>, wait: ServerLockWait) -> LockWait {
     let thread = |id| Thread {
         server: server.clone(),
         id,

@@ -191,6 +191,24 @@ impl Views {
     }
 }
 
+/// The views that use `name`, directly or through other views. The table need not exist.
+pub fn views_naming(catalog: &Catalog, name: &TableName) -> Vec<Arc<Table>> {
+    // A stored query qualifies and quotes every table.
+    let quoted = name.quoted().to_lowercase();
+    let names_it = |t: &&Arc<Table>| {
+        let query = t.definition.view.as_ref();
+        query.is_some_and(|q| q.to_lowercase().contains(&quoted))
+    };
+    let direct = catalog.tables.values().filter(names_it);
+    let mut names = Vec::from_iter(direct.map(|t| t.name.clone()));
+    if !names.is_empty() {
+        let indirect = Views::of(catalog).over(&names);
+        names.retain(|name| !indirect.contains(name));
+        names.extend(indirect);
+    }
+    Vec::from_iter(names.iter().filter_map(|n| catalog.tables.get(n).cloned()))
+}
+
 /// True for a view that is defined on one shard but needs rows of other shards.
 pub(crate) fn needs_gather(catalog: &Catalog, table: &Table) -> bool {
     let Placement::View(defined_on) = table.placement else {

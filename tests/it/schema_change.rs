@@ -3,6 +3,7 @@
 pub mod basics;
 pub mod create_select;
 pub mod ddl_lock;
+pub mod deadlocks;
 pub mod definitions;
 pub mod epoch_barrier;
 pub mod foreign_key_rules;

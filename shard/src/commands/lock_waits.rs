@@ -1,4 +1,4 @@
-//! Reads row lock waits: which transactions wait, and which block them.
+//! Reads lock waits: which transactions wait, and which block them.
 //!
 //! MariaDB does not identify a blocker that has only done locking reads, because all such transactions have
 //! id 0. The blocker is then one of those that held locks before the wait began.
@@ -28,6 +28,11 @@ FROM performance_schema.data_lock_waits w \
 JOIN information_schema.INNODB_TRX r ON r.trx_id = w.REQUESTING_ENGINE_TRANSACTION_ID \
 JOIN information_schema.INNODB_TRX b ON b.trx_id = w.BLOCKING_ENGINE_TRANSACTION_ID";
 
+const METADATA_WAITERS: &str = "SELECT ID, CRC32(INFO), LEFT(INFO, 1000) \
+FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock' AND INFO IS NOT NULL";
+const TRANSACTIONS: &str =
+    "SELECT trx_mysql_thread_id, trx_started FROM information_schema.INNODB_TRX";
+
 /// A transaction that blocks a lock request.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LockBlocker {
@@ -37,9 +42,9 @@ pub struct LockBlocker {
     pub transaction: String,
 }
 
-/// A waiting row lock request.
+/// A waiting lock request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RowLockWait {
+pub struct ServerLockWait {
     /// The waiting server thread's id.
     pub thread_id: u64,
     /// Distinguishes this request from later ones on the same thread.
@@ -51,9 +56,9 @@ pub struct RowLockWait {
 }
 
 impl ServerConn {
-    /// Returns the current row lock waits, or `None` if the server served a stale cache. InnoDB refreshes
-    /// that cache only after 0.1 s without a read, so other readers can keep it stale.
-    pub async fn row_lock_waits(&mut self) -> Result<Option<Vec<RowLockWait>>, ShardError> {
+    /// Returns the current waits for row locks and around DDL, or `None` if the server served a stale cache.
+    /// InnoDB refreshes that cache only after 0.1 s without a read, so other readers can keep it stale.
+    pub async fn lock_waits(&mut self) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
         // Start a transaction: if the list shows it with the current query text, the list is fresh.
         let repeatable = NextTransaction {
             isolation: Some("REPEATABLE READ".to_string()),
@@ -64,12 +69,12 @@ impl ServerConn {
             read_only: None,
         };
         self.plan_transaction(Some(&repeatable), Some(begin), &[]);
-        let waits = self.row_lock_waits_if_fresh().await;
+        let waits = self.lock_waits_if_fresh().await;
         self.rollback().await?;
         waits
     }
 
-    async fn row_lock_waits_if_fresh(&mut self) -> Result<Option<Vec<RowLockWait>>, ShardError> {
+    async fn lock_waits_if_fresh(&mut self) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
         static ASKED: AtomicU64 = AtomicU64::new(0);
         let number = ASKED.fetch_add(1, Ordering::Relaxed);
         let sql = format!(
@@ -87,17 +92,61 @@ impl ServerConn {
         } else {
             MYSQL
         };
-        let sql = format!("{pairs} LIMIT {PAIRS_MAX}");
-        let response = self.run_internal(&sql).await?;
-        let pairs = response.text_rows().map_err(|e| self.broken(e))?;
+        let mut pairs = self.bounded_rows(pairs).await?;
+        let waiters = self.bounded_rows(METADATA_WAITERS).await?;
+        if !waiters.is_empty() {
+            pairs.extend(ddl_pairs(&waiters, &self.bounded_rows(TRANSACTIONS).await?));
+        }
         Ok(Some(waits(&pairs, PAIRS_MAX)))
     }
+
+    async fn bounded_rows(&mut self, query: &str) -> Result<Vec<Vec<String>>, ShardError> {
+        let response = self
+            .run_internal(&format!("{query} LIMIT {PAIRS_MAX}"))
+            .await?;
+        response.text_rows().map_err(|e| self.broken(e))
+    }
+}
+
+/// Infers the waits around a DDL statement that waits for a metadata lock, since servers do not list the
+/// holders by default: it waits for the open transactions, and the other waiters are queued behind it.
+/// `waiters` are rows of (thread, request, statement), and `transactions` rows of (thread, start).
+fn ddl_pairs(waiters: &[Vec<String>], transactions: &[Vec<String>]) -> Vec<Vec<String>> {
+    let waiters = Vec::from_iter(waiters.iter().filter_map(|row| row.first_chunk::<3>()));
+    let Some([ddl, ddl_request, _]) = waiters.iter().find(|[.., text]| is_ddl(text)) else {
+        return Vec::new();
+    };
+    let pair = |request: &str, thread: &str, blocker: &str, transaction: &str| {
+        Vec::from([request, thread, "1", blocker, transaction].map(str::to_string))
+    };
+    let queued = waiters.iter().filter(|[thread, ..]| thread != ddl);
+    let queued = queued.map(|[thread, request, _]| pair(request, thread, ddl, ddl_request));
+    let holders = transactions.iter().filter_map(|row| row.first_chunk::<2>());
+    let holders = holders.filter(|[thread, _]| waiters.iter().all(|[waiter, ..]| waiter != thread));
+    let awaited = holders.map(|[thread, start]| pair(ddl_request, ddl, thread, start));
+    queued.chain(awaited).collect()
+}
+
+fn is_ddl(statement: &str) -> bool {
+    let mut rest = statement.trim_start();
+    while let Some(end) = [("/*", "*/"), ("--", "\n"), ("#", "\n")]
+        .iter()
+        .find_map(|(start, end)| rest.starts_with(start).then_some(end))
+    {
+        rest = rest
+            .split_once(end)
+            .map_or("", |(_, after)| after.trim_start());
+    }
+    let verb = rest.split_whitespace().next().unwrap_or_default();
+    ["ALTER", "CREATE", "DROP", "OPTIMIZE"]
+        .iter()
+        .any(|ddl| verb.eq_ignore_ascii_case(ddl))
 }
 
 /// Groups rows of (request, thread, certain, blocking thread, blocking transaction) by request. With `max`
 /// rows the input may be truncated.
-fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
-    let mut out: BTreeMap<(u64, &str), RowLockWait> = BTreeMap::new();
+fn waits(pairs: &[Vec<String>], max: usize) -> Vec<ServerLockWait> {
+    let mut out: BTreeMap<(u64, &str), ServerLockWait> = BTreeMap::new();
     for pair in pairs {
         let [request, thread_id, sure, holder, transaction] = &pair[..] else {
             continue;
@@ -107,7 +156,7 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
         };
         let wait = out
             .entry((thread_id, request))
-            .or_insert_with(|| RowLockWait {
+            .or_insert_with(|| ServerLockWait {
                 thread_id,
                 request: request.clone(),
                 ..Default::default()
@@ -122,7 +171,7 @@ fn waits(pairs: &[Vec<String>], max: usize) -> Vec<RowLockWait> {
             wait.one_of.push(holder)
         }
     }
-    let mut out: Vec<RowLockWait> = out.into_values().collect();
+    let mut out: Vec<ServerLockWait> = out.into_values().collect();
     for wait in &mut out {
         wait.all_of.sort();
         wait.all_of.dedup();

@@ -28,11 +28,6 @@ pub async fn run(c: &mut Conn, list: &[&str]) {
 fn dependents_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)> {
     vec![
         (
-            "CREATE VIEW x AS SELECT v FROM vt".to_string(),
-            "VIEW x".to_string(),
-            "view",
-        ),
-        (
             "CREATE TRIGGER x AFTER INSERT ON a FOR EACH ROW INSERT INTO vt VALUES (NEW.id, 1)"
                 .into(),
             "TRIGGER x".into(),
@@ -42,11 +37,6 @@ fn dependents_of_vt(db: &str, other: &str) -> Vec<(String, String, &'static str)
             "CREATE EVENT x ON SCHEDULE EVERY 1 DAY DO DELETE FROM vt".into(),
             "EVENT x".into(),
             "event",
-        ),
-        (
-            format!("CREATE VIEW {other}.x AS SELECT v FROM {db}.vt"),
-            format!("VIEW {other}.x"),
-            "view",
         ),
         (
             format!(
@@ -491,4 +481,35 @@ async fn per_server_values_cannot_be_written_to_reference_tables() {
     )
     .await;
     assert!(matches!(seen, Seen::Success { .. }));
+}
+
+/// Restoring a dump over an existing database drops and creates each table under its views.
+#[tokio::test]
+async fn views_follow_a_table_that_is_created_again() {
+    let (mut c, _) = database().await;
+    let table = |rule| format!("CREATE TABLE vt (id INT PRIMARY KEY, v INT) {rule}");
+    let views = [
+        "CREATE OR REPLACE VIEW x AS SELECT id, v FROM vt",
+        "CREATE OR REPLACE VIEW y AS SELECT SUM(v) total FROM x",
+    ];
+    run(&mut c, &[&table("")]).await;
+    let rows = "INSERT INTO vt VALUES (1, 1), (2, 2), (3, 3), (4, 4)";
+    let by_id = "SHARD BY HASH (id)";
+    for rule in [by_id, by_id, "SHARD BY REFERENCE", by_id, ""] {
+        run(&mut c, &views).await;
+        run(&mut c, &["DROP TABLE vt", &table(rule), rows]).await;
+        let sums = "SELECT total FROM y UNION ALL SELECT SUM(v) FROM x";
+        assert_eq!(c.query::<u8, _>(sums).await.unwrap(), [10, 10], "{rule}");
+    }
+    // A trigger that reads the view would see one shard.
+    let trigger =
+        "CREATE TRIGGER g BEFORE INSERT ON a FOR EACH ROW SET NEW.v = (SELECT total FROM y)";
+    run(&mut c, &views).await;
+    run(
+        &mut c,
+        &["CREATE TABLE a (v INT)", trigger, "DROP TABLE vt"],
+    )
+    .await;
+    let (code, text) = error_of(&mut c, &table(by_id)).await;
+    assert!(code == 1235 && text.contains("trigger"), "{text}");
 }

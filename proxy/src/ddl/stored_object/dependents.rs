@@ -1,20 +1,24 @@
-//! Finds existing views, routines, triggers and events that refer to a name that is about to become a sharded
-//! or reference table. They run inside one server and would see only that shard. Routines are added to the
-//! catalog, which makes the proxy route or refuse their calls.
+//! Handles existing views, routines, triggers and events that refer to a name that is about to become a
+//! table. They run inside one server and would see only that shard. Routines are added to the catalog, which
+//! makes the proxy route or refuse their calls, and views become gathered views.
 
 use crate::ddl::DdlExecutor;
+use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
-use catalog::{ShardId, TableName};
+use catalog::job::Effect;
+use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameList};
 use futures_util::future::join_all;
+use router::plan::ddl::steps;
+use router::views::views_naming;
 use schema::dependents::{SearchScope, StoredObject, TableDistribution, dependents};
 use schema::routine::{RoutineSync, lock};
 use shard::{ServerConn, ShardError};
 
 impl DdlExecutor<'_> {
-    /// Abandons the job and fails if a view, trigger or event on a shard depends on `name`, which is about to
-    /// span several shards. Installs the routines that do on all shards.
+    /// Adapts the views and routines that use `name`, which is about to become a table. Abandons the job and
+    /// fails if the table will span several shards and another kind of object uses it.
     pub(crate) async fn check_dependents(
         &mut self,
         job: &ActiveJob,
@@ -22,14 +26,57 @@ impl DdlExecutor<'_> {
         spread: Option<TableDistribution>,
         shards: &[ShardId],
     ) -> Result<(), ExecError> {
-        let Some(spread) = spread else {
-            return Ok(());
-        };
-        let adopted = Box::pin(self.adopt_dependents(name, spread, shards, |_| true)).await;
-        if adopted.is_err() {
+        let adapted = Box::pin(self.adapt_dependents(name, spread, shards)).await;
+        if adapted.is_err() {
             self.abandon_unless_begun(job).await?;
         }
-        adopted
+        adapted
+    }
+
+    async fn adapt_dependents(
+        &mut self,
+        name: &TableName,
+        spread: Option<TableDistribution>,
+        shards: &[ShardId],
+    ) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let views = views_naming(&catalog, name);
+        let is_known_view = |object: &StoredObject| {
+            let known = catalog.tables.get(&object.name);
+            object.kind == "view" && known.is_some_and(|t| t.definition.view.is_some())
+        };
+        if let Some(spread) = spread {
+            for used in views.iter().map(|view| &view.name).chain([name]) {
+                self.adopt_dependents(used, spread, shards, &|object| !is_known_view(object))
+                    .await?;
+            }
+        }
+        for view in views {
+            self.make_gathered(&view).await?;
+        }
+        Ok(())
+    }
+
+    /// Turns a view that each shard evaluates into a gathered view, which is right for any placement of its
+    /// tables.
+    async fn make_gathered(&mut self, view: &Table) -> Result<(), ExecError> {
+        let mut shards = self.shards_of(view);
+        let Some(remaining) = shards.pop().filter(|_| !shards.is_empty()) else {
+            return Ok(());
+        };
+        let gathered = Table {
+            placement: Placement::View(remaining),
+            ..view.clone()
+        };
+        let step = steps::drop_view(&view.name, shards);
+        self.step(step, Effect::put_table(&gathered)).await?;
+        let text = format!(
+            "View {} is now computed by a gather, because one of its tables was replaced. Run CREATE OR \
+             REPLACE VIEW to let the shards evaluate it again",
+            view.name
+        );
+        self.notes.warn(WARNING_CODE, text);
+        Ok(())
     }
 
     /// Installs the routines that use `name`, which is about to become a cross-shard view.
@@ -42,7 +89,7 @@ impl DdlExecutor<'_> {
             TableDistribution::Sharded,
         );
         let is_routine = |object: &StoredObject| object.routine_id().is_some();
-        self.adopt_dependents(name, spread, &shards, is_routine)
+        self.adopt_dependents(name, spread, &shards, &is_routine)
             .await
     }
 
@@ -51,7 +98,7 @@ impl DdlExecutor<'_> {
         name: &TableName,
         spread: TableDistribution,
         shards: &[ShardId],
-        matters: fn(&StoredObject) -> bool,
+        matters: &dyn Fn(&StoredObject) -> bool,
     ) -> Result<(), ExecError> {
         let scope = SearchScope::from_catalog(&self.worker.catalog(), name);
         let queries = shards
