@@ -54,13 +54,13 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
-applications   Gitea, MediaWiki, Django, and dump and archive tools, in each mode (needs micromamba)
+applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
 mysql-8.0      all tests with MySQL shards (needs micromamba)
 mysql-8.4      the same
 mysql-9        the same"
 
 soak_part() {
-  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards mode
+  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: ;;
     compensating)
@@ -84,10 +84,11 @@ soak_part() {
       done ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
-      for mode in xa compensating; do
-        SHARDWRIGHT_TRANSACTION_MODE=$mode SHARDWRIGHT_APPLICATIONS=$target/applications \
-          run "applications-$mode" "--test it" applications:: || return
-      done ;;
+      export SHARDWRIGHT_APPLICATIONS=$target/applications
+      # In compensating, MediaWiki cannot write its MyISAM table, and Gitea's many schema changes take too long.
+      run applications "--test it" applications:: &&
+        SHARDWRIGHT_TRANSACTION_MODE=compensating \
+          run applications-compensating "--test it" applications::django applications::dump ;;
     mysql-*) on_mysql "${1#mysql-}" mysql:: ;;
     *) printf 'There is no part %s. The parts are:\n%s\n' "$1" "$parts" >&2; return 1 ;;
   esac

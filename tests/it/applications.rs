@@ -1,7 +1,7 @@
 //! Real applications, installed from their own migrations with nothing but a rules file.
 //!
 //! The drivers and rules are in `tests/applications`. They need downloads, so only
-//! `make soak PARTS=applications` runs these tests, once in each transaction mode.
+//! `make soak PARTS=applications` runs these tests.
 
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::ports::free_port;

@@ -60,10 +60,16 @@ impl DdlExecutor<'_> {
     /// Turns a view that each shard evaluates into a gathered view, which is right for any placement of its
     /// tables.
     async fn make_gathered(&mut self, view: &Table) -> Result<(), ExecError> {
+        // Gathered views that read this one are on the default shard too.
+        let default_shard = self
+            .worker
+            .catalog()
+            .default_shard(Some(&view.name.database));
         let mut shards = self.shards_of(view);
-        let Some(remaining) = shards.pop().filter(|_| !shards.is_empty()) else {
+        let Some(remaining) = default_shard.filter(|_| shards.len() > 1) else {
             return Ok(());
         };
+        shards.retain(|shard| *shard != remaining);
         let gathered = Table {
             placement: Placement::View(remaining),
             ..view.clone()

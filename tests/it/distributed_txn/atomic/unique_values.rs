@@ -3,7 +3,7 @@
 
 use super::testbed::log_in;
 use super::{FaultAction, FaultRule, Testbed, rounds};
-use crate::harness::cluster::{connect, error_of};
+use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
 use crate::operation::peers::signal;
@@ -255,6 +255,15 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
     let mut bed = Testbed::without_relays(&format!("unique-moves-{mode}"), mode, 3, &[]).await;
     bed.cluster.set("fence_after_ms", "5000");
     bed.cluster.set("transaction_mode", mode);
+    // Any proxy may continue this user's schema change; `app` is only in the configuration of some.
+    bed.set_up(
+        &[
+            "CREATE USER dba IDENTIFIED BY 'pw'",
+            "GRANT ALL ON *.* TO dba",
+        ]
+        .map(String::from),
+    )
+    .await;
     // The first resharding job creates the index, and the second changes the owners of its entries.
     let fill = "INSERT INTO member (id, k, email) \
                 WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 69) \
@@ -280,8 +289,8 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
     }
     // Changing the column rebuilds the index, and its proxy dies in the middle.
     under_load(&mut bed, 20, async |bed, port, victim| {
-        let mut c = log_in(port).await.unwrap();
-        let alter = "ALTER TABLE member MODIFY email VARCHAR(40)";
+        let mut c = connect_as(port, "dba", "pw").await;
+        let alter = "ALTER TABLE bank.member MODIFY email VARCHAR(40)";
         let altering = tokio::spawn(async move { c.query_drop(alter).await });
         let is_building =
             async || altering.is_finished() || has_index(bed, "uq_email", "building").await;
