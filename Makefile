@@ -2,7 +2,7 @@
 
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
-.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
+.PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-backup-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
@@ -47,6 +47,10 @@ install-test-tools: install-servers install-reading-tools install-network-tools
 install-application-tools:
 	$(call install,php:php-cli mydumper:mydumper pt-archiver:percona-toolkit git:git)
 	$(call install,$(foreach p,php-intl php-mbstring php-mysql php-xml,$(p):$(p)))
+
+# For the soak part `backup`.
+install-backup-tools:
+	$(call install,mariadb-backup:mariadb-backup)
 
 install-bench-tools: install-servers
 	$(call install,sysbench:sysbench haproxy:haproxy)

@@ -34,6 +34,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
         shardwright quickstart --replicas 2\n  \
         shardwright quickstart --add-shards 2 --spread\n  \
+        shardwright quickstart --dir drill --restore /mnt/backups --mysql-port 3407 --admin-port 8180\n  \
         shardwright quickstart --stop\n  shardwright quickstart --fresh"
     )]
     Quickstart(QuickstartArgs),
@@ -106,6 +107,15 @@ pub(crate) struct QuickstartArgs {
     /// Delete the data of an earlier run.
     #[arg(long)]
     pub(crate) fresh: bool,
+    /// Start with the backup in this directory or s3://BUCKET/PREFIX, on as many shards as it has.
+    #[arg(long, value_name = "LOCATION", conflicts_with_all = ["stop", "add_shards", "start_servers"])]
+    pub(crate) restore: Option<String>,
+    /// With --restore: use the last restore point at or before this time (UTC) instead of the last one.
+    #[arg(long, value_name = "TIME", requires = "restore", value_parser = backup::restore::parse_time)]
+    pub(crate) to_time: Option<u64>,
+    /// With --restore: the file with the encryption key.
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    pub(crate) key_file: Option<PathBuf>,
     /// Do not create the demo database.
     #[arg(long)]
     pub(crate) no_demo: bool,

@@ -58,6 +58,9 @@ pub(crate) struct Config {
     /// Alert thresholds and receivers.
     #[serde(default)]
     pub(crate) alerts: AlertsConfig,
+    /// Backups.
+    #[serde(default)]
+    pub(crate) backup: backup::job::BackupConfig,
     /// Logging.
     #[serde(default)]
     pub(crate) log: LogConfig,

@@ -4,6 +4,7 @@ mod certificate;
 mod demo;
 mod meta_nodes;
 mod replicas;
+mod restore;
 mod scale_out;
 pub(crate) mod servers;
 mod time_zones;
@@ -28,7 +29,7 @@ use std::time::{Duration, Instant};
 
 /// File in which a running quickstart records its admin port.
 const ADMIN_PORT_FILE: &str = "admin_port";
-/// Timeout for a detached start.
+/// How long a detached start may report no progress.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to wait for a killed process to disappear.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -153,9 +154,8 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             }
         }
     });
-    let until = Instant::now() + START_TIMEOUT;
     loop {
-        match lines.recv_timeout(until.saturating_duration_since(Instant::now())) {
+        match lines.recv_timeout(START_TIMEOUT) {
             Ok(line) => {
                 print_line(&line);
                 if line == "ready" {
@@ -192,8 +192,16 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     token::read_or_create(&token_file)?;
     let first = args.server_ports_from.to_string();
     std::fs::write(dir.join(servers::PORTS_FROM_FILE), first)?;
+    if let Some(location) = &args.restore {
+        runtime.block_on(restore::run(args, dir, location))?;
+    }
     let nodes = start_nodes(args, dir, &token_file)?;
-    let servers = servers::start(dir, args.shards, &args.shard_option, print_line)?;
+    let count = if servers::is_restored(dir) {
+        0
+    } else {
+        args.shards
+    };
+    let servers = servers::start(dir, count, &args.shard_option, print_line)?;
     let wanted = args.replicas.unwrap_or(0).into();
     let replicas = replicas::start(args, dir, (&servers, wanted), print_line)?;
     let port = args.admin_port.to_string();
@@ -209,7 +217,7 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
         let admin = format!("127.0.0.1:{}", args.admin_port);
         let instances = replicas::attach(dir, &admin, &replicas, print_line).await?;
-        if !args.no_demo {
+        if !args.no_demo && !servers::is_restored(dir) {
             demo::create(proxy.address, print_line).await?;
         }
         let mut signals = role::Signals::install()?;
@@ -286,6 +294,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         alerts: Default::default(),
         tracing: Default::default(),
         audit: Default::default(),
+        backup: Default::default(),
         log: Default::default(),
         shards: shards.collect(),
         shards_just_started: true,
@@ -315,7 +324,8 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     line("Shardwright is running.");
     line("");
     // Without the demo there is no database yet.
-    let database = if args.no_demo { "" } else { " shop" };
+    let has_demo = !args.no_demo && !servers::is_restored(&args.dir);
+    let database = if has_demo { " shop" } else { "" };
     line(&format!(
         "  connect      mariadb --host 127.0.0.1 --port PORT --user root{database}"
     ));
@@ -330,7 +340,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     line("");
     line("  Try:");
     line("    SHOW SHARDS; SHOW INSTANCES; SHOW SHARDED TABLES;");
-    if !args.no_demo {
+    if has_demo {
         [
             "SELECT * FROM users WHERE id = 3;               -- one shard",
             "EXPLAIN SHARD SELECT * FROM orders WHERE user_id = 3;",

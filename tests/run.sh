@@ -11,7 +11,7 @@ threads=${THREADS:-$((cores > 4 ? 12 : cores * 3))}
 # One set of features for all tiers: each other set is another build.
 packages=(--workspace --all-features)
 # These need a download.
-no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications::)
+no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications:: --skip backups::external_tools)
 
 # run NAME CARGO_OPTIONS HARNESS_OPTION...: keeps what the servers log in NAME.log, and test times in NAME.times.
 run() {
@@ -52,6 +52,7 @@ tpcc           50 kills under TPC-C in each mode, network partitions, time to re
 reshard        resharding under unpaced load and 20 rounds of faults
 failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
+backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
@@ -62,7 +63,7 @@ mysql-9        the same"
 soak_part() {
   local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
-    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: ;;
+    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: ;;
     compensating)
       SHARDWRIGHT_TRANSACTION_MODE=compensating \
         run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: \
@@ -74,6 +75,15 @@ soak_part() {
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
     failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --show-output ;;
     failover-mysql) SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
+    backup)
+      make install-backup-tools || return
+      [ -x "$target/minio/bin/minio" ] ||
+        micromamba create --yes --quiet --prefix "$target/minio" --channel conda-forge minio-server || return
+      threads=${THREADS:-1}
+      SHARDWRIGHT_MINIO=$target/minio/bin/minio run backup "--test it" backups:: --skip mysql:: &&
+        SHARDWRIGHT_TRANSACTION_MODE=xa SHARDWRIGHT_TRANSACTIONS__XA_WITH_REPLICAS=true \
+          run backup-xa "--test it" backups::point_in_time &&
+        on_mysql 8.4 mysql::backups ;;
     simulation)
       SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
     compare)
@@ -100,7 +110,8 @@ case $1 in
   test) run test --tests "${no_downloads[@]}" "${@:2}" ;;
   test-mysql)
     for version in 8.0 8.4; do
-      on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move
+      on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move \
+        mysql::backups::dump
     done ;;
   soak)
     [ "${2:-}" != list ] || exec echo "$parts"

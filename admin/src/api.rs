@@ -5,6 +5,7 @@ mod access;
 mod advice;
 mod alerts;
 mod audit;
+mod backups;
 mod cluster;
 mod commands;
 mod counters;
@@ -68,6 +69,7 @@ fn resources() -> OpenApiRouter<App> {
         .merge(advice::routes())
         .merge(reshards::routes())
         .merge(jobs::routes())
+        .merge(backups::routes())
         .merge(proxies::routes())
         .merge(sessions::routes())
         .merge(counters::routes())

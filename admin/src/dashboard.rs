@@ -7,6 +7,7 @@ mod access;
 mod alerts;
 mod assets;
 mod audit;
+mod backups;
 mod charts;
 mod digest;
 mod formatting;
@@ -89,6 +90,7 @@ pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess, has_tls: bo
         .route("/partitions", get(partitions::show))
         .route("/jobs", get(jobs::show).post(jobs::update))
         .route("/live/jobs", get(jobs::live))
+        .route("/backups", get(backups::show))
         .route("/transactions", get(transactions::show))
         .route("/settings", get(settings::show).post(settings::change))
         .route("/audit", get(audit::show))

@@ -13,7 +13,7 @@ pub mod monitor;
 pub mod observation;
 mod provision;
 pub mod server;
-mod snapshot;
+pub mod snapshot;
 mod summary;
 pub mod topology;
 

@@ -19,6 +19,10 @@ const SHUTTING_DOWN: u16 = 1053;
 /// How long a killed holder of a named lock usually gets to end, in seconds.
 pub(crate) const LOCK_WAIT_S: u32 = 2;
 
+/// How often, and at which interval, the rollback of prepared XA branches is tried.
+const ROLLBACK_ATTEMPTS_MAX: u32 = 100;
+const ROLLBACK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
+
 /// The management account of a shard. All its instances have the same one.
 #[derive(Clone, Default)]
 pub struct InstanceLogin {
@@ -163,6 +167,37 @@ impl InstanceConn {
             Err(error) if error.code() == Some(NO_SUCH_THREAD) => Ok(()),
             other => other,
         }
+    }
+
+    /// Rolls back all prepared XA branches. Fails if a session still has one after 5 s.
+    pub async fn roll_back_prepared(&mut self) -> Result<(), InstanceError> {
+        let recover = if self.mariadb {
+            "XA RECOVER FORMAT = 'SQL'"
+        } else {
+            "XA RECOVER CONVERT XID"
+        };
+        let mut last_error = String::new();
+        for _ in 0..ROLLBACK_ATTEMPTS_MAX {
+            let branches: Vec<(i64, usize, usize, String)> = self.conn.query(recover).await?;
+            if branches.is_empty() {
+                return Ok(());
+            }
+            for (format, gtrid_length, _, data) in branches {
+                let digits = data
+                    .strip_prefix("0x")
+                    .and_then(|d| d.split_at_checked(2 * gtrid_length));
+                let xid = digits.map(|(gtrid, bqual)| format!("X'{gtrid}', X'{bqual}', {format}"));
+                // It fails until a killed session has let go of the branch.
+                if let Err(error) = self
+                    .run(&format!("XA ROLLBACK {}", xid.unwrap_or(data)))
+                    .await
+                {
+                    last_error = error.to_string();
+                }
+            }
+            tokio::time::sleep(ROLLBACK_INTERVAL).await;
+        }
+        Err(InstanceError::Unexpected(last_error))
     }
 
     /// Kills the connection of any earlier failover leader, and takes its place. A leader acts only through

@@ -1,36 +1,57 @@
-//! A consistent snapshot of a MariaDB server, and its dump as SQL statements.
+//! A consistent snapshot of a server, and its dump as SQL statements.
 //!
-//! Only rows are multi-versioned. Definitions are therefore read under `BACKUP STAGE BLOCK_DDL`, and accounts
-//! and the GTID position under `BLOCK_COMMIT`, which lasts a few round trips. The rows are read without these
-//! locks, and the dump fails if DDL has interfered.
+//! Only rows are multi-versioned. Definitions are therefore read while DDL is blocked, and the GTID position
+//! while commits are, which lasts a few round trips. The rows are read without these locks, and the dump
+//! fails if DDL has interfered.
 
+mod accounts;
 mod definitions;
+mod locks;
 mod rows;
+
+pub use accounts::{ACCOUNT_OBJECT, account_names, is_definer};
 
 use crate::server::{InstanceConn, InstanceError};
 use definitions::{Definitions, StoredObject};
+use locks::SnapshotLocks;
 use shard::{GtidSet, Login};
 use std::time::Duration;
 
-/// How often the locks are taken to find a moment without prepared XA branches.
+/// How often the locks are taken to find a moment without prepared XA branches or long statements.
 const LOCK_ATTEMPTS_MAX: u32 = 50;
 /// How often, and at which interval, `XA RECOVER` is polled before the locks are taken.
 const XA_POLLS_MAX: u32 = 500;
 const XA_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The pause after an attempt that could not block commits.
+const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
 const READER_SETTINGS: &str = "SET NAMES utf8mb4, character_set_results = binary, time_zone = '+00:00', \
     sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
-    max_statement_time = 0, net_write_timeout = 600, wait_timeout = 600, lock_wait_timeout = 10, \
-    idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0";
+    net_write_timeout = 600, wait_timeout = 600, lock_wait_timeout = 10 \
+    /*M! , max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */ \
+    /*!80017 , max_execution_time = 0, print_identified_with_as_hex = 1, \
+    information_schema_stats_expiry = 0 */";
 /// Accepts every value that a table can hold.
 const WRITER_SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION', sql_safe_updates = 0, \
-    check_constraint_checks = 0, explicit_defaults_for_timestamp = 1, innodb_strict_mode = 0, \
-    max_statement_time = 0";
+    explicit_defaults_for_timestamp = 1, innodb_strict_mode = 0 \
+    /*M! , check_constraint_checks = 0, max_statement_time = 0 */ \
+    /*!80013 , sql_require_primary_key = 0 */ /*!80030 , sql_generate_invisible_primary_key = 0 */";
+
+/// What a dump is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotPurpose {
+    /// A MariaDB replica: no XA branch is prepared at the position, and the dump replaces all accounts.
+    Replica,
+    /// A backup, whose binlog starts before the snapshot and supplies prepared XA branches and changes of
+    /// accounts. The dump adds accounts, except those of proxies, and includes small non-transactional
+    /// tables.
+    Backup,
+}
 
 /// A failure to take or dump a snapshot.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SnapshotError {
+pub enum SnapshotError {
     /// A request to a server failed.
     #[error(transparent)]
     Instance(#[from] InstanceError),
@@ -49,9 +70,13 @@ impl From<mysql_async::Error> for SnapshotError {
 }
 
 /// Receives the statements of a dump. They must run in order, in one session of a server without databases.
-pub(crate) trait StatementSink {
+pub trait StatementSink {
     /// Takes one statement, which need not be valid UTF-8. `object` names what it restores, for messages.
-    async fn write(&mut self, object: &str, statement: &[u8]) -> Result<(), SnapshotError>;
+    fn write(
+        &mut self,
+        object: &str,
+        statement: &[u8],
+    ) -> impl Future<Output = Result<(), SnapshotError>>;
 }
 
 impl StatementSink for Vec<Vec<u8>> {
@@ -61,73 +86,89 @@ impl StatementSink for Vec<Vec<u8>> {
     }
 }
 
-/// The databases and accounts of a server at one GTID position, at which no XA branch is prepared.
-pub(crate) struct ServerSnapshot {
+/// The databases and accounts of a server at one GTID position.
+pub struct ServerSnapshot {
     /// The transactions that the snapshot contains.
     pub position: GtidSet,
     /// The connection that has the snapshot's transaction open.
     reader: InstanceConn,
     definitions: Definitions,
-    /// The statements that restore accounts, routines and events.
-    system_rows: Vec<Vec<u8>>,
+    /// The statements that restore the rows of tables without snapshots.
+    locked_rows: Vec<Vec<u8>>,
+    /// The statements that add accounts, each with its object; `None` if `locked_rows` replaces them all.
+    accounts: Option<Vec<(String, Vec<u8>)>>,
     packet_max: usize,
 }
 
 impl ServerSnapshot {
     /// Takes a snapshot with two new connections to the server, for which `login` is the privileged login.
     /// `packet_max` is the `max_allowed_packet` of the server that will run the dump.
-    pub(crate) async fn take(
-        (mut reader, mut locker): (InstanceConn, InstanceConn),
+    pub async fn take(
+        (mut reader, locker): (InstanceConn, InstanceConn),
         login: &Login,
-        packet_max: usize,
+        (purpose, packet_max): (SnapshotPurpose, usize),
     ) -> Result<Self, SnapshotError> {
         reader.run(READER_SETTINGS).await?;
         reader
             .run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             .await?;
+        let is_replica = purpose == SnapshotPurpose::Replica;
+        let accounts = if is_replica {
+            None
+        } else {
+            Some(accounts::dump(&mut reader).await?)
+        };
+        let mut locks = SnapshotLocks(locker);
         for _ in 0..LOCK_ATTEMPTS_MAX {
-            await_no_prepared_branch(&mut reader).await?;
-            // `wait_timeout` releases the locks if this process freezes.
-            locker
-                .run("SET SESSION lock_wait_timeout = 10, wait_timeout = 30")
-                .await?;
-            locker.run("BACKUP STAGE START").await?;
-            locker.run("BACKUP STAGE BLOCK_DDL").await?;
-            let definitions = Definitions::read(&mut reader, login).await?;
-            await_no_prepared_branch(&mut reader).await?;
-            locker
-                .run("SET SESSION lock_wait_timeout = 1, wait_timeout = 1")
-                .await?;
-            locker.run("BACKUP STAGE BLOCK_COMMIT").await?;
-            if has_prepared_branch(&mut reader).await? {
-                locker.run("BACKUP STAGE END").await?;
-                locker.run("SET SESSION wait_timeout = 30").await?;
-                tokio::time::sleep(10 * XA_POLL_INTERVAL).await;
+            if is_replica {
+                await_no_prepared_branch(&mut reader).await?;
+            }
+            locks.block_ddl().await?;
+            let definitions = Definitions::read(&mut reader, login, purpose).await?;
+            if is_replica {
+                await_no_prepared_branch(&mut reader).await?;
+            }
+            let is_blocked = locks.block_commits().await?;
+            if !is_blocked || is_replica && has_prepared_branch(&mut reader).await? {
+                locks.release().await?;
+                tokio::time::sleep(if is_blocked {
+                    10 * XA_POLL_INTERVAL
+                } else {
+                    BUSY_PAUSE
+                })
+                .await;
                 continue;
             }
-            let mut system_rows = Vec::new();
-            for table in &definitions.system_tables {
-                rows::dump(&mut reader, table, packet_max, &mut system_rows).await?;
+            let mut locked_rows = Vec::new();
+            for table in definitions.locked_tables() {
+                rows::dump(&mut reader, table, packet_max, &mut locked_rows).await?;
             }
             reader
                 .run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
                 .await?;
             let position = reader.executed().await?;
             // Its success proves that the locks were held until now.
-            locker.run("BACKUP STAGE END").await?;
+            locks.release().await?;
             return Ok(Self {
                 position,
                 reader,
                 definitions,
-                system_rows,
+                locked_rows,
+                accounts,
                 packet_max,
             });
         }
-        Err(always_prepared())
+        let why =
+            "found no moment without a long statement for the snapshot; try again under less load";
+        Err(if is_replica {
+            always_prepared()
+        } else {
+            SnapshotError::Interrupted(why.to_string())
+        })
     }
 
     /// Returns the approximate size of the rows, in bytes.
-    pub(crate) fn estimated_bytes(&self) -> u64 {
+    pub fn estimated_bytes(&self) -> u64 {
         self.definitions
             .tables
             .iter()
@@ -136,31 +177,40 @@ impl ServerSnapshot {
     }
 
     /// Writes the statements that restore the snapshot.
-    pub(crate) async fn dump(mut self, sink: &mut impl StatementSink) -> Result<(), SnapshotError> {
+    pub async fn dump(mut self, sink: &mut impl StatementSink) -> Result<(), SnapshotError> {
         let (definitions, reader) = (&self.definitions, &mut self.reader);
         sink.write("the session", WRITER_SETTINGS.as_bytes())
             .await?;
         for database in &definitions.databases {
             sink.write("a database", database).await?;
         }
-        // Views need their definers and functions.
-        let clear = definitions::clear_accounts().map(String::into_bytes);
-        for statement in clear
-            .chain(self.system_rows)
-            .chain([b"FLUSH PRIVILEGES".to_vec()])
-        {
-            sink.write("accounts, routines and events", &statement)
-                .await?;
-        }
         for table in &definitions.tables {
             sink.write(&table.rows.name, table.select_database.as_bytes())
                 .await?;
             sink.write(&table.rows.name, &table.create).await?;
         }
+        // Views need their definers and functions.
+        if self.accounts.is_none() {
+            let clear = definitions::clear_accounts().map(String::into_bytes);
+            drop(self.locked_rows.splice(..0, clear));
+            self.locked_rows.push(b"FLUSH PRIVILEGES".to_vec());
+        }
+        for statement in &self.locked_rows {
+            sink.write("non-transactional tables", statement).await?;
+        }
+        write_objects(&definitions.routines, sink).await?;
+        let accounts = self.accounts.unwrap_or_default();
+        write_accounts(&accounts, sink).await?;
         // Before the rows, so that an invalid view fails the dump early.
         write_objects(&definitions.views, sink).await?;
+        // Again, for the privileges on views.
+        write_accounts(&accounts, sink).await?;
         reader.run("SAVEPOINT unlocked").await?;
-        for table in &definitions.tables {
+        for table in definitions
+            .tables
+            .iter()
+            .filter(|table| table.is_transactional)
+        {
             rows::dump(reader, &table.rows, self.packet_max, sink).await?;
             table.check_unchanged(reader).await?;
             // Releases the table's metadata lock.
@@ -168,8 +218,19 @@ impl ServerSnapshot {
         }
         definitions.check_not_replaced(reader).await?;
         reader.run("COMMIT").await?;
-        write_objects(&definitions.triggers, sink).await
+        write_objects(&definitions.triggers, sink).await?;
+        write_objects(&definitions.events, sink).await
     }
+}
+
+async fn write_accounts(
+    statements: &[(String, Vec<u8>)],
+    sink: &mut impl StatementSink,
+) -> Result<(), SnapshotError> {
+    for (object, statement) in statements {
+        sink.write(object, statement).await?;
+    }
+    Ok(())
 }
 
 async fn write_objects(
@@ -187,16 +248,15 @@ async fn write_objects(
             &object.create,
             WRITER_SETTINGS.as_bytes(),
         ] {
-            sink.write(&object.name, statement).await?;
+            sink.write(&format!("{} {}", object.kind, object.name), statement)
+                .await?;
         }
     }
     Ok(())
 }
 
 /// Returns the quoted names of the databases that a dump of the server contains.
-pub(crate) async fn user_databases(
-    server: &mut InstanceConn,
-) -> Result<Vec<String>, InstanceError> {
+pub async fn user_databases(server: &mut InstanceConn) -> Result<Vec<String>, InstanceError> {
     definitions::user_databases(server).await
 }
 

@@ -3,7 +3,8 @@
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
-use catalog::TableName;
+use catalog::{Catalog, Table, TableName};
+use peers::call::TableBits;
 use router::args::text_keys::TextKeyCache;
 use router::stored_function::StoredCalls;
 use router::{
@@ -19,6 +20,23 @@ use stats::Digest;
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 
+/// Returns the set of the named tables. It has all tables if one is a view, is not in the catalog, or
+/// `involves_others`.
+pub(crate) fn table_bits(
+    catalog: &Catalog,
+    names: &[TableName],
+    involves_others: fn(&Table) -> bool,
+) -> TableBits {
+    let mut bits = TableBits::default();
+    for name in names {
+        match catalog.tables.get(name) {
+            Some(table) if !table.is_view() && !involves_others(table) => bits.add(table.id),
+            _ => return TableBits::ALL,
+        }
+    }
+    bits
+}
+
 /// The tables that a statement may modify.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteSet {
@@ -27,6 +45,8 @@ pub(crate) struct WriteSet {
     /// The statement may modify other tables too, because it runs a stored program or an SQL prepared
     /// statement.
     pub has_unknown_tables: bool,
+    /// Every table that the statement or its triggers may modify, not counting cascades.
+    pub bits: TableBits,
     /// The statement only increments or decrements numeric columns.
     pub is_relative: bool,
     /// The statement is an UPDATE or DELETE without a WHERE clause.
@@ -41,6 +61,7 @@ impl Default for WriteSet {
         Self {
             tables: Rc::default(),
             has_unknown_tables: true,
+            bits: TableBits::ALL,
             is_relative: false,
             lacks_where: false,
             may_delete: true,
@@ -85,6 +106,7 @@ impl WriteSet {
             may_delete: !tables.is_empty() && (has_word(b"DELETE") || has_word(b"REPLACE")),
             tables,
             has_unknown_tables: planned.flags.stored_code || runs_prepared,
+            bits: TableBits::ALL,
             // A view may expose one column under two names.
             is_relative: planned.view_base_table.is_none()
                 && is_commutative_update(text, &lexed.tokens),
@@ -92,6 +114,16 @@ impl WriteSet {
                 || matches!(planned.statement, Statement::Update | Statement::Delete))
                 && has_no_condition(text, &lexed.tokens),
         }
+    }
+
+    /// Narrows `bits` for a query or DML statement that runs no stored code.
+    fn narrowed(mut self, planned: &PlannedStatement, catalog: &Catalog) -> Self {
+        let is_plain = matches!(planned.plan, Plan::Query(_) | Plan::Insert(_))
+            && (planned.flags.changes_rows || planned.statement == Statement::Query);
+        if is_plain && !planned.flags.stored_code {
+            self.bits = table_bits(catalog, &self.tables, |t| !t.definition.triggers.is_empty());
+        }
+        self
     }
 }
 
@@ -153,7 +185,7 @@ impl CachedPlan {
         let mentions = IdentifierSet::of(ctx.database, text, &lexed.tokens);
         // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
         let mentions = mentions.with(planned.view_base_table.as_ref());
-        let changes = WriteSet::of(&planned, text, lexed);
+        let changes = WriteSet::of(&planned, text, lexed).narrowed(&planned, ctx.catalog);
         let changed = changes
             .tables
             .iter()

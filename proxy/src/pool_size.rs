@@ -61,8 +61,8 @@ impl Shared {
         limits(&self.pool, size, (worker, self.workers))
     }
 
-    /// Polls the number of proxies that share the servers; never returns. The last count stays while the
-    /// metadata service is down.
+    /// Polls the proxies that share the servers, for pool sizes and consistent snapshots; never returns. The
+    /// last count stays while the metadata service is down.
     pub async fn count_proxies(&self) {
         loop {
             if let Ok(all) = self.meta.proxies().await {
@@ -72,6 +72,7 @@ impl Shared {
                 self.proxies.store(serving.count(), Ordering::Relaxed);
                 supervisor::succeeded();
             }
+            self.membership.refresh().await;
             tokio::time::sleep(COUNT_INTERVAL).await;
         }
     }

@@ -22,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::{Notify, mpsc};
 use txn::TransactionConfig;
 use txn::commit_gate::CommitGate;
+use txn::cut::ProxyMembership;
 use txn::key_moves::KeyMoves;
 use txn::recovery_service::RecoveryState;
 use wire::auth::RsaKey;
@@ -63,6 +64,8 @@ pub struct Shared {
     pub recovery: Arc<RecoveryState>,
     /// The gate at which distributed commits wait for consistent snapshots.
     pub(crate) commits: Arc<CommitGate>,
+    /// The proxies whose commits a consistent snapshot must block.
+    pub(crate) membership: Arc<ProxyMembership>,
     /// Commits that move rows to other shards.
     pub(crate) key_moves: Arc<KeyMoves>,
     /// Counters.

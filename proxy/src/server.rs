@@ -14,6 +14,7 @@ use crate::start_error::StartError;
 use crate::statistics::{ObservabilityOptions, Statistics};
 use crate::traffic::TrafficStates;
 use crate::users::Users;
+use crate::worker_request::WorkerRequest;
 use crate::{listener, worker_request};
 use meta_client::MetaService;
 use peers::Peers;
@@ -22,7 +23,9 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
 use txn::TransactionConfig;
+use txn::cut::ProxyMembership;
 
 /// Stack of a worker thread; the SQL parser recurses.
 const WORKER_STACK_BYTES: usize = 8 << 20;
@@ -99,6 +102,27 @@ fn sockets(listen: SocketAddr, workers: usize) -> std::io::Result<(SocketAddr, V
     Ok((address, sockets))
 }
 
+/// Starts a worker thread for each listening socket and request queue.
+fn start_workers(
+    shared: &Arc<Shared>,
+    sockets: Vec<TcpListener>,
+    receivers: Vec<mpsc::Receiver<WorkerRequest>>,
+) -> Result<Vec<std::thread::JoinHandle<()>>, StartError> {
+    let mut threads = Vec::new();
+    let clients = sockets
+        .into_iter()
+        .zip(listener::ClientBalancer::over(shared.workers));
+    for (index, (clients, requests)) in clients.zip(receivers).enumerate() {
+        let shared = shared.clone();
+        let thread = std::thread::Builder::new()
+            .name(format!("worker-{index}"))
+            .stack_size(WORKER_STACK_BYTES)
+            .spawn(move || listener::run_worker(shared, index, clients, requests));
+        threads.push(thread.map_err(StartError::Worker)?);
+    }
+    Ok(threads)
+}
+
 impl Proxy {
     /// Starts the workers; clients can connect when this returns.
     pub fn start(parts: ProxyParts) -> Result<Proxy, StartError> {
@@ -112,6 +136,8 @@ impl Proxy {
         let (worker_queues, receivers): (Vec<_>, Vec<_>) =
             (0..workers).map(|_| worker_request::channel()).unzip();
         let metrics = Metrics::default();
+        let membership =
+            ProxyMembership::new(peers.clone(), parts.directory.clone(), parts.meta.clone());
         let shared = Arc::new(Shared {
             buffers: BufferBudget::new(config.client_buffers_bytes),
             config,
@@ -121,6 +147,7 @@ impl Proxy {
             transactions: parts.transactions,
             recovery: Arc::default(),
             commits: Arc::default(),
+            membership: Arc::new(membership),
             key_moves: Arc::default(),
             ids: Sequences::new(parts.meta.clone(), peers.clone(), &metrics),
             meta: parts.meta,
@@ -147,18 +174,7 @@ impl Proxy {
         shared.peers.set_handler(Arc::new(RpcHandler::of(&shared)));
         let (address, sockets) =
             sockets(listen, workers).map_err(|e| StartError::Listen(listen, e))?;
-        let mut threads = Vec::new();
-        let clients = sockets
-            .into_iter()
-            .zip(listener::ClientBalancer::over(workers));
-        for (index, (clients, requests)) in clients.zip(receivers).enumerate() {
-            let shared = shared.clone();
-            let thread = std::thread::Builder::new()
-                .name(format!("worker-{index}"))
-                .stack_size(WORKER_STACK_BYTES)
-                .spawn(move || listener::run_worker(shared, index, clients, requests));
-            threads.push(thread.map_err(StartError::Worker)?);
-        }
+        let threads = start_workers(&shared, sockets, receivers)?;
         Ok(Proxy {
             shared,
             address,

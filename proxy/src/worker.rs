@@ -60,6 +60,8 @@ pub(crate) struct Worker {
     catalog: RefCell<Arc<Catalog>>,
     resharding: RefCell<Rc<ReshardedTables>>,
     pools: RefCell<HashMap<InstanceId, InstancePool>>,
+    /// Takes the cuts for consistent snapshots.
+    pub cuts: Rc<txn::cut::CutCoordinator>,
     /// Statements that may be part of a cross-shard deadlock.
     pub lock_waits: Rc<LockWaits>,
     /// The version of the shard directory (accounts and addresses) that the pools were created for.
@@ -126,6 +128,7 @@ impl Worker {
             resharding: RefCell::new(ReshardedTables::default().next(&catalog).into()),
             catalog: RefCell::new(catalog.clone()),
             pools: RefCell::default(),
+            cuts: txn::cut::CutCoordinator::new(shared.membership.clone(), &shared.transactions),
             lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),

@@ -134,6 +134,12 @@ pub fn effects(name: &[u8], quoted: bool) -> Effects {
         .fold(Effects::default(), |all, f| all.or(f.effects))
 }
 
+/// True if `name` is an aggregate or window function on any server flavor.
+pub(crate) fn combines_rows(name: &[u8]) -> bool {
+    let mut known = entry(name).into_iter().flatten().flatten();
+    known.any(|f| f.kind != RowScope::Row)
+}
+
 fn entry(name: &[u8]) -> Option<Entry> {
     let mut upper = [0; NAME_MAX];
     let upper = upper.get_mut(..name.len())?;

@@ -270,6 +270,7 @@ fn statement_flags(
     // Functions called by a view are not visible here.
     let has_view = names.tables.iter().any(|t| t.is_view());
     flags.changes_nothing = reads && !flags.stored_code && !flags.analyzes_dml && !has_view;
+    flags.aggregates |= stored_code::views_aggregate(ctx, names);
     flags.gives_id = dml::insert::gives_id(statement, names);
     // Stored code may read LAST_INSERT_ID().
     flags.last_insert_id |= flags.stored_code || flags.gives_id;

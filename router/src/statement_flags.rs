@@ -36,6 +36,8 @@ pub struct StatementFlags {
     pub session_values: bool,
     /// Uses NOW() or similar, so all shards of the statement are given the same timestamp.
     pub clock: bool,
+    /// Calls an aggregate or window function, in its own text or through a view.
+    pub aggregates: bool,
     /// SQL_CALC_FOUND_ROWS.
     pub calc_found_rows: bool,
     /// User variables are read.
@@ -187,6 +189,7 @@ impl StatementFlags {
         self.non_deterministic |= effects.differs_between_shards();
         self.server_specific |= effects.server;
         self.clock |= effects.clock;
+        self.aggregates |= functions::combines_rows(name);
         self.last_value |= name.eq_ignore_ascii_case(b"LASTVAL");
     }
 
@@ -335,6 +338,10 @@ mod tests {
         assert!(of("update r set a = @@global.`hostname`").non_deterministic);
         assert!(!of("update r set a = @@session.sql_mode").non_deterministic);
         assert!(of("select sleep(1)").may_block);
+        assert!(
+            of("select (select Sum(a) from t)").aggregates
+                && !of("select abs(sum) from t").aggregates
+        );
         assert!(of("select c from t where id=1").is_shareable());
         assert!(of("select @@session.warning_count").diagnostics);
         assert!(of("select `sleep`(1)").may_block && !of("select `sleep` (1)").is_shareable());

@@ -5,14 +5,23 @@
 
 use crate::analyze::unknown_call::{stored_call, unknown_call};
 use crate::plan::PlanContext;
+use crate::statement_flags::StatementFlags;
 use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, has_column_list, referenced_tables};
 use catalog::TableId;
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
 
-/// True if a referenced view calls a stored function, directly or through other views.
-fn calls_by_view(ctx: PlanContext<'_>, names: &ReferencedTables, seen: &mut Vec<TableId>) -> bool {
+/// A test of a view's query, given as text and tokens.
+type QueryTest<'a> = &'a dyn Fn(&[u8], &[Token]) -> bool;
+
+/// True if the query of a referenced view passes `test`, or that of a view which it reads.
+fn any_view(
+    ctx: PlanContext<'_>,
+    names: &ReferencedTables,
+    test: QueryTest<'_>,
+    seen: &mut Vec<TableId>,
+) -> bool {
     names.tables.iter().any(|t| {
         let query = t.definition.view.as_deref();
         let Some(query) = query.filter(|_| !seen.contains(&t.id)) else {
@@ -24,14 +33,20 @@ fn calls_by_view(ctx: PlanContext<'_>, names: &ReferencedTables, seen: &mut Vec<
             return true;
         };
         let others = referenced_tables(ctx.catalog, None, query.as_bytes(), &lexed.tokens);
-        stored_call(query.as_bytes(), &lexed.tokens, ctx.flavor).is_some()
-            || calls_by_view(ctx, &others, seen)
+        test(query.as_bytes(), &lexed.tokens) || any_view(ctx, &others, test, seen)
     })
 }
 
 /// True if a view that the statement reads calls a stored function.
 pub(crate) fn views_call(ctx: PlanContext<'_>, names: &ReferencedTables) -> bool {
-    calls_by_view(ctx, names, &mut Vec::new())
+    let calls = |text: &[u8], tokens: &[Token]| stored_call(text, tokens, ctx.flavor).is_some();
+    any_view(ctx, names, &calls, &mut Vec::new())
+}
+
+/// True if a view that the statement reads calls an aggregate or window function.
+pub(crate) fn views_aggregate(ctx: PlanContext<'_>, names: &ReferencedTables) -> bool {
+    let aggregates = |text: &[u8], tokens: &[Token]| StatementFlags::of(text, tokens).aggregates;
+    any_view(ctx, names, &aggregates, &mut Vec::new())
 }
 
 /// True if the statement may run stored code, except functions known to depend only on their arguments.

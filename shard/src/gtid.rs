@@ -48,6 +48,33 @@ impl GtidSet {
         GtidSet(lacking.collect())
     }
 
+    /// Returns true if the set has a transaction of a binlog that leads to the set or continues from it.
+    pub fn has(&self, gtid: BinlogGtid) -> bool {
+        self.0.iter().any(|(origin, ranges)| match (origin, gtid) {
+            (
+                Origin::MariaDb { domain, .. },
+                BinlogGtid::MariaDb {
+                    domain: own,
+                    sequence,
+                    ..
+                },
+            ) => *domain == own && sequence <= last(ranges),
+            (
+                Origin::MySql { uuid, tag },
+                BinlogGtid::MySql {
+                    uuid: own,
+                    sequence,
+                },
+            ) => {
+                let is_listed = ranges
+                    .iter()
+                    .any(|(first, last)| (*first..=*last).contains(&sequence));
+                is_listed && tag.is_empty() && parse_uuid(uuid) == Some(own)
+            }
+            _ => false,
+        })
+    }
+
     /// Adds the transactions of `other`.
     pub fn extend(&mut self, other: &GtidSet) {
         for (origin, ranges) in &other.0 {
@@ -98,8 +125,7 @@ impl GtidSet {
     pub(crate) fn uuid_ranges(&self) -> Option<Vec<UuidRanges<'_>>> {
         let each = self.0.iter().map(|(origin, ranges)| match origin {
             Origin::MySql { uuid, tag } if tag.is_empty() => {
-                let uuid = u128::from_str_radix(&uuid.replace('-', ""), 16).ok()?;
-                Some((uuid, ranges.as_slice()))
+                Some((parse_uuid(uuid)?, ranges.as_slice()))
             }
             _ => None,
         });
@@ -161,6 +187,10 @@ impl GtidSet {
         }
         Some(())
     }
+}
+
+fn parse_uuid(text: &str) -> Option<u128> {
+    u128::from_str_radix(&text.replace('-', ""), 16).ok()
 }
 
 fn last(ranges: &[(u64, u64)]) -> u64 {

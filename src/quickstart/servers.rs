@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 
 /// File that records the first port to try, so that shards added later use it too.
 pub(super) const PORTS_FROM_FILE: &str = "server_ports_from";
+/// File with the shard name of a restored server, which need not follow its number.
+pub(super) const NAME_FILE: &str = "name";
 /// Number of ports to try.
 const PORTS: usize = 1000;
 /// Timeout for a server to accept connections.
@@ -167,6 +169,11 @@ pub(crate) fn option(text: &str) -> Result<String> {
     Ok(text.to_string())
 }
 
+/// Returns true if the cluster under a directory came from a backup.
+pub(super) fn is_restored(dir: &Path) -> bool {
+    dir.join("shards/s1").join(NAME_FILE).exists()
+}
+
 /// Number of shards under a directory.
 pub(crate) fn count(dir: &Path) -> usize {
     shard_dirs(dir).len()
@@ -240,7 +247,12 @@ fn start_one(
     options: &[String],
     print_line: fn(&str),
 ) -> Result<(Server, Option<Child>)> {
-    let (name, label) = (format!("s{}", number.shard), number.label());
+    let first = ServerNumber {
+        instance: 1,
+        ..number
+    };
+    let name = std::fs::read_to_string(first.dir(dir).join(NAME_FILE));
+    let (name, label) = (name.unwrap_or(format!("s{}", number.shard)), number.label());
     let server_id = number.shard + (number.instance - 1) * SERVER_ID_STEP;
     let shard_dir = number.dir(dir);
     let data = shard_dir.join("data");

@@ -13,6 +13,7 @@ use admin::{AdminPort, ApiAccess, Tokens};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use anyhow::{Result, anyhow, bail};
+use backup::job::{BackupConfig, BackupContext, BackupHandler};
 use catalog::{JobType, TableName};
 use control::proxies::Proxies;
 use control::shards::{CatalogWatcher, ShardTiming};
@@ -265,7 +266,7 @@ async fn serve(
         accounts: config.shards,
         new_shards: config.new_shards,
     };
-    start_tasks(&proxy.shared, &cluster, is_worker)?;
+    start_tasks(&proxy.shared, &cluster, config.backup, is_worker)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
@@ -332,6 +333,7 @@ fn cluster(logins: ha::LoginSource, proxy: &Arc<Shared>, is_reshard_worker: bool
         schema_drift: Default::default(),
         incarnation: proxy.incarnation.clone(),
         sizes: proxy.sizes.clone(),
+        repository: Default::default(),
         decision_retention: proxy.transactions.decision_retention(),
     }
 }
@@ -348,14 +350,19 @@ fn client_tls(
 }
 
 /// Starts the proxy's background tasks.
-fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
+fn start_tasks(
+    proxy: &Arc<Shared>,
+    cluster: &Arc<Cluster>,
+    backups: BackupConfig,
+    is_reshard_worker: bool,
+) -> Result<()> {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     start_recovery(proxy);
-    start_job_runner(proxy, cluster, is_reshard_worker);
+    start_job_runner(proxy, cluster, backups, is_reshard_worker)?;
     let monitor = ha::Monitor {
         meta: proxy.meta.clone(),
         peers: proxy.peers.clone(),
@@ -400,7 +407,12 @@ fn start_recovery(proxy: &Shared) {
 }
 
 /// Starts the job runner. A resharding worker runs no other jobs.
-fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) {
+fn start_job_runner(
+    proxy: &Arc<Shared>,
+    cluster: &Arc<Cluster>,
+    config: BackupConfig,
+    is_reshard_worker: bool,
+) -> Result<()> {
     let (meta, shards) = (proxy.meta.clone(), proxy.directory.clone());
     let reshard = ReshardHandler::new(meta.clone(), shards, proxy.peers.clone());
     let mut handlers = BTreeMap::<_, Rc<dyn JobHandler>>::new();
@@ -417,6 +429,16 @@ fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_work
             shards: proxy.directory.clone(),
         };
         handlers.insert(JobType::Provision, Rc::new(provision));
+        let backups = BackupHandler::start(BackupContext {
+            meta: meta.clone(),
+            shards: proxy.directory.clone(),
+            peers: proxy.peers.clone(),
+            logins: cluster.logins.clone(),
+            topology: proxy.topology.clone(),
+            transactions: proxy.transactions.clone(),
+            config,
+        })?;
+        handlers.insert(JobType::Backup, Rc::new(backups));
     }
     let runner = JobRunner {
         meta,
@@ -425,6 +447,7 @@ fn start_job_runner(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_work
         is_reshard_worker,
     };
     runner.start();
+    Ok(())
 }
 
 async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener> {

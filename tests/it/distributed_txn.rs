@@ -3,6 +3,7 @@
 pub mod atomic;
 pub mod basics;
 pub mod compensating;
+pub mod consistent_reads;
 pub mod coordinator_abort;
 pub mod isolation;
 pub mod lost_commit;

@@ -3,7 +3,7 @@
 pub mod deployment;
 pub mod failover;
 mod healing;
-mod hosts;
+pub mod hosts;
 mod instances;
 mod provisioning;
 mod replica_reads;
@@ -11,5 +11,5 @@ mod resharding;
 mod schema_changes;
 mod stalled_commits;
 mod switchover;
-mod transfers;
+pub mod transfers;
 mod zones;

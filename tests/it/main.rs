@@ -4,6 +4,7 @@
 #![allow(unreachable_pub)]
 
 mod applications;
+mod backups;
 mod client_protocol;
 mod distributed_txn;
 mod fault;

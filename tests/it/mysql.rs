@@ -1,6 +1,7 @@
 //! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
+mod backups;
 mod dump;
 mod everyday_keys;
 mod external_servers;

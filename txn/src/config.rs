@@ -23,6 +23,8 @@ pub struct TransactionConfig {
     pub decision_wait_ms: u64,
     /// Maximum time for which a consistent snapshot may block distributed commits.
     pub snapshot_hold_ms: u64,
+    /// How long a statement retries to get a consistent snapshot before it fails.
+    pub snapshot_wait_ms: u64,
     /// Interval at which recovery scans the shards for in-doubt branches.
     pub recovery_interval_ms: u64,
     /// Time after which recovery treats a prepared branch as abandoned by its proxy.
@@ -50,6 +52,7 @@ impl Default for TransactionConfig {
             xa_with_replicas: false,
             decision_wait_ms: 5_000,
             snapshot_hold_ms: 500,
+            snapshot_wait_ms: 10_000,
             recovery_interval_ms: 1_000,
             recovery_delay_ms: 2_000,
             decision_retention_s: 600,
@@ -90,6 +93,11 @@ impl TransactionConfig {
     /// Maximum time for which a consistent snapshot may block commits.
     pub fn snapshot_hold(&self) -> Duration {
         Duration::from_millis(self.snapshot_hold_ms)
+    }
+
+    /// How long a statement retries to get a consistent snapshot.
+    pub fn snapshot_wait(&self) -> Duration {
+        Duration::from_millis(self.snapshot_wait_ms)
     }
 
     /// How long COMMIT waits for the coordinator's decision.

@@ -14,6 +14,7 @@ pub mod best_effort;
 pub mod commit;
 pub mod commit_gate;
 mod config;
+pub mod cut;
 pub mod deadlock;
 mod gid;
 pub mod in_doubt;

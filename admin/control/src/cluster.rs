@@ -52,6 +52,8 @@ pub struct Cluster {
     pub schema_drift: AtomicU64,
     /// Cached table sizes, filled on demand.
     pub sizes: Arc<SizeCache>,
+    /// The backup repository, once it has been read.
+    pub repository: crate::RepositoryCache,
     /// How long the outcome of a distributed transaction is retained.
     pub decision_retention: Duration,
 }

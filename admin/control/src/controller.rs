@@ -10,7 +10,7 @@ use crate::proxies::Proxies;
 use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
-use crate::{Cluster, ShardConfig, instances, job_control, reshard};
+use crate::{Cluster, ShardConfig, backups, instances, job_control, reshard};
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::Report;
@@ -110,6 +110,11 @@ impl Controller {
         self.tasks.advise(request)
     }
 
+    /// Reads the cluster's backup repository.
+    pub async fn backups(&self) -> Result<backup::overview::BackupOverview, MetaError> {
+        backups::overview(&self.cluster).await
+    }
+
     /// Lists the in-doubt branches of distributed transactions.
     pub fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
         self.tasks.transactions()
@@ -174,7 +179,7 @@ impl Controller {
                     self.drop_expired(who).await;
                 }
                 let replacement = self.forced_replacement(&command).filter(|_| !dry_run);
-                let (change, notes) = self.build_change(command).await?;
+                let (change, notes) = self.build_change(command, dry_run).await?;
                 if let Some((name, host, port)) = replacement {
                     let claimed = self.tasks.claim(&name, &host, port).await;
                     claimed.map_err(invalid)?;
@@ -452,6 +457,7 @@ impl Controller {
     async fn build_change(
         &self,
         command: AdminCommand,
+        dry_run: bool,
     ) -> Result<(Change, Vec<String>), MetaError> {
         let mut notes = Vec::new();
         let change = match command {
@@ -505,17 +511,12 @@ impl Controller {
                 Change::Catalog(job_control::command(&catalog, JobId(job), request)?)
             }
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
-            AdminCommand::ImportTable { .. }
-            | AdminCommand::ImportDatabase { .. }
-            | AdminCommand::RefreshTable { .. }
-            | AdminCommand::Reshard { .. }
-            | AdminCommand::ResolveTransaction { .. } => {
-                return Err(invalid("this command must read from the shards first"));
-            }
+            AdminCommand::Backup(c) => backups::start(&self.cluster, c, dry_run).await?,
             AdminCommand::Replication(c) => return instances::change(&self.cluster, c).await,
             AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::User(command) => Change::Catalog(command.into()),
+            _ => return Err(invalid("this command must read from the shards first")),
         };
         Ok((change, notes))
     }

@@ -8,6 +8,7 @@ pub mod accounts;
 mod advisor;
 mod alert_state;
 pub mod alerts;
+mod backups;
 mod cluster;
 mod connection;
 mod controller;
@@ -46,6 +47,7 @@ mod transactions;
 
 pub use accounts::OwnAccounts;
 pub use alert_state::Alerts;
+pub use backups::RepositoryCache;
 pub use cluster::{Cluster, EpochWaitError, LocalProxy};
 pub use controller::Controller;
 pub use gauges::ClusterGauges;

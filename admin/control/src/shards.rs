@@ -58,7 +58,7 @@ pub enum OpenShardsError {
     /// A server belongs to another cluster or shard.
     #[error("{0}")]
     Ownership(String),
-    /// Naming the cluster, generating a password or copying the schema to a new shard failed.
+    /// Importing restored metadata, naming the cluster, generating a password or copying the schema failed.
     #[error("{0}")]
     Setup(String),
     /// A shard cannot be added to the catalog.
@@ -114,6 +114,20 @@ async fn check_ownership(manager: &shard::Login, catalog: &Catalog) -> Result<()
     checked.map_err(OpenShardsError::Ownership)
 }
 
+/// Gives an empty metadata service the catalog of a restore, or else a new cluster name.
+async fn identify_cluster(
+    meta: &dyn MetaService,
+    configured: &[ShardConfig],
+    timeouts: Timeouts,
+) -> Result<(), OpenShardsError> {
+    let logins = configured.iter().map(|s| s.privileged_login(timeouts));
+    let logins = logins.collect::<Result<Vec<_>, _>>()?;
+    let imported = backup::restore::import_metadata(meta, &logins).await;
+    imported.map_err(|error| OpenShardsError::Setup(error.to_string()))?;
+    let named = ownership::name_cluster(meta).await;
+    named.map_err(OpenShardsError::Setup)
+}
+
 /// Opens the configured shards and adds unknown ones to the catalog. Returns the shard directory and the
 /// shards to pass to [`add_later`]. If the servers have `just_started`, their configured addresses override
 /// the catalog's.
@@ -125,8 +139,7 @@ pub async fn open(
     own: &OwnAccounts,
 ) -> Result<(ShardDirectory, Vec<ShardConfig>), OpenShardsError> {
     let (meta, mut deferred) = (service.handle(), Vec::new());
-    let named = ownership::name_cluster(&*meta).await;
-    named.map_err(OpenShardsError::Setup)?;
+    identify_cluster(&*meta, configured, timing.timeouts).await?;
     let mut shards = HashMap::new();
     for s in configured {
         let current = meta.watch().borrow().clone();

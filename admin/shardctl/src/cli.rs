@@ -1,6 +1,6 @@
 //! Command-line arguments of `shardctl`.
 
-use crate::subcommands::*;
+use crate::subcommands::{self, *};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
@@ -128,7 +128,19 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: reshard::Verb,
     },
-    /// List, pause, resume and cancel resharding, schema change and import jobs.
+    /// Take, schedule, list and verify cluster backups.
+    #[command(
+        after_help = "Examples:\n  shardctl backup create --to /mnt/backups --wait\n  \
+        shardctl backup schedule --to s3://bucket/prod --keep 14d\n  shardctl backup list"
+    )]
+    Backup {
+        #[command(subcommand)]
+        verb: subcommands::backup::Verb,
+    },
+    /// Restore a backup onto empty servers, as a new cluster. Needs no running cluster.
+    #[command(after_help = restore::EXAMPLES)]
+    Restore(restore::RestoreArgs),
+    /// List, pause, resume and cancel jobs, such as resharding, schema changes and backups.
     #[command(
         after_help = "Examples:\n  shardctl job list\n  shardctl job show 42\n  shardctl job cancel 42"
     )]

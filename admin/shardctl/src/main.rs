@@ -10,6 +10,7 @@ mod password;
 mod replication;
 mod subcommands;
 mod summary;
+mod transfer;
 
 use clap::{CommandFactory, Parser};
 use cli::{Cli, Command};
@@ -30,6 +31,12 @@ pub(crate) type CliResult = Result<u8, CliError>;
 impl From<String> for CliError {
     fn from(text: String) -> Self {
         CliError { text, code: 1 }
+    }
+}
+
+impl From<backup::BackupError> for CliError {
+    fn from(error: backup::BackupError) -> Self {
+        error.to_string().into()
     }
 }
 
@@ -102,6 +109,8 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
             subcommands::advise::run(&client, database, rules.as_deref()).await
         }
         Command::Reshard { verb } => subcommands::reshard::run(&client, verb).await,
+        Command::Backup { verb } => subcommands::backup::run(&client, verb).await,
+        Command::Restore(args) => subcommands::restore::run(client.format, args).await,
         Command::Job { verb } => subcommands::job::run(&client, verb).await,
         Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,
         Command::User { verb } => subcommands::user::run(&client, verb).await,

@@ -3,6 +3,7 @@
 pub(crate) mod advise;
 pub(crate) mod alert;
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod database;
 pub(crate) mod index;
@@ -11,6 +12,7 @@ pub(crate) mod instance;
 pub(crate) mod job;
 pub(crate) mod proxy;
 pub(crate) mod reshard;
+pub(crate) mod restore;
 pub(crate) mod rule;
 pub(crate) mod sequence;
 pub(crate) mod session;

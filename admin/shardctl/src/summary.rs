@@ -1,6 +1,7 @@
 //! Describes what an admin command did, or would do in a dry run.
 
 use admin_types::alert::SilenceCommand;
+use admin_types::backup::BackupCommand;
 use admin_types::command::AdminCommand;
 use admin_types::instance::ReplicationCommand;
 use admin_types::job::JobRequest;
@@ -111,11 +112,22 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
         C::ControlJob { job, request } => describe_job(*job, *request),
+        C::Backup(command) => describe_backup(command),
         C::Replication(command) => describe_replication(command),
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
         C::User(command) => describe_user(command),
     }
+}
+
+fn describe_backup(command: &BackupCommand) -> (Verb, String) {
+    let what = match command {
+        BackupCommand::CreateBackup { .. } => "a backup".to_string(),
+        BackupCommand::ScheduleBackups { .. } => "the backup schedule".to_string(),
+        BackupCommand::VerifyBackups { .. } => "the verification".to_string(),
+        BackupCommand::DeleteBackup { backup, .. } => format!("the deletion of {backup}"),
+    };
+    (("Started", "start"), what)
 }
 
 fn switch(disabled: bool) -> Verb {

@@ -1,4 +1,4 @@
-//! `/v1/jobs`: resharding, DDL, import and provisioning jobs, with their history.
+//! `/v1/jobs`: jobs of all types, with their history.
 
 use super::{ApiResult, App, api_error};
 use admin_types::job::{JobPart, JobView};
@@ -33,6 +33,7 @@ fn view(state: &MetaState, record: &JobRecord) -> JobView {
         started_at_ms: record.started_at_ms,
         ended_at_ms: record.ended.map(|(at_ms, _)| at_ms),
         progress: String::new(),
+        bytes: None,
         parts: Vec::new(),
         last_error: record.error.clone(),
     };
@@ -40,8 +41,12 @@ fn view(state: &MetaState, record: &JobRecord) -> JobView {
         add_shard_progress(&mut view, state, job);
     } else if let Some(reshard) = state.catalog.reshards.get(&record.job) {
         add_reshard_progress(&mut view, state, (record.job, reshard));
-    } else if let Some((lease, ..)) = state.catalog.provisioning_job(record.job) {
-        add_provision_progress(&mut view, state, lease);
+    } else if let Some(lease) = state
+        .catalog
+        .job_leases()
+        .find(|lease| lease.id == record.job)
+    {
+        add_copy_progress(&mut view, state, lease);
     }
     view
 }
@@ -68,11 +73,12 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
     }
 }
 
-fn add_provision_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {
+fn add_copy_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {
     view.owner = owner_name(state, lease.owner);
     if lease.state == JobState::Paused {
         view.state = "paused".to_string();
     } else if let Some(progress) = state.provisioning.get(&lease.id) {
+        view.bytes = Some((progress.done_bytes, progress.total_bytes));
         let (done, total) = (progress.done_bytes >> 20, progress.total_bytes >> 20);
         view.progress = match total {
             0 => progress.stage.clone(),

@@ -8,7 +8,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
 /// Path and title of each page, in menu order.
-pub(super) const PAGES: [(&str, &str); 11] = [
+pub(super) const PAGES: [(&str, &str); 12] = [
     ("/", "Overview"),
     ("/statements", "Slow SQL"),
     ("/running", "Running"),
@@ -17,6 +17,7 @@ pub(super) const PAGES: [(&str, &str); 11] = [
     ("/topology", "Topology"),
     ("/partitions", "Partitions"),
     ("/jobs", "Jobs"),
+    ("/backups", "Backups"),
     ("/transactions", "Transactions"),
     ("/settings", "Settings"),
     ("/audit", "Audit"),

@@ -1,6 +1,7 @@
 //! Request and response types of `POST /v1/commands`.
 
 use crate::alert::SilenceCommand;
+use crate::backup::BackupCommand;
 use crate::instance::ReplicationCommand;
 use crate::job::JobRequest;
 use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
@@ -154,6 +155,9 @@ pub enum AdminCommand {
         /// What the job is to do.
         request: JobRequest,
     },
+    /// Starts a backup job.
+    #[serde(untagged)]
+    Backup(BackupCommand),
     /// Changes the instances or the primary of a shard.
     #[serde(untagged)]
     Replication(ReplicationCommand),
@@ -203,6 +207,7 @@ impl AdminCommand {
             | AdminCommand::SetReshardGoal { .. }
             | AdminCommand::SetReshardLimits { .. }
             | AdminCommand::ControlJob { .. }
+            | AdminCommand::Backup(_)
             | AdminCommand::Replication(_)
             | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)

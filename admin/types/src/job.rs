@@ -22,7 +22,7 @@ pub enum JobRequest {
 pub struct JobView {
     /// Job id.
     pub job: u64,
-    /// `ddl`, `import`, `index`, `provision` or `reshard`.
+    /// `backup`, `ddl`, `import`, `index`, `provision` or `reshard`.
     pub job_type: String,
     /// `running`, `paused` or `cancelling`; once the job has ended, `completed`, `failed`, `cancelled` or
     /// `rolled back`.
@@ -39,6 +39,9 @@ pub struct JobView {
     pub ended_at_ms: Option<u64>,
     /// Summary of the progress; empty once the job has ended.
     pub progress: String,
+    /// The bytes that a backup or provisioning job has transferred, and the estimated total or else 0.
+    #[serde(default)]
+    pub bytes: Option<(u64, u64)>,
     /// The progress of each shard, or of each table of a resharding job.
     pub parts: Vec<JobPart>,
     /// The last error; empty if there is none.

@@ -1,10 +1,11 @@
 //! JSON request and response types of the admin API, shared by the server and `shardctl`.
 //!
-//! Each module covers one resource. The crate has no HTTP code, so that a client links nothing of the server.
-//! Nodes, proxies and audit records use the metadata service's own types (`meta_client`, `catalog`).
+//! Each module covers one resource. The crate has no HTTP code.
+//! Nodes, proxies, audit records and backups use the types of `meta_client`, `catalog` and `backup`.
 
 pub mod advice;
 pub mod alert;
+pub mod backup;
 pub mod command;
 pub mod counters;
 pub mod database;

@@ -1,7 +1,7 @@
 //! One attempt of a provisioning job: its progress, and the checks that allow it to overwrite a server.
 
 use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, LoginSource};
-use catalog::replication::ProvisionProgress;
+use catalog::replication::CopyProgress;
 use catalog::{Catalog, Instance, JobLease, Shard};
 use futures_util::future::join_all;
 use jobs::JobError;
@@ -14,9 +14,6 @@ use tokio::time::{Instant, timeout};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long another instance may take to show that it is not the target.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often, and at which interval, the rollback of prepared XA branches is tried.
-const ROLLBACK_ATTEMPTS_MAX: u32 = 100;
-const ROLLBACK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl From<InstanceError> for JobError {
     fn from(error: InstanceError) -> Self {
@@ -25,18 +22,18 @@ impl From<InstanceError> for JobError {
 }
 
 /// The progress of an attempt, and when it was last updated.
-pub(super) struct ProgressCell(RefCell<(ProvisionProgress, Instant)>);
+pub(super) struct ProgressCell(RefCell<(CopyProgress, Instant)>);
 
 impl ProgressCell {
     pub(super) fn new(stage: &str) -> Self {
-        let progress = ProvisionProgress {
+        let progress = CopyProgress {
             stage: stage.to_string(),
             ..Default::default()
         };
         Self(RefCell::new((progress, Instant::now())))
     }
 
-    pub(super) fn get(&self) -> (ProvisionProgress, Instant) {
+    pub(super) fn get(&self) -> (CopyProgress, Instant) {
         self.0.borrow().clone()
     }
 
@@ -161,37 +158,12 @@ impl Attempt<'_> {
     /// Stops everything that writes to the target or holds locks on it.
     pub(super) async fn isolate(&self, server: &mut InstanceConn) -> Result<(), JobError> {
         server.isolate().await?;
-        let recover = if server.mariadb {
-            "XA RECOVER FORMAT = 'SQL'"
-        } else {
-            "XA RECOVER CONVERT XID"
-        };
-        let mut last_error = String::new();
-        for _ in 0..ROLLBACK_ATTEMPTS_MAX {
-            let branches: Result<Vec<(i64, usize, usize, String)>, _> =
-                server.conn.query(recover).await;
-            let branches = branches.map_err(InstanceError::from)?;
-            if branches.is_empty() {
-                return Ok(());
-            }
-            for (format, gtrid_length, _, data) in branches {
-                let digits = data
-                    .strip_prefix("0x")
-                    .and_then(|d| d.split_at_checked(2 * gtrid_length));
-                let xid = digits.map(|(gtrid, bqual)| format!("X'{gtrid}', X'{bqual}', {format}"));
-                // It fails until the killed session has let go of the branch.
-                if let Err(error) = server
-                    .run(&format!("XA ROLLBACK {}", xid.unwrap_or(data)))
-                    .await
-                {
-                    last_error = error.to_string();
-                }
-            }
-            tokio::time::sleep(ROLLBACK_INTERVAL).await;
-        }
         let name = &self.target.name;
-        Err(JobError::Transient(format!(
-            "cannot roll back the XA branches of instance {name}: {last_error}"
-        )))
+        let failed =
+            |error| format!("cannot roll back the XA branches of instance {name}: {error}");
+        server
+            .roll_back_prepared()
+            .await
+            .map_err(|error| JobError::Transient(failed(error)))
     }
 }

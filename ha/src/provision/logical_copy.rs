@@ -2,7 +2,9 @@
 
 use super::attempt::{Attempt, ProgressCell};
 use crate::server::{InstanceConn, InstanceError};
-use crate::snapshot::{ServerSnapshot, SnapshotError, StatementSink, user_databases};
+use crate::snapshot::{
+    ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink, user_databases,
+};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::ShardDirectory;
@@ -77,7 +79,8 @@ pub(super) async fn run(
         attempt.connect(primary).await?,
         attempt.connect(primary).await?,
     );
-    let snapshot = ServerSnapshot::take(connections, handle.privileged_login(), packet_max).await?;
+    let purpose = (SnapshotPurpose::Replica, packet_max);
+    let snapshot = ServerSnapshot::take(connections, handle.privileged_login(), purpose).await?;
 
     progress.set_stage("dropping the old data");
     attempt.isolate(server).await?;

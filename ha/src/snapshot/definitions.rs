@@ -1,7 +1,7 @@
-//! Reads the definitions of a MariaDB server's databases, tables, sequences, views and triggers.
+//! Reads the definitions of a server's databases, tables, sequences and stored objects.
 
-use super::SnapshotError;
 use super::rows::{DumpedColumn, RowSource};
+use super::{SnapshotError, SnapshotPurpose};
 use crate::server::{InstanceConn, InstanceError};
 use catalog::TableName;
 use mysql_async::Row;
@@ -22,6 +22,11 @@ const GRANT_TABLES: [&str; 7] = [
     "roles_mapping",
 ];
 
+/// Engines that store rows but have no snapshots. A backup reads their tables while commits are blocked.
+const UNVERSIONED_ENGINES: [&str; 5] = ["MyISAM", "Aria", "MEMORY", "CSV", "ARCHIVE"];
+/// Maximum total size of those tables, in bytes.
+const UNVERSIONED_BYTES_MAX: u64 = 16 << 20;
+
 /// The columns of each table, by its qualified and quoted name.
 type Columns = HashMap<String, Vec<DumpedColumn>>;
 
@@ -35,12 +40,16 @@ pub(super) struct DumpedTable {
     pub rows: RowSource,
     /// The approximate size of the rows.
     pub bytes: u64,
+    /// False if a snapshot does not cover the rows.
+    pub is_transactional: bool,
     /// The output of `SHOW CREATE TABLE`.
     shown: String,
 }
 
-/// A view or trigger.
+/// A view, routine, trigger or event.
 pub(super) struct StoredObject {
+    /// The kind in lower case, such as `view`.
+    pub kind: String,
     /// The qualified and quoted name.
     pub name: String,
     /// The `USE` statement that precedes `create`.
@@ -61,8 +70,12 @@ pub(super) struct Definitions {
     pub views: Vec<StoredObject>,
     /// Triggers.
     pub triggers: Vec<StoredObject>,
-    /// The tables that store accounts, routines and events.
-    pub system_tables: Vec<RowSource>,
+    /// Routines, unless `system_tables` has them.
+    pub routines: Vec<StoredObject>,
+    /// Events, unless `system_tables` has them.
+    pub events: Vec<StoredObject>,
+    /// For a replica, the tables that store accounts, routines and events.
+    system_tables: Vec<RowSource>,
     /// InnoDB's id of each table and partition.
     table_ids: HashMap<String, u64>,
 }
@@ -99,6 +112,7 @@ impl Definitions {
     pub(super) async fn read(
         reader: &mut InstanceConn,
         login: &Login,
+        purpose: SnapshotPurpose,
     ) -> Result<Self, SnapshotError> {
         let mut databases = Vec::new();
         for name in user_databases(reader).await? {
@@ -112,37 +126,67 @@ impl Definitions {
              FROM information_schema.TABLES WHERE {filter} ORDER BY TABLE_TYPE <> 'SEQUENCE'"
         );
         let listed: Vec<(String, String, String, String, u64)> = reader.conn.query(sql).await?;
-        let (mut tables, mut views) = (Vec::new(), Vec::new());
+        let (mut tables, mut views, mut unversioned_bytes) = (Vec::new(), Vec::new(), 0);
+        let is_backup = purpose == SnapshotPurpose::Backup;
         for (database, table, kind, engine, size) in listed {
             let name = TableName::new(database.as_str(), table.as_str());
-            match (kind.as_str(), engine.as_str()) {
-                ("VIEW", _) => views.push(read_view(reader, &name).await?),
-                ("SEQUENCE", _) | ("BASE TABLE", "InnoDB") => {
-                    let columns = columns.remove(&name.quoted()).unwrap_or_default();
-                    tables.push(DumpedTable::read((reader, login), &name, columns, size).await?);
+            let is_transactional = match (kind.as_str(), engine.as_str()) {
+                ("VIEW", _) => {
+                    views.push(read_object(reader, "VIEW", &name).await?);
+                    continue;
                 }
+                ("SEQUENCE", _) | ("BASE TABLE", "InnoDB") => true,
                 ("SYSTEM VERSIONED", _) => {
                     return Err(unsupported(
                         &name,
                         "is system-versioned; drop its versioning",
                     ));
                 }
-                _ => {
-                    return Err(unsupported(
-                        &name,
-                        "is not a readable InnoDB table; convert it to InnoDB",
-                    ));
+                (_, engine) => {
+                    unversioned_bytes += size;
+                    let fits = UNVERSIONED_ENGINES.contains(&engine)
+                        && unversioned_bytes <= UNVERSIONED_BYTES_MAX;
+                    if !is_backup || !fits {
+                        return Err(unsupported(
+                            &name,
+                            "is not a readable InnoDB table; convert it to InnoDB",
+                        ));
+                    }
+                    false
                 }
-            }
+            };
+            let columns = columns.remove(&name.quoted()).unwrap_or_default();
+            let table = DumpedTable::read((reader, login), &name, columns, size).await?;
+            tables.push(DumpedTable {
+                is_transactional,
+                ..table
+            });
         }
-        Ok(Self {
+        let mut all = Self {
             databases,
             tables,
             views: in_dependency_order(views),
-            triggers: read_triggers(reader).await?,
-            system_tables: system_tables(columns),
+            triggers: read_objects(reader, "TRIGGER", "'TRIGGER'", "ACTION_ORDER").await?,
+            routines: Vec::new(),
+            events: Vec::new(),
+            system_tables: Vec::new(),
             table_ids: table_ids(reader).await?,
-        })
+        };
+        if is_backup {
+            all.routines = read_objects(reader, "ROUTINE", "ROUTINE_TYPE", "ROUTINE_TYPE").await?;
+            all.events = read_objects(reader, "EVENT", "'EVENT'", "EVENT_NAME").await?;
+        } else {
+            all.system_tables = system_tables(columns);
+        }
+        Ok(all)
+    }
+
+    /// Returns the tables whose rows must be read while commits are blocked.
+    pub(super) fn locked_tables(&self) -> impl Iterator<Item = &RowSource> {
+        let unversioned = self.tables.iter().filter(|table| !table.is_transactional);
+        self.system_tables
+            .iter()
+            .chain(unversioned.map(|table| &table.rows))
     }
 
     /// Fails if another table has taken a table's name, since the dump may then have read the wrong one.
@@ -187,6 +231,7 @@ impl DumpedTable {
                 system_filter: None,
             },
             bytes: size,
+            is_transactional: true,
             shown,
         })
     }
@@ -241,7 +286,12 @@ async fn read_exact(login: &Login, name: &TableName) -> Result<String, ShardErro
 }
 
 async fn table_ids(reader: &mut InstanceConn) -> Result<HashMap<String, u64>, SnapshotError> {
-    let sql = "SELECT NAME, TABLE_ID FROM information_schema.INNODB_SYS_TABLES";
+    let tables = if reader.mariadb {
+        "INNODB_SYS_TABLES"
+    } else {
+        "INNODB_TABLES"
+    };
+    let sql = format!("SELECT NAME, TABLE_ID FROM information_schema.{tables}");
     Ok(reader
         .conn
         .query::<(String, u64), _>(sql)
@@ -254,7 +304,8 @@ async fn read_columns(reader: &mut InstanceConn) -> Result<Columns, SnapshotErro
     let filter = is_user_database("TABLE_SCHEMA");
     let sql = format!(
         "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS \
-         WHERE ({filter} OR TABLE_SCHEMA = 'mysql') AND IS_GENERATED = 'NEVER' ORDER BY ORDINAL_POSITION"
+         WHERE ({filter} OR TABLE_SCHEMA = 'mysql') AND IFNULL(GENERATION_EXPRESSION, '') = '' \
+         ORDER BY ORDINAL_POSITION"
     );
     let listed: Vec<(String, String, String, String)> = reader.conn.query(sql).await?;
     let mut columns = Columns::new();
@@ -291,45 +342,55 @@ fn system_tables(mut columns: Columns) -> Vec<RowSource> {
     accounts.into_iter().chain(programs).map(source).collect()
 }
 
-impl StoredObject {
-    /// Builds the object from a `SHOW CREATE` row, in which the character set and collation follow the
-    /// statement at `index`.
-    fn new(name: &TableName, sql_mode: &str, row: &Row, index: usize) -> Self {
-        let (charset, collation) = (text(row, index + 1), text(row, index + 2));
-        Self {
-            name: name.quoted(),
-            select_database: format!("USE {}", quote_name(&name.database)),
-            settings: format!(
-                "SET sql_mode = '{sql_mode}', character_set_client = '{charset}', \
-                 collation_connection = '{collation}'"
-            ),
-            create: bytes(row, index),
-        }
-    }
-}
-
-async fn read_view(
+/// Reads an object whose `kind` is the word after SHOW CREATE.
+async fn read_object(
     reader: &mut InstanceConn,
+    kind: &str,
     name: &TableName,
 ) -> Result<StoredObject, SnapshotError> {
-    let row = show(reader, "VIEW", &name.quoted()).await?;
-    Ok(StoredObject::new(name, "", &row, 1))
+    let row = show(reader, kind, &name.quoted()).await?;
+    // The character set and collation follow the statement.
+    let (sql_mode, time_zone, index) = match kind {
+        "VIEW" => (String::new(), "+00:00".to_string(), 1),
+        "EVENT" => (text(&row, 1), text(&row, 2), 3),
+        _ => (text(&row, 1), "+00:00".to_string(), 2),
+    };
+    let (kind, create) = (kind.to_lowercase(), bytes(&row, index));
+    if create.is_empty() {
+        let why = format!("the management account may not read the definition of {kind} {name}");
+        return Err(SnapshotError::Unsupported(why));
+    }
+    let (charset, collation) = (text(&row, index + 1), text(&row, index + 2));
+    Ok(StoredObject {
+        kind,
+        name: name.quoted(),
+        select_database: format!("USE {}", quote_name(&name.database)),
+        settings: format!(
+            "SET sql_mode = '{sql_mode}', character_set_client = '{charset}', \
+             collation_connection = '{collation}', time_zone = '{time_zone}'"
+        ),
+        create,
+    })
 }
 
-async fn read_triggers(reader: &mut InstanceConn) -> Result<Vec<StoredObject>, SnapshotError> {
-    let filter = is_user_database("EVENT_OBJECT_SCHEMA");
+/// Reads the objects that `information_schema` lists under `prefix`. `kind` and `order` are expressions.
+async fn read_objects(
+    reader: &mut InstanceConn,
+    prefix: &str,
+    kind: &str,
+    order: &str,
+) -> Result<Vec<StoredObject>, SnapshotError> {
+    let filter = is_user_database(&format!("{prefix}_SCHEMA"));
     let sql = format!(
-        "SELECT TRIGGER_SCHEMA, TRIGGER_NAME FROM information_schema.TRIGGERS WHERE {filter} \
-         ORDER BY ACTION_ORDER"
+        "SELECT {kind}, {prefix}_SCHEMA, {prefix}_NAME FROM information_schema.{prefix}S WHERE {filter} \
+         ORDER BY {order}"
     );
-    let listed: Vec<(String, String)> = reader.conn.query(sql).await?;
-    let mut triggers = Vec::new();
-    for (database, trigger) in listed {
-        let name = TableName::new(database.as_str(), trigger.as_str());
-        let row = show(reader, "TRIGGER", &name.quoted()).await?;
-        triggers.push(StoredObject::new(&name, &text(&row, 1), &row, 2));
+    let listed: Vec<(String, String, String)> = reader.conn.query(sql).await?;
+    let mut objects = Vec::new();
+    for (kind, database, name) in listed {
+        objects.push(read_object(reader, &kind, &TableName::new(database, name)).await?);
     }
-    Ok(triggers)
+    Ok(objects)
 }
 
 /// Puts each view after the views that its definition names.

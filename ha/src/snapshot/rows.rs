@@ -13,7 +13,7 @@ const STATEMENT_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LiteralKind {
     Integer,
-    /// ASCII text that the column parses: numbers, dates, UUID, INET6.
+    /// Text that the column parses: numbers, dates, UUID, INET6, MySQL's JSON.
     Text,
     /// The stored bytes, without a conversion.
     Binary,
@@ -39,7 +39,7 @@ impl DumpedColumn {
                 (quoted, LiteralKind::Integer)
             }
             "decimal" | "date" | "time" | "datetime" | "timestamp" | "year" | "uuid" | "inet4"
-            | "inet6" => (quoted, LiteralKind::Text),
+            | "inet6" | "json" => (quoted, LiteralKind::Text),
             _ => (quoted, LiteralKind::Binary),
         };
         Self {

@@ -2,6 +2,7 @@
 
 mod apply;
 
+use crate::backup::BackupJob;
 use crate::definition::TableDefinition;
 use crate::foreign_key_rule::{ColumnRename, ForeignKeyRule};
 use crate::index_job::IndexCommand;
@@ -147,6 +148,15 @@ pub enum Command {
     },
     /// Starts or advances an index job.
     Index(IndexCommand),
+    /// Starts a backup job.
+    StartBackupJob(BackupJob),
+    /// Ends a backup job.
+    EndBackupJob {
+        /// Job id.
+        job: JobId,
+        /// False if the job has failed.
+        completed: bool,
+    },
     /// Starts a resharding job. Its id is the new catalog's `last_id`.
     StartReshard(NewReshard),
     /// Applies one step to a resharding job.
@@ -300,6 +310,7 @@ impl Command {
     pub(crate) fn finishes_job(&self) -> bool {
         match self {
             Command::FinishJob { .. } | Command::Index(IndexCommand::Finish(_)) => true,
+            Command::EndBackupJob { completed, .. } => *completed,
             Command::AsJobOwner { command, .. } => command.finishes_job(),
             _ => false,
         }
@@ -371,9 +382,10 @@ impl Command {
             }
             Command::PutSilence(silence) => format!("silenced {}", silence.describe_match()),
             Command::DropSilence { number } => format!("removed silence {number}"),
+            Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
             Command::FinishJob { .. } | Command::Index(_) => return None,
-            Command::RenameReferencedColumns { .. } => return None,
+            Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })
     }
 

@@ -1,6 +1,7 @@
 //! Deserializes a catalog. Tables are stored with the id of their table group, which is resolved here.
 
 use crate::Rejected;
+use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::foreign_key_rule::ForeignKeyRule;
 use crate::group::TableGroup;
@@ -59,6 +60,8 @@ pub(crate) struct StoredCatalog {
     failover_leader: u64,
     #[serde(default)]
     evacuated_zones: BTreeSet<String>,
+    #[serde(default)]
+    backups: BackupState,
 }
 
 impl TryFrom<StoredCatalog> for Catalog {
@@ -91,6 +94,7 @@ impl TryFrom<StoredCatalog> for Catalog {
             settings: s.settings,
             failover_leader: s.failover_leader,
             evacuated_zones: s.evacuated_zones,
+            backups: s.backups,
         };
         catalog.put_routines(s.routines);
         // Share equal definitions, which are common when each tenant has its own database.

@@ -1,5 +1,6 @@
 //! History of jobs: who started each job, when it started and ended, and its outcome.
 
+use crate::command::Command;
 use crate::job::{JobId, JobState, JobType};
 use crate::model::Catalog;
 use crate::reshard::{Reshard, ReshardProgress};
@@ -195,6 +196,41 @@ impl JobHistory {
                 record.error.clear();
             } else {
                 record.ended = Some((by.1, JobOutcome::Cancelled));
+            }
+        }
+    }
+
+    /// Records the backup jobs that `command` started or ended.
+    pub(crate) fn record_backups(
+        &mut self,
+        (before, now): (&Catalog, &Catalog),
+        command: &Command,
+        by: (&str, u64),
+    ) {
+        let (before, now) = (&before.backups.jobs, &now.backups.jobs);
+        for (id, job) in now.iter().filter(|(id, _)| !before.contains_key(id)) {
+            self.push(JobRecord::new(*id, JobType::Backup, &job.text(), by));
+        }
+        let outcome = match command {
+            _ if command.finishes_job() => JobOutcome::Completed,
+            Command::AsJobOwner { .. } => JobOutcome::Failed,
+            _ => JobOutcome::Cancelled,
+        };
+        for id in before.keys().filter(|id| !now.contains_key(id)) {
+            if let Some(record) = self.record_mut(*id) {
+                record.ended = Some((by.1, outcome));
+                if outcome == JobOutcome::Completed {
+                    record.error.clear();
+                }
+            }
+        }
+    }
+
+    /// Marks the unfinished jobs that `catalog` does not have as cancelled.
+    pub(crate) fn cancel_missing(&mut self, catalog: &Catalog, at_ms: u64) {
+        for record in self.0.iter_mut().filter(|r| r.ended.is_none()) {
+            if catalog.job_leases().all(|lease| lease.id != record.job) {
+                record.ended = Some((at_ms, JobOutcome::Cancelled));
             }
         }
     }

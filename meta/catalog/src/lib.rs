@@ -4,6 +4,7 @@
 //! a rejection. This crate uses no clock, randomness or I/O, so that every node of the metadata service
 //! computes the same state.
 
+pub mod backup;
 mod column_name;
 pub mod column_type;
 pub mod command;
@@ -28,6 +29,7 @@ pub mod read_preference;
 pub mod record;
 pub mod replication;
 pub mod reshard;
+mod restore;
 pub mod routine;
 pub mod sequence;
 pub mod settings;

@@ -1,5 +1,6 @@
 //! The catalog's data model: databases, tables and their placement.
 
+use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::deserialization::StoredCatalog;
 use crate::foreign_key_rule::ForeignKeyRule;
@@ -253,6 +254,9 @@ pub struct Catalog {
     /// Zones that are out of service for primaries, acknowledgements and reads.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub evacuated_zones: BTreeSet<String>,
+    /// Backup jobs and their destination.
+    #[serde(skip_serializing_if = "BackupState::is_unused")]
+    pub backups: BackupState,
 }
 
 fn no_routines(routines: &Arc<Routines>) -> bool {

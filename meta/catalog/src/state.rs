@@ -8,7 +8,7 @@ use crate::job::{Effect, JobId};
 use crate::job_history::JobHistory;
 use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
-use crate::replication::ProvisionProgress;
+use crate::replication::CopyProgress;
 use crate::reshard::ReshardProgress;
 use crate::sequence::{SequenceClaim, SequenceGrant, SequenceHolders};
 use serde::{Deserialize, Serialize};
@@ -70,7 +70,7 @@ pub enum Change {
         /// The next value to lease.
         next: u64,
     },
-    /// Loads a complete state into an empty service.
+    /// Loads a complete state into an empty service. Proxies that have registered stay registered.
     Import(Box<State>),
     /// Registers a proxy under a new incarnation.
     Register(Registration),
@@ -110,12 +110,12 @@ pub enum Change {
         /// The current progress.
         progress: ReshardProgress,
     },
-    /// Reports the progress of a provisioning job, for display.
+    /// Reports the progress of a provisioning or backup job, for display.
     ReportProvisionProgress {
         /// Job id.
         job: JobId,
         /// The current progress.
-        progress: ProvisionProgress,
+        progress: CopyProgress,
     },
     /// Records the last error of a DDL, import or provisioning job in the history.
     ReportJobError {
@@ -207,9 +207,9 @@ pub struct State {
     /// The progress of running resharding jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reshards: BTreeMap<JobId, ReshardProgress>,
-    /// The progress of unfinished provisioning jobs, for display.
+    /// The progress of unfinished provisioning and backup jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub provisioning: BTreeMap<JobId, ProvisionProgress>,
+    pub provisioning: BTreeMap<JobId, CopyProgress>,
     /// Recent jobs, including unfinished ones.
     pub job_history: JobHistory,
     /// Number of changes applied so far.
@@ -277,14 +277,7 @@ impl State {
                 unused,
             } => self.return_ids(*incarnation, unused)?,
             Change::RaiseSequence { table, next } => self.raise_sequence(*table, *next)?,
-            Change::Import(state) => {
-                if self.catalog.epoch > 0 || !self.sequences.is_empty() {
-                    let why = "a catalog already exists; a state can only be imported into an empty \
-                        metadata service";
-                    return Err(Rejected::Invalid(why.to_string()));
-                }
-                *self = State::clone(state);
-            }
+            Change::Import(state) => self.import(state)?,
             Change::Register(r) => return self.register(r, at_ms),
             Change::Drain {
                 incarnation,
@@ -309,7 +302,7 @@ impl State {
                 }
             }
             Change::ReportProvisionProgress { job, progress } => {
-                if self.catalog.provisioning_job(*job).is_some() {
+                if self.catalog.has_copy_job(*job) {
                     self.provisioning.insert(*job, progress.clone());
                 }
             }
@@ -331,9 +324,22 @@ impl State {
         history.record_jobs(catalogs, command.finishes_job(), by);
         history.record_reshards(catalogs, &self.reshards, by);
         history.record_provisioning(catalogs, by);
-        self.provisioning
-            .retain(|job, _| next.provisioning_job(*job).is_some());
+        history.record_backups(catalogs, command, by);
+        self.provisioning.retain(|job, _| next.has_copy_job(*job));
         self.catalog = next;
+        Ok(())
+    }
+
+    fn import(&mut self, state: &State) -> Result<(), Rejected> {
+        if self.catalog.epoch > 0 || !self.sequences.is_empty() {
+            let why = "a catalog already exists; a state can only be imported into an empty metadata service";
+            return Err(Rejected::Invalid(why.to_string()));
+        }
+        let empty = std::mem::replace(self, state.clone());
+        if empty.last_incarnation > 0 {
+            (self.incarnations, self.requests) = (empty.incarnations, empty.requests);
+            (self.last_incarnation, self.last_number) = (empty.last_incarnation, empty.last_number);
+        }
         Ok(())
     }
 

@@ -98,8 +98,8 @@ pub enum PeerReply {
     Commits(Vec<String>),
     /// To [`PeerCall::HoldCommits`]: true once no commit is in flight.
     HoldCommits(bool),
-    /// To [`PeerCall::ReleaseCommits`].
-    ReleaseCommits(()),
+    /// To [`PeerCall::ReleaseCommits`]: `None` if the hold has expired.
+    ReleaseCommits(Option<Vec<String>>),
     /// To [`PeerCall::KeyMove`].
     KeyMove(()),
     /// To [`PeerCall::KeyMoveEnded`].
@@ -190,7 +190,7 @@ rpc!(Kill(KillRequest) -> KillOutcome, idempotent: false);
 rpc!(Counters(CountersRequest) -> Counters, idempotent: true);
 rpc!(Contenders(ContendersRequest) -> Vec<Contender>, idempotent: true);
 rpc!(Commits(CommitsRequest) -> Vec<String>, idempotent: true);
-rpc!(ReleaseCommits(ReleaseCommits) -> (), idempotent: true);
+rpc!(ReleaseCommits(ReleaseCommits) -> Option<Vec<String>>, idempotent: true);
 rpc!(KeyMove(KeyMove) -> (), idempotent: true);
 rpc!(KeyMoveEnded(KeyMoveEnded) -> (), idempotent: true);
 rpc!(KeyMoves(KeyMovesRequest) -> Vec<KeyMove>, idempotent: true);

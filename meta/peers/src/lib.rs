@@ -26,3 +26,4 @@ pub use error::{CallRefused, PeerError};
 pub use identity::Identity;
 pub use peers::{CallHandler, LocalPeer, PeerOutcome, PeerReplies, Peers, ProxyListFn};
 pub use port::OwnPort;
+pub use proxy_list::{AGE_MAX as PROXY_LIST_AGE_MAX, ProxySnapshot};

@@ -6,7 +6,7 @@ use crate::config::PeersConfig;
 use crate::error::{CallRefused, PeerError};
 use crate::identity::Identity;
 use crate::port::{OwnPort, PeerPortError};
-use crate::proxy_list::Roster;
+use crate::proxy_list::{ProxySnapshot, Roster};
 use crate::server::{self, Reply, Request};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
@@ -83,6 +83,7 @@ pub(crate) struct Inner {
     pub(crate) identity: Identity,
     pub(crate) me: LocalPeer,
     pub(crate) roster: Arc<Roster>,
+    is_alone: bool,
     listener: Mutex<Option<TcpListener>>,
     pub(crate) handler: OnceLock<Arc<dyn CallHandler>>,
     pub(crate) incoming_permits: Semaphore,
@@ -105,6 +106,7 @@ impl Peers {
         let reading = config.call_timeout() / 2;
         let inner = Inner {
             roster: Arc::new(Roster::new(listing, reading)),
+            is_alone: listener.is_none(),
             listener: Mutex::new(listener),
             handler: OnceLock::new(),
             incoming_permits: Semaphore::new(config.calls_max),
@@ -151,6 +153,40 @@ impl Peers {
     /// The local proxy.
     pub fn me(&self) -> &LocalPeer {
         &self.0.me
+    }
+
+    /// Returns true for a proxy with an embedded metadata node, which never has peers.
+    pub fn is_alone(&self) -> bool {
+        self.0.is_alone
+    }
+
+    /// Reads the proxy list from the metadata service.
+    pub async fn current_proxies(&self) -> ProxySnapshot {
+        self.0.roster.now().await
+    }
+
+    /// Returns a proxy list that is at most [`crate::PROXY_LIST_AGE_MAX`] old, or else marked stale. Does not
+    /// wait for a metadata service that is known to be failing.
+    pub async fn recent_proxies(&self) -> ProxySnapshot {
+        self.0.roster.for_caller().await
+    }
+
+    /// Returns the cached proxy list. It has every registered proxy from which a call has been accepted.
+    pub fn cached_proxies(&self) -> Arc<Vec<ProxyView>> {
+        self.0.roster.last()
+    }
+
+    /// Calls this proxy and `others` in parallel, without reading the proxy list.
+    pub async fn call_with<A: Rpc>(&self, others: &[ProxyView], rpc: A) -> PeerReplies<A::Reply> {
+        if others.is_empty() {
+            // No connection is needed, and so no other thread.
+            let per_proxy = vec![self.0.call_one(self.0.own_view(), rpc).await];
+            let stale = None;
+            return PeerReplies { per_proxy, stale };
+        }
+        let (inner, others) = (self.0.clone(), others.to_vec());
+        let replies = self.on_runtime(async move { inner.call_with(&others, &rpc).await });
+        replies.await.unwrap_or_else(|| self.shutting_down())
     }
 
     /// Calls every registered proxy, including this one. Takes at most 1.5 times `peers.call_timeout_ms` plus
@@ -202,9 +238,20 @@ impl Inner {
         let listed = self.roster.now().await;
         self.outgoing
             .prune(|i| listed.proxies.iter().any(|p| p.incarnation == i));
+        PeerReplies {
+            stale: listed.stale,
+            ..self.call_with(&listed.proxies, rpc).await
+        }
+    }
+
+    async fn call_with<A: Rpc>(
+        self: &Arc<Self>,
+        proxies: &[ProxyView],
+        rpc: &A,
+    ) -> PeerReplies<A::Reply> {
         let own = self.own_view();
         let is_own = |p: &&ProxyView| p.incarnation == own.incarnation;
-        let others = listed.proxies.iter().filter(|p| !is_own(p)).cloned();
+        let others = proxies.iter().filter(|p| !is_own(p)).cloned();
         let mut calls = JoinSet::new();
         for (index, proxy) in std::iter::once(own.clone()).chain(others).enumerate() {
             let (inner, rpc) = (self.clone(), rpc.clone());
@@ -217,7 +264,7 @@ impl Inner {
         per_proxy.sort_unstable_by_key(|(index, _)| *index);
         PeerReplies {
             per_proxy: per_proxy.into_iter().map(|(_, h)| h).collect(),
-            stale: listed.stale,
+            stale: None,
         }
     }
 

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum age of a list used to authenticate callers, and thus the delay until a fenced proxy is refused.
-const AGE_MAX: Duration = Duration::from_secs(1);
+/// Maximum age of a recent proxy list. Such a list authenticates callers, so this is also the delay until a
+/// fenced proxy is refused.
+pub const AGE_MAX: Duration = Duration::from_secs(1);
 /// Delay before the service is queried again after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Minimum interval between refreshes triggered by unknown callers.
@@ -16,10 +17,11 @@ const UNKNOWN_CALLER_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A snapshot of the registered proxies.
 #[derive(Debug, Clone)]
-pub(crate) struct ProxySnapshot {
-    pub(crate) proxies: Arc<Vec<ProxyView>>,
+pub struct ProxySnapshot {
+    /// The registered proxies.
+    pub proxies: Arc<Vec<ProxyView>>,
     /// Why the list may be stale; `None` if it is as fresh as requested.
-    pub(crate) stale: Option<String>,
+    pub stale: Option<String>,
 }
 
 #[derive(Default)]
@@ -52,6 +54,11 @@ impl Roster {
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the cached list, whatever its age.
+    pub(crate) fn last(&self) -> Arc<Vec<ProxyView>> {
+        self.cache().proxies.clone()
     }
 
     /// Returns a freshly fetched list.

@@ -46,11 +46,10 @@ impl CallHandler for RpcHandler {
                 }
                 (PeerCall::HoldCommits(h), Some(s)) => {
                     let time = h.time.min(s.transactions.snapshot_hold());
-                    PeerReply::HoldCommits(s.commits.hold(h.holder, time).await)
+                    PeerReply::HoldCommits(s.commits.hold(h.holder, h.tables, time).await)
                 }
                 (PeerCall::ReleaseCommits(r), Some(s)) => {
-                    s.commits.release(r.holder);
-                    PeerReply::ReleaseCommits(())
+                    PeerReply::ReleaseCommits(s.commits.release(r))
                 }
                 (PeerCall::KeyMove(one), Some(s)) => {
                     s.key_moves.begin(one);
@@ -93,7 +92,7 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::AbortVictim(_) => PeerReply::AbortVictim(false),
         PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
         PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
-        PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(()),
+        PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(Some(Vec::new())),
         PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
         PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),
         PeerCall::KeyMoves(_) => PeerReply::KeyMoves(Vec::new()),

@@ -5,6 +5,7 @@ use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{ShardId, TableName};
+use peers::call::TableBits;
 use shard::commands::status::{Scope, StatusVariables};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
@@ -87,6 +88,8 @@ pub(crate) struct Branch {
     pub open: bool,
     /// The transaction has sent a statement that may have changed rows.
     pub wrote: bool,
+    /// The tables that those statements may have changed, not counting cascades.
+    pub written: TableBits,
     /// The transaction's changes are undo-logged, starting with its first statement.
     pub is_undo_logged: bool,
     /// Tables for which the transaction may have written undo log entries.
@@ -110,6 +113,18 @@ pub(crate) struct Branch {
     pub primary_use: Option<EpochGuard>,
 }
 
+/// Returns the tables that a transaction may have changed; all of them if none is known.
+pub(crate) fn written_tables(branches: &[Branch]) -> TableBits {
+    let known = branches
+        .iter()
+        .fold(TableBits::default(), |all, b| all.union(b.written));
+    if known.is_empty() {
+        TableBits::ALL
+    } else {
+        known
+    }
+}
+
 impl Drop for Branch {
     /// Discards a connection with a transaction, lock or temporary table, which must never serve another
     /// session.
@@ -128,6 +143,7 @@ impl Branch {
             lease,
             open: false,
             wrote: false,
+            written: TableBits::default(),
             is_undo_logged: false,
             undo_tables: Vec::new(),
             pins: Pins::default(),
@@ -250,7 +266,7 @@ impl Branch {
                 _ => conn.plan_transaction(next, open.map(|o| o.begin), savepoints),
             }
             self.has_next |= open.is_none() && next.is_some();
-            self.wrote = false;
+            (self.wrote, self.written) = (false, TableBits::default());
             self.undo_tables.clear();
             // Treat the branch as open even if BEGIN fails: only its end may follow.
             self.open = open.is_some();

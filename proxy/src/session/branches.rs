@@ -234,9 +234,10 @@ impl Branches {
         let is_relative = self.write_set.is_relative;
         let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
         self.replica_use.has_written |= writes;
+        let written = self.write_set.bits;
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
-        branch.wrote = true;
+        (branch.wrote, branch.written) = (true, branch.written.union(written));
         if writes && worker.flavor.get().mariadb {
             // The triggers of mode `compensating` need this, whatever this session's mode is
             // (docs/decisions/global-row-locks.md).
@@ -494,8 +495,11 @@ impl Branches {
         if !self.in_transaction() {
             return cause.into();
         }
+        let is_hidden = self.transaction.is_hidden();
         self.rollback_all().await;
         let cause = match cause {
+            // The client has no transaction.
+            cause if is_hidden => return cause.into(),
             // A deadlock error already implies a full rollback.
             ShardError::Server { err, .. } if err.code == DEADLOCK => {
                 return ExecError::Server(err);

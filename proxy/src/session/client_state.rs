@@ -26,14 +26,51 @@ use std::sync::Arc;
 use std::time::Instant;
 use txn::{Gid, TransactionMode};
 
+/// The reads that get a consistent snapshot of their shards without asking for one.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConsistentRead {
+    /// None.
+    Off,
+    /// Cross-shard aggregates, under autocommit or at the start of a REPEATABLE READ transaction.
+    #[default]
+    Auto,
+    /// All transactions and all cross-shard autocommit reads.
+    On,
+}
+
+impl ConsistentRead {
+    /// Parses a value of the variable, ignoring case.
+    pub(crate) fn named(value: &str) -> Option<Self> {
+        match &*value.to_ascii_lowercase() {
+            "0" | "off" | "false" => Some(Self::Off),
+            "auto" => Some(Self::Auto),
+            "1" | "on" | "true" => Some(Self::On),
+            _ => None,
+        }
+    }
+
+    /// Returns the value that the variable shows.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Off => "OFF",
+            Self::Auto => "AUTO",
+            Self::On => "ON",
+        }
+    }
+
+    /// Returns true if every read needs a consistent snapshot.
+    pub(crate) fn is_on(self) -> bool {
+        self == Self::On
+    }
+}
+
 /// A session's settings for distributed transactions.
 #[derive(Debug, Default)]
 pub(crate) struct TransactionChoice {
     /// SET shardwright_transaction_mode.
     pub mode: Option<TransactionMode>,
-    /// SET shardwright_consistent_read: transactions and autocommit reads see a consistent snapshot of all
-    /// shards.
-    pub consistent_read: bool,
+    /// SET shardwright_consistent_read.
+    pub consistent_read: ConsistentRead,
     /// The id of the last distributed transaction that committed or tried to.
     pub last_gid: Option<Gid>,
 }

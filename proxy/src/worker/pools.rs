@@ -148,6 +148,7 @@ impl Worker {
         }
         let idle = Duration::from_secs(self.shared.pool.idle_s);
         self.pipelines.close_idle(idle);
+        self.cuts.close_idle(idle);
     }
 
     /// Returns the numbers of connections and waiting statements, by shard.

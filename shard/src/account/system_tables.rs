@@ -159,6 +159,24 @@ impl ManagementConn {
         self.conn.run(&sql).await.map(drop)
     }
 
+    /// Returns the metadata that a restore has left for the cluster's first proxy; `None` if there is none.
+    pub async fn restored_state(&mut self) -> Result<Option<String>, ShardError> {
+        match self
+            .column("SELECT piece FROM shardwright_sys.restored_state ORDER BY n")
+            .await
+        {
+            Ok(pieces) => Ok(Some(pieces.concat())),
+            Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// Drops the table that [`Self::restored_state`] reads.
+    pub async fn drop_restored_state(&mut self) -> Result<(), ShardError> {
+        let sql = "DROP TABLE IF EXISTS shardwright_sys.restored_state";
+        self.conn.run_write(sql).await.map(drop)
+    }
+
     /// Creates the role through which client accounts write commit decisions.
     pub async fn prepare_commit_role(&mut self) -> Result<(), ShardError> {
         for sql in [

@@ -4,6 +4,7 @@ use super::deployment::Deployment;
 use super::hosts::try_connect;
 use crate::distributed_txn::atomic::ledger::Ledger;
 use crate::harness::wait::{eventually, within_deadline};
+use meta_client::clock::now_ms;
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,6 +22,8 @@ struct Shared {
     is_stopping: AtomicBool,
     /// For each committed transfer: its client's proxy, and when it began and ended.
     commits: Mutex<Vec<(usize, Instant, Instant)>>,
+    /// For each committed transfer: its number, and when it began and ended in Unix milliseconds.
+    acknowledged: Mutex<Vec<(u64, u64, u64)>>,
     errors: Mutex<Vec<String>>,
 }
 
@@ -61,6 +64,16 @@ impl Transfers {
         }
     }
 
+    /// Returns each committed transfer's number, and when it began and ended in Unix milliseconds.
+    pub fn acknowledged(&self) -> Vec<(u64, u64, u64)> {
+        self.0.acknowledged.lock().unwrap().clone()
+    }
+
+    /// Returns the errors that the clients have got so far.
+    pub fn errors(&self) -> Vec<String> {
+        self.0.errors.lock().unwrap().clone()
+    }
+
     /// Stops the clients, and returns the errors that they got.
     pub async fn stop(self) -> Vec<String> {
         self.0.is_stopping.store(true, Ordering::Relaxed);
@@ -74,23 +87,28 @@ impl Transfers {
 async fn client(ledger: Ledger, n: usize, address: String, shared: Arc<Shared>) {
     let mut conn = None;
     while !shared.is_stopping.load(Ordering::Relaxed) {
-        let began = Instant::now();
+        let (began, began_ms, tx) = (Instant::now(), now_ms(), ledger.number());
         let transfer = async {
             if conn.is_none() {
                 let mut new = try_connect(&address).await?;
                 new.query_drop("USE bank").await?;
                 conn = Some(new);
             }
-            ledger
-                .transfer(conn.as_mut().unwrap(), ledger.number(), n)
-                .await
+            ledger.transfer(conn.as_mut().unwrap(), tx, n).await
         };
         match transfer.await {
-            Ok(()) => shared
-                .commits
-                .lock()
-                .unwrap()
-                .push((n / 2, began, Instant::now())),
+            Ok(()) => {
+                shared
+                    .acknowledged
+                    .lock()
+                    .unwrap()
+                    .push((tx, began_ms, now_ms()));
+                shared
+                    .commits
+                    .lock()
+                    .unwrap()
+                    .push((n / 2, began, Instant::now()));
+            }
             Err(error) => {
                 conn.take_if(|_| !matches!(error, Error::Server(_)));
                 shared.errors.lock().unwrap().push(error.to_string());

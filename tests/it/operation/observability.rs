@@ -371,6 +371,7 @@ async fn dashboard_pages_load_and_escape_statement_text() {
         "/jobs",
         "/transactions",
         "/settings",
+        "/backups",
         "/audit",
     ] {
         let page = page(cluster.admin, path);

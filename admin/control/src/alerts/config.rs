@@ -25,6 +25,8 @@ pub struct AlertsConfig {
     pub job_minutes: u64,
     /// Threshold for the lag of a replica.
     pub replica_lag_s: u64,
+    /// Threshold for the age of the last restore point, while binlogs are archived.
+    pub restore_point_s: u64,
     /// Interval between inspections, whose critical findings (full disks, lagging nodes) raise alerts.
     pub inspect_minutes: u64,
 }
@@ -41,6 +43,7 @@ impl Default for AlertsConfig {
             in_doubt_ms: 5_000,
             job_minutes: 60,
             replica_lag_s: 30,
+            restore_point_s: 120,
             inspect_minutes: 10,
         }
     }

@@ -90,7 +90,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     }
 }
 
-async fn find(client: &Client, job: u64) -> Result<JobView, CliError> {
+pub(crate) async fn find(client: &Client, job: u64) -> Result<JobView, CliError> {
     let all: Vec<JobView> = client.get("/v1/jobs").await?;
     let found = all.into_iter().find(|view| view.job == job);
     found.ok_or_else(|| format!("there is no job {job}; see shardctl job list").into())

@@ -48,9 +48,7 @@ impl Catalog {
                 job,
                 shard,
                 progress,
-            } => {
-                self.job_mut(*job)?.record_progress(*shard, progress);
-            }
+            } => self.job_mut(*job)?.record_progress(*shard, progress),
             Command::AdvanceJob { job, phase, effect } => self.advance_job(*job, phase, effect)?,
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
             Command::FinishProvisioning { job } => {
@@ -67,6 +65,8 @@ impl Catalog {
                 self.change(command)?;
             }
             Command::Index(command) => self.apply_index_command(command)?,
+            Command::StartBackupJob(job) => self.start_backup_job(job)?,
+            Command::EndBackupJob { job, .. } => drop(self.backups.jobs.remove(job)),
             Command::StartReshard(new) => self.start_reshard(new)?,
             Command::Reshard { job, driver, step } => self.step_reshard(*job, *driver, step)?,
             Command::SetDefinitions { tables } => {

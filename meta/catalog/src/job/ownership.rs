@@ -23,6 +23,8 @@ pub enum JobType {
     Provision,
     /// A build of global indexes.
     Index,
+    /// A backup, its verification or deletion, or the backup schedule.
+    Backup,
 }
 
 impl JobType {
@@ -34,6 +36,7 @@ impl JobType {
             JobType::Reshard => "reshard",
             JobType::Provision => "provision",
             JobType::Index => "index",
+            JobType::Backup => "backup",
         }
     }
 }
@@ -135,7 +138,7 @@ impl JobLease {
                 driver: by,
                 step: ReshardStep::TakeOver { by, instead_of },
             },
-            JobType::Ddl | JobType::Import | JobType::Provision | JobType::Index => Command::Job {
+            _ => Command::Job {
                 job,
                 transition: JobTransition::TakeOver { by, instead_of },
             },
@@ -184,6 +187,7 @@ impl Catalog {
             state: job.state,
         });
         let jobs = jobs.chain(self.provisioning_jobs().map(|(lease, ..)| lease));
+        let jobs = jobs.chain(self.backups.leases());
         jobs.chain(self.reshards.iter().map(|(id, reshard)| JobLease {
             id: *id,
             job_type: JobType::Reshard,
@@ -218,6 +222,9 @@ impl Catalog {
         }
         if let Some((lease, ..)) = self.provisioning_job(id) {
             return self.transition_provisioning(lease, transition);
+        }
+        if self.backups.jobs.contains_key(&id) {
+            return self.backups.transition(id, transition);
         }
         let job = self.job_mut(id)?;
         // Once the shards have applied a statement, resuming it repeats nothing.

@@ -5,9 +5,9 @@ use crate::shard::{Instance, InstanceState, Shard};
 use crate::{Catalog, JobId, JobLease, JobState, JobTransition, JobType, Rejected};
 use serde::{Deserialize, Serialize};
 
-/// The progress of a provisioning job, for display.
+/// The progress of a provisioning or backup job, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProvisionProgress {
+pub struct CopyProgress {
     /// What the job is doing.
     pub stage: String,
     /// Bytes copied in the current attempt.
@@ -48,6 +48,11 @@ impl Catalog {
     /// Looks up an unfinished provisioning job.
     pub fn provisioning_job(&self, id: JobId) -> Option<(JobLease, &Shard, &Instance)> {
         self.provisioning_jobs().find(|(lease, ..)| lease.id == id)
+    }
+
+    /// Returns true for an unfinished job that reports a [`CopyProgress`].
+    pub(crate) fn has_copy_job(&self, id: JobId) -> bool {
+        self.provisioning_job(id).is_some() || self.backups.jobs.contains_key(&id)
     }
 
     pub(crate) fn transition_provisioning(

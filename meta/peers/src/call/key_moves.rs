@@ -4,7 +4,7 @@ use catalog::{ShardId, TableId};
 use serde::{Deserialize, Serialize};
 
 /// A fixed-size set of tables. Tables whose ids are equal modulo [`TableBits::COUNT`] share a bit.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TableBits(u64);
 
 impl TableBits {
@@ -16,6 +16,11 @@ impl TableBits {
     /// Adds a table.
     pub fn add(&mut self, table: TableId) {
         self.0 |= 1 << (table.0 % Self::COUNT as u64);
+    }
+
+    /// Returns the union of both sets.
+    pub fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
     }
 
     /// True if the set is empty.

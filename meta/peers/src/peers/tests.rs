@@ -94,7 +94,7 @@ impl CallHandler for Fake {
             PeerCall::Contenders(_) => PeerReply::Contenders(Vec::new()),
             PeerCall::AbortVictim(_) => PeerReply::AbortVictim(false),
             PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
-            PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(()),
+            PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(None),
             PeerCall::Sessions(_) => PeerReply::Sessions(vec![SessionView {
                 id: 7,
                 user: "u".into(),

@@ -24,8 +24,7 @@ pub(crate) async fn run(
     operator: Operator,
     run: Run<'_>,
 ) -> ExecResult {
-    let has_snapshot =
-        s.client.transactions.consistent_read && snapshot::open_for_read(s, f, run).await?;
+    let has_snapshot = snapshot::open_for_read(s, (f, &operator), &[], run).await?;
     let (done, busy) = match key_moves::begin(s, (f, &operator), run).await {
         Ok(()) => timed(run_operator(s, f, operator, run)).await,
         Err(stop) => (Err(stop), Duration::ZERO),

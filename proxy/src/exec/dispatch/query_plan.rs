@@ -6,7 +6,7 @@ use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
 use crate::exec::read::{scalar_subquery, validate};
 use crate::exec::system::schema_tables;
-use crate::exec::transaction::procedure_check;
+use crate::exec::transaction::{procedure_check, snapshot};
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
@@ -53,7 +53,7 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         }
         Operator::One(shard) => shard,
         Operator::Any => any_shard(s, run.catalog),
-        Operator::Resolve(both) => return Box::pin(resolve_and_run(s, f, *both, run)).await,
+        Operator::Resolve(both) => return Box::pin(run_with_subqueries(s, f, *both, run)).await,
         Operator::Lookup(both) => {
             if let Some(done) = Box::pin(lookup::run(s, f, &both.0, run)).await {
                 return done;
@@ -114,6 +114,21 @@ fn declines_cursor(s: &Session, routed: &Result<Operator, Refusal>, run: Run<'_>
         Ok(_) => run.wants_cursor() && s.branches.is_on_replica(),
         Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
     }
+}
+
+/// Runs a statement with scalar subqueries, on one consistent snapshot if it needs one.
+async fn run_with_subqueries(
+    s: &mut Session,
+    f: &QueryPlan,
+    (route, fallback): (ResolveRoute, Operator),
+    run: Run<'_>,
+) -> ExecResult {
+    let has_snapshot = snapshot::open_for_read(s, (f, &fallback), &route.shards, run).await?;
+    let done = resolve_and_run(s, f, (route, fallback), run).await;
+    if has_snapshot {
+        s.branches.rollback_all().await;
+    }
+    done
 }
 
 /// Evaluates the scalar subqueries first, then runs the rest of the statement.

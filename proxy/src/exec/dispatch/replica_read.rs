@@ -57,7 +57,7 @@ fn session_allows(s: &Session) -> bool {
     };
     is_read_only
         && !(branches.replica_use.has_written || branches.replica_use.needs_primary)
-        && !(client.transactions.consistent_read || client.counters.tracks_connections)
+        && !(client.transactions.consistent_read.is_on() || client.counters.tracks_connections)
 }
 
 /// Returns the instances that may serve a statement, whatever the state of the replicas.
@@ -114,7 +114,7 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
 pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
     let demand = s.branches.replica_use.demand.take();
     let has_read = std::mem::take(&mut s.branches.replica_use.has_read);
-    // A query with subqueries runs in a hidden transaction, whose rollback hides the cause.
+    // A query with subqueries runs in a hidden transaction, whose rollback may hide the cause.
     let is_outage = matches!(failure, Some(ExecError::Error(error)) if matches!(
         error.cause(),
         Cause::Availability(_)

@@ -28,7 +28,7 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
         if s.branches.iter().any(|b| b.pins.may_have_tables()) {
             Box::pin(temporary_tables::check_shadowed(s, run)).await?;
         }
-        if s.client.transactions.consistent_read {
+        if s.client.transactions.consistent_read.is_on() {
             Box::pin(control::begin_with_snapshot(s, run)).await?;
         }
     }

@@ -27,18 +27,8 @@ pub(crate) async fn run(
     run: Run<'_>,
     forward: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> ExecResult,
 ) -> Option<ExecResult> {
-    let is_own = if s.client.transactions.consistent_read {
-        snapshot::open_for_read(s, f, run).await
-    } else if reads_uncommitted(s) {
-        // The session has asked for uncommitted rows, which no read view shows.
-        Ok(false)
-    } else {
-        Ok(snapshot::open_hidden(s, f, false))
-    };
-    let is_own = match is_own {
-        Ok(is_own) => is_own,
-        Err(error) => return Some(Err(error)),
-    };
+    // A session that has asked for uncommitted rows gets no read view, which would not show them.
+    let is_own = !reads_uncommitted(s) && snapshot::open_hidden(s, f);
     let result = match rewrite(s, route, run).await {
         Ok(Some(text)) => internal_query::run(s, (&text, &route.params), run, forward).await,
         Ok(None) => None,

@@ -86,7 +86,7 @@ fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
             let mode = chosen.mode.unwrap_or(client.default_mode);
             Some(format!("'{}'", mode.name()))
         }
-        "SHARDWRIGHT_CONSISTENT_READ" => Some(u8::from(chosen.consistent_read).to_string()),
+        "SHARDWRIGHT_CONSISTENT_READ" => Some(format!("'{}'", chosen.consistent_read.name())),
         "SHARDWRIGHT_READS" => Some(format!("'{}'", client.reads.preference())),
         "SHARDWRIGHT_GID" => Some(match chosen.last_gid {
             Some(gid) => format!("'{gid}'"),

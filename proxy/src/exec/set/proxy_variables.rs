@@ -1,6 +1,7 @@
 //! SET of the proxy's `shardwright_*` variables, which no server knows.
 
 use crate::exec::Run;
+use crate::session::client_state::ConsistentRead;
 use crate::session::{ExecError, Session};
 use catalog::ReadPreference;
 use errors::{SettingError, TransactionError};
@@ -49,19 +50,14 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
             };
             s.client.reads.of_session = Some(chosen);
         }
-        CONSISTENT if is_default => s.client.transactions.consistent_read = false,
+        CONSISTENT if is_default => {
+            s.client.transactions.consistent_read = ConsistentRead::default()
+        }
         CONSISTENT => {
-            let on = ["1", "on", "true"]
-                .iter()
-                .any(|v| value.eq_ignore_ascii_case(v));
-            let off = ["0", "off", "false"]
-                .iter()
-                .any(|v| value.eq_ignore_ascii_case(v));
-            if !on && !off {
-                let allowed = "ON and OFF";
-                return Err(invalid_value(CONSISTENT, value, allowed));
-            }
-            s.client.transactions.consistent_read = on;
+            let Some(chosen) = ConsistentRead::named(&value) else {
+                return Err(invalid_value(CONSISTENT, value, "AUTO, ON and OFF"));
+            };
+            s.client.transactions.consistent_read = chosen;
         }
         _ => return Err(SettingError::UnknownProxyVariable { variable }.into()),
     }

@@ -72,7 +72,7 @@ async fn begin(
     s.branches.end_claims();
     s.branches.next = next;
     let begin = Begin {
-        snapshot: snapshot || s.client.transactions.consistent_read,
+        snapshot: snapshot || s.client.transactions.consistent_read.is_on(),
         read_only,
     };
     s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));

@@ -121,7 +121,7 @@ fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
 }
 
 /// Returns the shards on which the operator searches for rows of sharded tables.
-fn read_shards(operator: &Operator) -> ReadShards {
+pub(super) fn read_shards(operator: &Operator) -> ReadShards {
     let gather_sources = |route: &GatherRoute| {
         let sources = route.tables.iter().flat_map(|t| t.shards.iter().copied());
         let mut all: ReadShards = sources.collect();

@@ -1,227 +1,276 @@
-//! START TRANSACTION WITH CONSISTENT SNAPSHOT across shards: takes a snapshot on each shard, with no
-//! distributed commit in between.
+//! Consistent snapshots across shards: decides which reads get one, and begins their branches at a cut
+//! (docs/decisions/consistent-reads.md).
 
+use super::key_moves::read_shards;
+use crate::cached_plan::table_bits;
 use crate::exec::Run;
+use crate::exec::session_state::isolation::isolation_level;
+use crate::session::branches::Branches;
+use crate::session::cancellation::cancellable;
+use crate::session::client_state::ConsistentRead;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, Session};
-use catalog::Catalog;
+use catalog::{ShardId, Table};
 use errors::TransactionError;
-use peers::call::{HoldCommits, ReleaseCommits};
-use router::{Access, QueryPlan};
-use shard::{Begin, NextTransaction, ShardError};
+use peers::call::TableBits;
+use router::stored_function::StoredCalls;
+use router::{Access, Operator, QueryPlan};
+use shard::{Begin, Isolation, NextTransaction};
 use std::time::{Duration, Instant};
-use txn::{Gid, Xid};
+use txn::TransactionMode;
+use txn::cut::{CutError, CutScope};
 
-/// Maximum number of attempts; the first usually succeeds.
-const ATTEMPTS: u32 = 5;
-/// Delay between attempts, which gives recovery time to finish.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The initial delay between attempts, doubled after each.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+/// The maximum delay between attempts.
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
-/// A pause of distributed commits on all proxies, which ends when this is dropped.
-struct CommitPause {
-    peers: peers::Peers,
-    holder: u64,
+/// A transaction that has no branch yet.
+#[derive(Clone)]
+struct Unbegun {
+    open: OpenTransaction,
+    next: Option<NextTransaction>,
 }
 
-impl Drop for CommitPause {
-    fn drop(&mut self) {
-        let (peers, holder) = (self.peers.clone(), self.holder);
-        tokio::task::spawn_local(async move {
-            peers.call_all(ReleaseCommits { holder }).await;
-        });
+impl Unbegun {
+    /// Returns the session's transaction, or the one that its next statement opens under autocommit=0.
+    fn of(branches: &Branches) -> Self {
+        let open = branches.transaction.open().cloned();
+        Self {
+            open: open.unwrap_or_else(|| OpenTransaction::by(Begin::default())),
+            next: branches.next.clone(),
+        }
+    }
+
+    /// Returns the hidden transaction around an autocommit read.
+    fn hidden(f: &QueryPlan) -> Self {
+        let begin = Begin {
+            snapshot: false,
+            read_only: (f.access == Access::Read).then_some(true),
+        };
+        // The only isolation level at which a snapshot lasts.
+        let next = NextTransaction {
+            isolation: Some("REPEATABLE READ".to_string()),
+            read_only: None,
+        };
+        let open = OpenTransaction {
+            is_hidden: true,
+            ..OpenTransaction::by(begin)
+        };
+        Self {
+            open,
+            next: Some(next),
+        }
+    }
+
+    fn install(self, branches: &mut Branches) {
+        (branches.transaction, branches.next) = (Transaction::Open(self.open), self.next);
     }
 }
 
-/// Begins the transaction with a snapshot on every shard, or rolls it back.
+/// Begins the session's new transaction with a snapshot of every shard, or ends it.
 pub(crate) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    let opened = snapshot_all(s, run).await;
+    let scope = CutScope {
+        tables: TableBits::ALL,
+        shards: run.catalog.shard_ids(),
+    };
+    let opened = begin_at_cut(s, &Unbegun::of(&s.branches), &scope).await;
     if opened.is_err() {
         s.branches.rollback_all().await;
     }
     opened
 }
 
-/// Opens a hidden transaction so that a cross-shard autocommit read sees a consistent snapshot. Returns false
-/// if the statement needs none. The caller ends the transaction.
+/// Gives a cross-shard read a consistent snapshot if `shardwright_consistent_read` asks for one. The snapshot
+/// covers the shards of `operator` and of the `subqueries` that run before it. Returns true if that has
+/// opened a hidden transaction, which the caller ends.
 pub(crate) async fn open_for_read(
     s: &mut Session,
-    f: &QueryPlan,
+    (f, operator): (&QueryPlan, &Operator),
+    subqueries: &[ShardId],
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let is_opened = open_hidden(s, f, true);
-    if is_opened {
-        Box::pin(open(s, run)).await?;
+    let is_hidden = is_autocommit_read(s, f);
+    let is_wanted = match s.client.transactions.consistent_read {
+        ConsistentRead::Off => false,
+        ConsistentRead::Auto => {
+            is_plain_aggregate(s, (f, operator), run) && (is_hidden || is_first_read(s))
+        }
+        // Transactions got their snapshot when they began.
+        ConsistentRead::On => is_hidden,
+    };
+    if !is_wanted {
+        return Ok(false);
     }
-    Ok(is_opened)
+    let mut shards = match f.access {
+        Access::Read => [&read_shards(operator), subqueries].concat(),
+        // A locking read needs the snapshot too, because its subqueries take no locks.
+        _ => run.catalog.shard_ids(),
+    };
+    shards.sort_unstable();
+    shards.dedup();
+    if shards.len() < 2 {
+        return Ok(false);
+    }
+    let (transaction, tables) = if is_hidden {
+        (Unbegun::hidden(f), read_tables(run))
+    } else {
+        (Unbegun::of(&s.branches), TableBits::ALL)
+    };
+    Box::pin(begin_at_cut(s, &transaction, &CutScope { tables, shards })).await?;
+    Ok(is_hidden)
 }
 
-/// Opens a hidden transaction in which each shard keeps one read view, from its start (`snapshot`) or from
-/// its first read. Returns false if the statement needs none.
-pub(crate) fn open_hidden(s: &mut Session, f: &QueryPlan, snapshot: bool) -> bool {
+/// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
+/// the statement needs none.
+pub(crate) fn open_hidden(s: &mut Session, f: &QueryPlan) -> bool {
+    let is_needed = is_autocommit_read(s, f);
+    if is_needed {
+        Unbegun::hidden(f).install(&mut s.branches);
+    }
+    is_needed
+}
+
+fn is_autocommit_read(s: &Session, f: &QueryPlan) -> bool {
     let reads = matches!(f.access, Access::Read | Access::LockingRead);
     // Other sessions cannot commit changes to tables that this session has locked.
     let is_locked = s.branches.locked().next().is_some();
-    if !reads || is_locked || !s.client.settings.autocommit || s.branches.in_transaction() {
-        return false;
-    }
-    // A locking read needs the snapshot too: its subqueries take no locks.
-    let begin = Begin {
-        snapshot,
-        read_only: (f.access == Access::Read).then_some(true),
-    };
-    s.branches.transaction = Transaction::Open(OpenTransaction {
-        is_hidden: true,
-        ..OpenTransaction::by(begin)
-    });
-    // The only isolation level at which a snapshot lasts.
-    s.branches.next = Some(NextTransaction {
-        isolation: Some("REPEATABLE READ".to_string()),
-        read_only: None,
-    });
-    true
+    reads && !is_locked && s.client.settings.autocommit && !s.branches.in_transaction()
 }
 
-async fn snapshot_all(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    if run.catalog.shards.len() < 2 {
-        return begin_branches(s, run).await;
-    }
-    let mut why = String::new();
-    for _ in 0..ATTEMPTS {
-        match attempt(s, run).await? {
-            Ok(()) => return Ok(()),
-            Err(reason) => why = reason,
-        }
-        s.cancellable(tokio::time::sleep(PAUSE)).await?;
-    }
-    Err(TransactionError::SnapshotUnavailable { why }.into())
+/// Returns true if the statement takes the first snapshots of a client's REPEATABLE READ transaction.
+fn is_first_read(s: &Session) -> bool {
+    let (branches, chosen) = (&s.branches, &s.client.transactions);
+    let is_usable = match &branches.transaction {
+        Transaction::Idle => !s.client.settings.autocommit,
+        Transaction::Open(open) => !open.is_hidden,
+        Transaction::Aborted | Transaction::Committing => false,
+    };
+    is_usable
+        && !branches.is_begun()
+        && branches.locked().next().is_none()
+        && isolation_level(s) == Isolation::RepeatableRead
+        && chosen.mode.unwrap_or(s.client.default_mode) != TransactionMode::Single
 }
 
-/// Makes one attempt. The inner error is the reason that it must be retried.
-async fn attempt(s: &mut Session, run: Run<'_>) -> Result<Result<(), String>, ExecError> {
-    let holder = txn::recovery_service::random().ok_or(TransactionError::NoTransactionId)?;
-    let peers = s.worker.shared.peers.clone();
-    let time = s.worker.shared.transactions.snapshot_hold();
-    let _pause = CommitPause {
-        peers: peers.clone(),
-        holder,
+/// Returns true for an aggregate query that reads committed rows on primaries, and neither locks nor writes.
+fn is_plain_aggregate(s: &Session, (f, operator): (&QueryPlan, &Operator), run: Run<'_>) -> bool {
+    let flags = run.plan.flags;
+    flags.aggregates
+        && f.access == Access::Read
+        && !(flags.locking
+            || flags.named_locks
+            || flags.sequences
+            || flags.stored_code
+            || flags.analyzes_dml)
+        && !matches!(operator, Operator::Gather(route) if route.locks_rows())
+        && s.branches.replica_use.demand.is_none()
+        && isolation_level(s) != Isolation::ReadUncommitted
+}
+
+/// Returns the tables whose commits can change the statement's result.
+fn read_tables(run: Run<'_>) -> TableBits {
+    let flags = run.plan.flags;
+    if flags.stored_code || flags.stored_calls != StoredCalls::Unknown {
+        return TableBits::ALL;
+    }
+    // A commit does not report the tables that its changes have cascaded to.
+    let has_cascades = |t: &Table| {
+        t.definition
+            .foreign_keys
+            .iter()
+            .any(|key| key.changes_rows())
     };
-    let began = Instant::now();
-    let replies = s.cancellable(peers.call_all(HoldCommits { holder, time }));
-    let replies = replies.await?;
-    if let Some(stale) = replies.stale {
-        return Ok(Err(stale));
-    }
-    for reply in replies.per_proxy {
-        match reply.result {
-            Ok(true) => {}
-            Ok(false) => return Ok(Err("a distributed commit is taking too long".to_string())),
-            Err(silent) => return Ok(Err(format!("proxy {} {silent}", reply.proxy.name))),
-        }
-    }
-    // Prepared branches left by a dead proxy may be committed between the snapshots.
-    let in_doubt = match prepared_gids(s, run.catalog).await {
-        Ok(in_doubt) => in_doubt,
-        Err(e) => return Ok(Err(e.to_string())),
-    };
-    let in_recovery = || Ok(Err("a transaction is being recovered".to_string()));
-    if any_committed(s, run.catalog, &in_doubt).await {
-        return in_recovery();
-    }
-    if any_provisional(s, run.catalog).await {
-        return in_recovery();
-    }
-    begin_branches(s, run).await?;
-    // Every proxy started its pause after `began`.
-    let was_paused = began.elapsed() < time;
-    if !was_paused || any_committed(s, run.catalog, &in_doubt).await {
-        let reopened = s.branches.transaction.open().map(|open| OpenTransaction {
-            is_hidden: open.is_hidden,
-            ..OpenTransaction::by(open.begin)
-        });
-        let next = s.branches.next.clone();
+    table_bits(run.catalog, &run.plan.tables, has_cascades)
+}
+
+/// Makes `transaction` the session's, with a snapshot of each shard at one cut. If no cut can be had, the
+/// session stays as it was: clients do not take error 1205 to end their transaction.
+async fn begin_at_cut(
+    s: &mut Session,
+    transaction: &Unbegun,
+    scope: &CutScope,
+) -> Result<(), ExecError> {
+    // Without a transaction, connections are acquired but no branch is begun.
+    let before = (
+        std::mem::take(&mut s.branches.transaction),
+        s.branches.next.take(),
+    );
+    let deadline = Instant::now() + s.worker.shared.transactions.snapshot_wait();
+    let mut delay = RETRY_DELAY_MIN;
+    let error = loop {
+        let failed = match attempt(s, transaction, scope).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(why)) => Ok(why.to_string()),
+            Err(error) => Err(error),
+        };
         s.branches.rollback_all().await;
-        s.branches.transaction = reopened.map(Transaction::Open).unwrap_or_default();
-        s.branches.next = next;
-        return if was_paused {
-            in_recovery()
-        } else {
-            Ok(Err(
-                "the shards took too long to start the transaction".to_string()
-            ))
-        };
-    }
-    Ok(Ok(()))
+        s.branches.release_idle();
+        match failed {
+            Ok(_) if Instant::now() < deadline => {}
+            Ok(why) => break TransactionError::SnapshotUnavailable { why }.into(),
+            Err(error) => break error,
+        }
+        if let Err(error) = s.cancellable(tokio::time::sleep(delay)).await {
+            break error;
+        }
+        delay = RETRY_DELAY_MAX.min(delay * 2);
+    };
+    (s.branches.transaction, s.branches.next) = before;
+    Err(error)
 }
 
-/// Returns the transactions that have a prepared branch on any shard.
-async fn prepared_gids(s: &Session, catalog: &Catalog) -> Result<Vec<Gid>, ShardError> {
-    let mut out = Vec::new();
-    for shard in catalog.shard_ids() {
-        let mut conn = s.worker.own_conn(catalog, shard).await?;
-        for [format, length, data] in conn.prepared_branches().await? {
-            out.extend(Xid::read(&format, &length, &data).map(|xid| xid.gid));
-        }
+/// Makes one attempt. The inner error is the reason to retry.
+async fn attempt(
+    s: &mut Session,
+    transaction: &Unbegun,
+    scope: &CutScope,
+) -> Result<Result<(), CutError>, ExecError> {
+    // Commits must not wait for the pools.
+    acquire(s, &scope.shards).await?;
+    let cuts = s.worker.cuts.clone();
+    let window = match scope.shards.len() {
+        0 | 1 => None,
+        _ => match s.cancellable(cuts.open(scope)).await? {
+            Ok(window) => Some(window),
+            Err(why) => return Ok(Err(why)),
+        },
+    };
+    let mut with_snapshot = transaction.clone();
+    with_snapshot.open.begin.snapshot = true;
+    with_snapshot.install(&mut s.branches);
+    acquire(s, &scope.shards).await?;
+    begin_branches(s).await?;
+    if let Some(open) = s.branches.transaction.open_mut() {
+        // Branches on other shards begin as usual.
+        open.begin = transaction.open.begin;
     }
-    Ok(out)
+    match window {
+        Some(window) => s.cancellable(window.close()).await,
+        None => Ok(Ok(())),
+    }
 }
 
-/// Returns true if a shard has a provisional commit that may still be compensated, or cannot be queried.
-async fn any_provisional(s: &Session, catalog: &Catalog) -> bool {
-    for shard in catalog.shard_ids() {
-        let Ok(mut conn) = s.worker.own_conn(catalog, shard).await else {
-            return true;
-        };
-        let Ok(gids) = conn.provisional_branches().await else {
-            return true;
-        };
-        for gid in gids.iter().filter_map(|g| g.parse::<Gid>().ok()) {
-            let Ok(mut coordinator) = s.worker.own_conn(catalog, gid.coordinator()).await else {
-                return true;
-            };
-            if !matches!(coordinator.decision(&gid.to_string()).await, Ok(Some(true))) {
-                return true;
-            }
+async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let acquiring = async {
+        for shard in shards {
+            branches
+                .acquire_to_read(worker, client, *shard, false)
+                .await?;
         }
-    }
-    false
+        Ok(())
+    };
+    cancellable(worker, &s.io, &client.info, acquiring).await?
 }
 
-/// Returns true if the coordinator of any of these transactions has committed it or does not respond.
-async fn any_committed(s: &Session, catalog: &Catalog, gids: &[Gid]) -> bool {
-    for gid in gids {
-        let Ok(mut coordinator) = s.worker.own_conn(catalog, gid.coordinator()).await else {
-            return true;
-        };
-        if !matches!(
-            coordinator.decision(&gid.to_string()).await,
-            Ok(None | Some(false))
-        ) {
-            return true;
-        }
+/// Sends the planned start of every branch, in parallel.
+async fn begin_branches(s: &mut Session) -> Result<(), ExecError> {
+    for branch in s.branches.iter_mut().filter(|b| b.open) {
+        branch.conn()?.send_planned().await?;
     }
-    false
-}
-
-/// Begins a branch on every shard, in parallel.
-async fn begin_branches(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    for shard in run.catalog.shard_ids() {
-        let (worker, client) = (&s.worker, &s.client);
-        let acquired = s.branches.acquire_to_read(worker, client, shard, false);
-        let sent = acquired.await?.conn()?.send_planned().await;
-        if let Err(e) = sent {
-            return Err(s.branches.abort(e).await);
-        }
+    for branch in s.branches.iter_mut().filter(|b| b.open) {
+        branch.conn()?.confirm().await?;
     }
-    let mut done = Ok(());
-    for branch in s.branches.iter_mut() {
-        done = match branch.conn() {
-            Ok(conn) if done.is_ok() => conn.confirm().await,
-            Ok(_) => done,
-            Err(e) => Err(e),
-        };
-    }
-    match done {
-        Ok(()) => Ok(()),
-        Err(e) => Err(s.branches.abort(e).await),
-    }
+    Ok(())
 }

@@ -30,6 +30,8 @@ pub(super) async fn in_transaction(
     let changes = WriteSet {
         tables: written.map_or_else(Rc::default, |table| Rc::from([table.clone()])),
         has_unknown_tables: false,
+        // No client reads an index table.
+        bits: s.branches.write_set.bits,
         may_delete: written == Some(&keys.table.name),
         ..WriteSet::default()
     };

@@ -14,7 +14,7 @@ use shard::Begin;
 /// for its locks, and share no snapshot.
 pub(in crate::exec) fn is_possible(s: &Session) -> bool {
     s.client.settings.autocommit
-        && !s.client.transactions.consistent_read
+        && !s.client.transactions.consistent_read.is_on()
         && !s.branches.in_transaction()
         && s.branches.locked().next().is_none()
 }

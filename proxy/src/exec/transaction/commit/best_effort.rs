@@ -3,7 +3,7 @@
 
 use crate::metrics::count;
 use crate::registry::Kill;
-use crate::session::branch::Branch;
+use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{StatementCanceller, cancellable_with_grace};
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
@@ -14,14 +14,13 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
+use txn::commit_gate::CommitPermit;
 
 /// Commits the branches without preparing them.
 pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
-    let several = branches.len() > 1;
-    let _gate_permit = if several {
-        Some(s.worker.shared.commits.pass().await)
-    } else {
-        None
+    let _gate_permit = match branches.iter().filter(|b| b.wrote).nth(1) {
+        Some(second) => Box::pin(pass_gate(s, second.shard, branches)).await,
+        None => None,
     };
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
     // With a single branch, KILL is forwarded to its server, which then reports the COMMIT's outcome.
@@ -61,6 +60,19 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
         return Err(ExecError::Gone);
     }
     client_result(s, &results)
+}
+
+/// Waits for the consistent snapshots of the tables that the branches have changed.
+async fn pass_gate(s: &Session, shard: ShardId, branches: &[Branch]) -> Option<CommitPermit> {
+    // The gate tells commits apart by their ids, and this one has none yet.
+    let gid = txn::recovery_service::new_gid(&s.worker.catalog(), shard)?;
+    Some(
+        s.worker
+            .shared
+            .commits
+            .pass(gid, written_tables(branches))
+            .await,
+    )
 }
 
 /// Turns the responses of the branches into the client's result, and updates the commit metrics.

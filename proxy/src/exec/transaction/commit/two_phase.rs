@@ -3,7 +3,7 @@
 
 use super::compensation;
 use crate::metrics::count;
-use crate::session::branch::Branch;
+use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
@@ -45,7 +45,9 @@ pub(super) async fn run(
     gid: Gid,
     branches: &mut [Branch],
 ) -> Result<bool, ExecError> {
-    let (mut commit, mut step) = begin(gid.coordinator(), branches)?;
+    let (mut commit, step) = begin(gid.coordinator(), branches)?;
+    let mut step = refuse_unless_member(s, &mut commit, step).await;
+    let (gate, tables) = (s.worker.shared.commits.clone(), written_tables(branches));
     // Consistent snapshots are taken only while no commit holds a `gate_permit`.
     let (mut ended, mut gate_permit) = (None, None);
     // Participants that committed before the coordinator, and are compensated if it does not commit.
@@ -57,13 +59,13 @@ pub(super) async fn run(
             CommitStep::Prepare(list) => {
                 provisional = compensation::compensable(branches, &list);
                 if !provisional.is_empty() {
-                    gate_permit = Some(s.worker.shared.commits.pass().await);
+                    gate_permit = Some(gate.pass(gid, tables).await);
                 }
                 (list, CommitRequest::Prepare)
             }
             CommitStep::Decide => {
                 if gate_permit.is_none() {
-                    gate_permit = Some(s.worker.shared.commits.pass().await);
+                    gate_permit = Some(gate.pass(gid, tables).await);
                 }
                 (vec![gid.coordinator()], CommitRequest::Decide(gid))
             }
@@ -98,14 +100,26 @@ pub(super) async fn run(
     {
         Box::pin(commit_late(s, gid, late, branches)).await;
     }
-    drop(gate_permit);
+    let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
+    if let Some(permit) = gate_permit {
+        permit.end(is_complete);
+    }
     s.branches.calls.begin_step(CallStep::Statement);
-    let mut is_complete = false;
-    if let CommitVerdict::Committed { late } = &verdict {
+    if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(s, gid, branches);
-        is_complete = late.is_empty();
     }
     conclude(s, gid, verdict, (ended, undone)).map(|()| is_complete)
+}
+
+/// Turns the first step of a two-phase commit into a rollback if consistent snapshots would not wait for it.
+async fn refuse_unless_member(s: &Session, commit: &mut Commit, step: CommitStep) -> CommitStep {
+    if let CommitStep::Prepare(list) = &step
+        && let Err(why) = s.worker.shared.membership.join().await
+    {
+        let refusal = |shard: &ShardId| (*shard, BranchResponse::Refused(why.to_string()));
+        return commit.next(&list.iter().map(refusal).collect::<Vec<_>>());
+    }
+    step
 }
 
 /// Creates the commit state machine, and returns its first step.

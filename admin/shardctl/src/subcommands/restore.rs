@@ -1,0 +1,165 @@
+//! `shardctl restore`: restores a cluster from its backups. It connects to the servers, not to a proxy.
+
+use crate::cli::Format;
+use crate::output::{confirm, json, table};
+use crate::transfer::{ByteBar, destination, size};
+use crate::{CliError, CliResult};
+use backup::restore::{ClusterRestore, RestoreReport, RestoreServers, RestoredShard, parse_time};
+use backup::timeline::PointChoice;
+use backup::{Repository, TransferProgress};
+use clap::Args;
+use ha::InstanceLogin;
+use stats::UtcTimestamp;
+use std::path::PathBuf;
+
+pub(crate) const EXAMPLES: &str = "Examples:\n  \
+    shardctl restore --from /mnt/backups --to-time '2027-01-05 14:30:00' --dry-run\n  \
+    shardctl restore --from /mnt/backups --to-time '2027-01-05 14:30:00' \\\n    \
+    --shard s1=db7:3306 --shard s2=db8:3306 --user dba --password-file dba.pw\n  \
+    shardctl restore --from /mnt/backups --metadata-only --user dba --password-file dba.pw";
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// The directory or s3://BUCKET/PREFIX with the backups.
+    #[arg(long, value_name = "LOCATION")]
+    from: String,
+    /// The file with the encryption key.
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+    /// Use the last restore point at or before this time, in UTC unless it has an offset [default: the last].
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    to_time: Option<u64>,
+    /// Use the restore point of this backup.
+    #[arg(long, value_name = "NAME", conflicts_with = "to_time")]
+    backup: Option<String>,
+    /// The empty server for a shard; give one for each.
+    #[arg(long, value_name = "NAME=HOST[:PORT]", value_parser = parse_server)]
+    shard: Vec<(String, (String, u16))>,
+    /// An account with all privileges on those servers.
+    #[arg(long, default_value = "root")]
+    user: String,
+    /// The file with that account's password.
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// PEM file with the CA of the servers' certificates. Setting it makes TLS required.
+    #[arg(long, value_name = "FILE")]
+    shard_tls_ca: Option<PathBuf>,
+    /// Keep the cluster's shards as they are, and recover only the metadata, after all its nodes were lost.
+    #[arg(long, conflicts_with_all = ["shard", "to_time", "backup"])]
+    metadata_only: bool,
+    /// With --metadata-only: continue although a schema has changed since the last restore point.
+    #[arg(long, requires = "metadata_only")]
+    force: bool,
+    /// Show the restore point and check the servers, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt of --metadata-only.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+fn parse_server(text: &str) -> Result<(String, (String, u16)), String> {
+    let (name, address) = text.split_once('=').ok_or("expected NAME=HOST[:PORT]")?;
+    let (host, port) = match address.rsplit_once(':').filter(|_| !address.ends_with(']')) {
+        Some((host, port)) => (
+            host,
+            port.parse().map_err(|_| format!("{port} is not a port"))?,
+        ),
+        None => (address, 3306),
+    };
+    Ok((
+        name.to_string(),
+        (host.trim_matches(['[', ']']).to_string(), port),
+    ))
+}
+
+fn login(args: &RestoreArgs) -> Result<InstanceLogin, CliError> {
+    let read = |path: &PathBuf| {
+        std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))
+    };
+    let password = args
+        .password_file
+        .as_ref()
+        .map(read)
+        .transpose()?
+        .unwrap_or_default();
+    Ok(InstanceLogin {
+        user: args.user.clone(),
+        password: password.trim_end_matches(['\r', '\n']).to_string(),
+        tls_ca: args.shard_tls_ca.clone(),
+    })
+}
+
+pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
+    let choice = args
+        .to_time
+        .map(PointChoice::Time)
+        .or(args.backup.clone().map(PointChoice::Backup));
+    let repository = Repository::open(&destination(&args.from, &args.key_file)?).await?;
+    let restore = ClusterRestore::open(repository, choice.unwrap_or(PointChoice::Latest)).await?;
+    let (mut report, login) = (restore.report()?, login(args)?);
+    let point = UtcTimestamp(report.point_ms);
+    if args.metadata_only {
+        let question = format!("Users, privileges and settings go back to {point}.");
+        confirm(&question, args.yes || args.dry_run)?;
+        restore
+            .recover_metadata(&login, (args.dry_run, args.force))
+            .await?;
+    } else if !args.dry_run || !args.shard.is_empty() {
+        let addresses = args.shard.iter().cloned().collect();
+        let (servers, progress) = (
+            RestoreServers { login, addresses },
+            TransferProgress::new(0),
+        );
+        report = ByteBar::new(format)
+            .follow(&progress, restore.run(&servers, args.dry_run, &progress))
+            .await?;
+    }
+    if format == Format::Json {
+        return json(&report);
+    }
+    print(&report, args);
+    Ok(0)
+}
+
+fn print(report: &RestoreReport, args: &RestoreArgs) {
+    let point = UtcTimestamp(report.point_ms);
+    if !args.metadata_only {
+        let row = |shard: &RestoredShard| {
+            let method = shard.method.name().to_string();
+            vec![
+                shard.name.clone(),
+                shard.backup.clone(),
+                method,
+                size(shard.bytes),
+                shard.gtids.clone(),
+            ]
+        };
+        table(
+            &["shard", "backup", "method", "size", "GTIDs"],
+            report.shards.iter().map(row).collect(),
+        );
+    }
+    report
+        .notes
+        .iter()
+        .for_each(|note| println!("note: {note}"));
+    let what = if args.metadata_only {
+        "the metadata"
+    } else {
+        "the cluster"
+    };
+    if args.dry_run {
+        println!("Dry run: would restore {what} as of {point}.");
+    } else if args.metadata_only {
+        println!("Restored {what} as of {point}.");
+        println!(
+            "Next, start empty metadata nodes, empty meta.dir of every proxy, and start the proxies."
+        );
+    } else {
+        println!("Restored {what} as of {point}.");
+        println!(
+            "Next, start a proxy with a new metadata service and these servers as its [[shards]]."
+        );
+    }
+}

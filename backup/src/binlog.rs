@@ -1,0 +1,7 @@
+//! Binlog events as the archive stores and replays them. No I/O.
+//!
+//! Sources: MySQL's `libbinlogevents`, and "Replication Protocol" in MariaDB's documentation.
+
+pub(crate) mod event;
+pub(crate) mod replay;
+mod session;

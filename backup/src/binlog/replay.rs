@@ -1,0 +1,281 @@
+//! Turns archived events into statements for a session with `autocommit = 0`.
+//!
+//! The server applies row events itself, through its BINLOG statement. Transactions are committed in batches.
+//! An XA branch is applied as an ordinary transaction when it commits: a branch that stayed prepared in the
+//! replaying session could block later transactions with gap locks that it did not have on the source.
+
+use super::event::{CHECKSUM_LEN, EventReader, HEADER_LEN, LoggedStatement, Meaning, Unreplayable};
+use super::session;
+use base64::Engine;
+use shard::GtidSet;
+use sql::ident::quote_name;
+use sql::{Flavor, LexMode, Lexed};
+use std::collections::HashMap;
+use wire::binlog::BinlogGtid;
+
+/// The session settings between logged statements.
+pub(crate) const SESSION: &str = "SET NAMES utf8mb4, autocommit = 0, sql_mode = '', timestamp = DEFAULT, \
+    time_zone = DEFAULT, lc_time_names = 0, auto_increment_increment = 1, auto_increment_offset = 1, \
+    foreign_key_checks = 1";
+/// The size of row events at which a BINLOG statement ends.
+const ROWS_BYTES_MAX: usize = 1 << 20;
+/// Number of transactions that are committed together.
+const BATCH_TRANSACTIONS: u32 = 500;
+/// The offset of a row event's flags, after its table id, and the flag that ends a statement.
+const ROWS_FLAGS_AT: usize = HEADER_LEN + 6;
+const STATEMENT_END: u8 = 1;
+/// ER_BAD_DB_ERROR: a session can outlive its default database.
+const DATABASE_DROPPED: &[u16] = &[1049];
+/// Errors of GRANT and REVOKE about a missing grant, table or routine. A dump cannot restore the privileges
+/// on dropped objects.
+pub(crate) const STALE_GRANT: &[u16] = &[1133, 1141, 1146, 1147, 1269, 1305, 1396, 1403, 1410];
+
+/// A request to the target server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// ASCII statements, which may share a packet with their neighbors.
+    Batched(String),
+    /// A statement that is sent alone, and the error codes that are expected; `None` if any is.
+    Alone(Vec<u8>, Option<&'static [u16]>),
+}
+
+/// What happens to the current transaction.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Treatment {
+    /// It has been read before, or is later than the restore point.
+    #[default]
+    Skip,
+    /// The base copy has it, unless it prepares an XA branch or changes an account.
+    Track,
+    Apply,
+}
+
+/// Replays one shard's binlog.
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    reader: EventReader,
+    /// The transactions that have been read.
+    seen: GtidSet,
+    base: GtidSet,
+    target: GtidSet,
+    mariadb: bool,
+    treatment: Treatment,
+    format: Vec<u8>,
+    table_maps: Vec<u8>,
+    rows: Vec<u8>,
+    assignments: Vec<String>,
+    /// The steps of the current transaction, if it is an XA branch.
+    branch: Option<Vec<Step>>,
+    prepared: HashMap<Vec<u8>, Vec<Step>>,
+    /// True once the current transaction has its savepoint.
+    has_savepoint: bool,
+    uncommitted: u32,
+    steps: Vec<Step>,
+}
+
+fn binlog_statement(events: &[u8]) -> Step {
+    Step::Batched(format!(
+        "BINLOG '{}'",
+        base64::engine::general_purpose::STANDARD.encode(events)
+    ))
+}
+
+/// Returns true for a statement that changes accounts or privileges.
+pub(crate) fn is_account_statement(text: &[u8]) -> bool {
+    let tokens = Lexed::new(text, LexMode::default(), Flavor::default()).map(|lexed| lexed.tokens);
+    let word =
+        |token: &sql::Token| String::from_utf8_lossy(&text[token.range()]).to_ascii_uppercase();
+    let words: Vec<String> = match tokens {
+        Ok(tokens) => tokens.iter().take(4).map(word).collect(),
+        // MySQL logs password hashes as raw bytes.
+        Err(_) => String::from_utf8_lossy(text)
+            .split_whitespace()
+            .take(4)
+            .map(str::to_string)
+            .collect(),
+    };
+    let words = words
+        .iter()
+        .map(String::as_str)
+        .filter(|word| !["OR", "REPLACE"].contains(word));
+    matches!(
+        Vec::from_iter(words)[..],
+        ["GRANT" | "REVOKE", ..]
+            | ["CREATE" | "ALTER" | "DROP" | "RENAME", "USER" | "ROLE", ..]
+            | ["SET", "PASSWORD" | "DEFAULT", ..]
+    )
+}
+
+impl Replay {
+    /// Starts a replay of the binlog after `from`, onto a copy that has `base`, up to `target`.
+    pub(crate) fn new([from, base, target]: [GtidSet; 3], mariadb: bool) -> Self {
+        Self {
+            seen: from,
+            base,
+            target,
+            mariadb,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the steps for the events read since the last call.
+    pub(crate) fn take_steps(&mut self) -> Vec<Step> {
+        std::mem::take(&mut self.steps)
+    }
+
+    /// Commits the last batch. Returns the transactions of the restore point that the binlog lacked.
+    pub(crate) fn finish(&mut self) -> GtidSet {
+        self.commit_batch();
+        self.target.minus(&self.seen)
+    }
+
+    pub(crate) fn read(&mut self, event: &[u8]) -> Result<(), Unreplayable> {
+        match self.reader.read(event)? {
+            // Each file repeats it, also within a transaction.
+            Meaning::Format if self.format != event => {
+                self.format = event.to_vec();
+                self.commit_batch();
+                self.steps.push(binlog_statement(event));
+            }
+            Meaning::Format | Meaning::Marker | Meaning::Other => {}
+            Meaning::Start(gtid, is_branch) => self.start(gtid, is_branch),
+            _ if self.treatment == Treatment::Skip => {}
+            Meaning::XaStart => self.branch = Some(Vec::new()),
+            Meaning::TableMap => self.table_maps.extend_from_slice(event),
+            Meaning::Rows => self.add_rows(event)?,
+            Meaning::Assignments(text) => self.assignments.push(text),
+            Meaning::Statement(statement) => self.add_statement(&statement)?,
+            Meaning::Prepare(xid) => drop(
+                self.prepared
+                    .insert(xid, self.branch.take().unwrap_or_default()),
+            ),
+            Meaning::Commit => {
+                let one_phase = self.branch.take();
+                self.end(one_phase.unwrap_or_default());
+            }
+            Meaning::Rollback if self.has_savepoint => {
+                self.emit(Step::Batched("ROLLBACK TO replayed".into()))
+            }
+            Meaning::Rollback => {}
+            Meaning::Resolve(xid, commits) => match self.prepared.remove(&xid) {
+                Some(steps) if commits => self.end(steps),
+                None if commits && self.treatment == Treatment::Apply => {
+                    return Err(Unreplayable::Event(
+                        "the commit of an XA branch that is older than the backup",
+                    ));
+                }
+                _ => {}
+            },
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, gtid: BinlogGtid, is_branch: bool) {
+        let is_new = !self.seen.has(gtid);
+        if is_new {
+            self.seen.advance(gtid);
+        }
+        self.treatment = match (is_new && self.target.has(gtid), self.base.has(gtid)) {
+            (false, _) => Treatment::Skip,
+            (true, true) => Treatment::Track,
+            (true, false) => Treatment::Apply,
+        };
+        self.branch = is_branch.then(Vec::new);
+        self.has_savepoint = false;
+        self.table_maps.clear();
+    }
+
+    /// Adds a step to the current transaction.
+    fn emit(&mut self, step: Step) {
+        if let Some(branch) = &mut self.branch {
+            branch.push(step);
+        } else if self.treatment == Treatment::Apply {
+            // A transaction that has used a temporary table is logged even if it is rolled back.
+            if !std::mem::replace(&mut self.has_savepoint, true) {
+                self.steps.push(Step::Batched("SAVEPOINT replayed".into()));
+            }
+            self.steps.push(step);
+        }
+    }
+
+    /// Ends a transaction that commits, with the steps of its XA branch.
+    fn end(&mut self, branch: Vec<Step>) {
+        if self.treatment == Treatment::Apply {
+            self.steps.extend(branch);
+            self.uncommitted += 1;
+        }
+        if self.uncommitted >= BATCH_TRANSACTIONS {
+            self.commit_batch();
+        }
+    }
+
+    fn commit_batch(&mut self) {
+        self.steps.push(Step::Batched(format!("COMMIT; {SESSION}")));
+        self.uncommitted = 0;
+    }
+
+    /// A statement with many rows is split: each part repeats the table maps, and ends the statement.
+    fn add_rows(&mut self, event: &[u8]) -> Result<(), Unreplayable> {
+        let flags = event
+            .get(ROWS_FLAGS_AT)
+            .filter(|_| event.len() >= ROWS_FLAGS_AT + 2);
+        let is_last = flags.ok_or(Unreplayable::Malformed("row event"))? & STATEMENT_END != 0;
+        let at = self.rows.len();
+        self.rows.extend_from_slice(event);
+        if !is_last && self.rows.len() < ROWS_BYTES_MAX {
+            return Ok(());
+        }
+        self.rows[at + ROWS_FLAGS_AT] |= STATEMENT_END;
+        let last = self.rows[at..].split_last_chunk_mut::<CHECKSUM_LEN>();
+        if let Some((content, checksum)) = last.filter(|_| !is_last && self.reader.checksummed) {
+            *checksum = crc32fast::hash(content).to_le_bytes();
+        }
+        if self.branch.is_some() || self.treatment == Treatment::Apply {
+            self.emit(binlog_statement(
+                &[&self.table_maps[..], &self.rows].concat(),
+            ));
+        }
+        self.rows.clear();
+        if is_last {
+            self.table_maps.clear();
+        }
+        Ok(())
+    }
+
+    fn add_statement(&mut self, statement: &LoggedStatement<'_>) -> Result<(), Unreplayable> {
+        let (text, earlier) = (statement.text, std::mem::take(&mut self.assignments));
+        let mut expected = (!statement.has_failed).then_some(&[][..]);
+        if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") {
+            self.emit(Step::Alone(text.to_vec(), expected));
+            return Ok(());
+        }
+        if is_account_statement(text) {
+            // The other accounts belong to the source's proxies and administrators. Repeating the changes
+            // that the base copy has is harmless, and it has read the accounts before its position.
+            if !ha::snapshot::is_definer(&String::from_utf8_lossy(text)) {
+                return Ok(());
+            }
+            (self.treatment, expected) = (Treatment::Apply, expected.and(Some(STALE_GRANT)));
+        }
+        if !statement.database.is_empty() {
+            let select = format!(
+                "USE {}",
+                quote_name(&String::from_utf8_lossy(statement.database))
+            );
+            self.emit(Step::Alone(select.into_bytes(), Some(DATABASE_DROPPED)));
+        }
+        let assignments = [session::assignments(statement, self.mariadb)?, earlier].concat();
+        self.emit(Step::Alone(
+            format!("SET {}", assignments.join(", ")).into_bytes(),
+            Some(&[]),
+        ));
+        self.emit(Step::Alone(text.to_vec(), expected));
+        // MySQL allows only row events between this and the commit of a CREATE TABLE ... SELECT.
+        if text.ends_with(b" START TRANSACTION") {
+            self.uncommitted = BATCH_TRANSACTIONS;
+        } else {
+            self.emit(Step::Batched(SESSION.into()));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! Copies all data of one shard, from a replica if it has a current one.
+
+use super::context::{JobContext, REQUEST_TIMEOUT};
+use super::manifest_writer::{ChunkWriter, FileWriter};
+use super::physical;
+use crate::dump_format;
+use crate::error::{BackupError, failed};
+use crate::manifest::BaseCopy;
+use crate::progress::TransferProgress;
+use catalog::backup::BackupMethod;
+use catalog::{Instance, Shard};
+use ha::snapshot::{ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink};
+use shard::{GtidSet, Login};
+use std::cell::Cell;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How far behind a replica may be, and how long it gets to reach the start of the backup's binlog.
+const LAG_MAX: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A dump fails if its server sends nothing for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(300);
+/// The `max_allowed_packet` that a restore uses.
+const PACKET_MAX: usize = 1 << 30;
+
+/// Returns a replica that has applied `start`, if there is one.
+pub(super) async fn current_replica<'s>(
+    cx: &JobContext,
+    shard: &'s Shard,
+    start: &GtidSet,
+) -> Option<&'s Instance> {
+    let report = cx.shared.topology.report(shard.id)?;
+    let is_current = |replica: &&Instance| {
+        let lag = report.instances.get(&replica.id).and_then(|seen| seen.lag);
+        replica.is_active() && lag.is_some_and(|lag| lag < LAG_MAX)
+    };
+    // Commits do not wait for a replica that does not acknowledge them.
+    let replica = shard
+        .replicas()
+        .iter()
+        .filter(is_current)
+        .min_by_key(|replica| replica.acknowledges)?;
+    let mut server = cx.shared.connect(shard, replica).await.ok()?;
+    let until = Instant::now() + LAG_MAX;
+    while !timeout(REQUEST_TIMEOUT, server.executed())
+        .await
+        .ok()?
+        .ok()?
+        .contains(start)
+    {
+        if Instant::now() > until {
+            return None;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Some(replica)
+}
+
+/// Copies `instance` into new files.
+pub(super) async fn take(
+    cx: &JobContext,
+    (shard, instance): (&Shard, &Instance),
+    method: BackupMethod,
+    files: &FileWriter<'_>,
+) -> Result<BaseCopy, BackupError> {
+    let extension = if method == BackupMethod::Logical {
+        "sql"
+    } else {
+        "stream"
+    };
+    let mut chunks = ChunkWriter::new(files, (&shard.name, extension));
+    let position = match method {
+        BackupMethod::Logical => Some(dump(cx, (shard, instance), &mut chunks).await?),
+        BackupMethod::Physical => physical::copy(cx, (shard, instance), &mut chunks).await?,
+    };
+    Ok(BaseCopy {
+        method,
+        instance: instance.name.clone(),
+        position: position.map(|gtids| gtids.to_string()),
+        files: chunks.finish().await?,
+    })
+}
+
+struct DumpSink<'a, 'w> {
+    chunks: &'a mut ChunkWriter<'w>,
+    progress: &'a TransferProgress,
+    /// Since when the dump has been waiting for its server.
+    waiting: &'a Cell<Option<Instant>>,
+}
+
+impl StatementSink for DumpSink<'_, '_> {
+    async fn write(&mut self, object: &str, statement: &[u8]) -> Result<(), SnapshotError> {
+        self.waiting.set(None);
+        dump_format::put(&mut self.chunks.buffer, object, statement);
+        self.chunks
+            .split()
+            .await
+            .map_err(|e| SnapshotError::Interrupted(e.to_string()))?;
+        self.progress.advance(statement.len() as u64).await;
+        self.waiting.set(Some(Instant::now()));
+        Ok(())
+    }
+}
+
+async fn dump(
+    cx: &JobContext,
+    (shard, instance): (&Shard, &Instance),
+    chunks: &mut ChunkWriter<'_>,
+) -> Result<GtidSet, BackupError> {
+    let (progress, waiting) = (&cx.progress, &Cell::new(Some(Instant::now())));
+    let login = Login {
+        host: instance.host.as_str().into(),
+        port: instance.port,
+        term: Default::default(),
+        ..cx.shared.primary_login(&shard.name)?
+    };
+    let dump = async {
+        let connections = (
+            cx.shared.connect(shard, instance).await?,
+            cx.shared.connect(shard, instance).await?,
+        );
+        let snapshot =
+            ServerSnapshot::take(connections, &login, (SnapshotPurpose::Backup, PACKET_MAX))
+                .await?;
+        let position = snapshot.position.clone();
+        progress.expect_bytes(snapshot.estimated_bytes());
+        snapshot
+            .dump(&mut DumpSink {
+                chunks,
+                progress,
+                waiting,
+            })
+            .await?;
+        Ok(position)
+    };
+    let silence = async {
+        while waiting
+            .get()
+            .is_none_or(|since| since.elapsed() < SILENCE_MAX)
+        {
+            sleep(REQUEST_TIMEOUT).await;
+        }
+    };
+    tokio::select! {
+        position = dump => position,
+        () = silence => Err(failed(format!("instance {} has stopped responding", instance.name))),
+    }
+}

@@ -1,0 +1,148 @@
+//! Writes the files of a manifest, and then the manifest.
+
+use crate::error::{BackupError, failed};
+use crate::manifest::{Manifest, ManifestKind, RestorePoint, StoredFile};
+use crate::repository::{Repository, codec};
+use meta_client::clock::now_ms;
+use stats::UtcTimestamp;
+use std::cell::Cell;
+
+/// The starts of manifest names.
+pub(super) const BACKUP: &str = "backup-";
+pub(super) const ARCHIVE: &str = "archive-";
+/// The uncompressed size at which a file is complete. It bounds the memory per shard.
+const FILE_BYTES: usize = 16 << 20;
+
+/// The directory of a manifest.
+pub(super) struct FileWriter<'r> {
+    repository: &'r Repository,
+    pub manifest: String,
+    /// No name is used twice, since a failed write may still take effect.
+    count: Cell<u32>,
+}
+
+impl FileWriter<'_> {
+    pub(super) async fn write(
+        &self,
+        (stem, extension): (&str, &str),
+        content: Vec<u8>,
+    ) -> Result<StoredFile, BackupError> {
+        let number = self.count.replace(self.count.get() + 1);
+        let stem = stem.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let name = format!("{stem}-{number:06}.{extension}");
+        self.repository
+            .write_file(&self.manifest, &name, content)
+            .await
+    }
+}
+
+/// Divides a stream into files.
+pub(super) struct ChunkWriter<'w> {
+    writer: &'w FileWriter<'w>,
+    name: (&'w str, &'static str),
+    /// The content of the current file.
+    pub buffer: Vec<u8>,
+    files: Vec<StoredFile>,
+}
+
+impl<'w> ChunkWriter<'w> {
+    /// `name` is the stem and the extension of the files.
+    pub(super) fn new(writer: &'w FileWriter<'w>, name: (&'w str, &'static str)) -> Self {
+        Self {
+            writer,
+            name,
+            buffer: Vec::new(),
+            files: Vec::new(),
+        }
+    }
+
+    /// Ends the current file if it is large enough.
+    pub(super) async fn split(&mut self) -> Result<(), BackupError> {
+        self.write_above(FILE_BYTES).await
+    }
+
+    pub(super) async fn finish(mut self) -> Result<Vec<StoredFile>, BackupError> {
+        self.write_above(0).await?;
+        Ok(self.files)
+    }
+
+    async fn write_above(&mut self, bytes: usize) -> Result<(), BackupError> {
+        if self.buffer.len() > bytes {
+            let content = std::mem::take(&mut self.buffer);
+            self.files
+                .push(self.writer.write(self.name, content).await?);
+        }
+        Ok(())
+    }
+}
+
+/// A manifest that is being written.
+pub(super) struct ManifestWriter<'r> {
+    pub files: FileWriter<'r>,
+    pub manifest: Manifest,
+}
+
+impl<'r> ManifestWriter<'r> {
+    pub(super) fn new(
+        repository: &'r Repository,
+        kind: ManifestKind,
+        mariadb: bool,
+    ) -> Result<Self, BackupError> {
+        let (started_ms, mut unique) = (now_ms(), [0; 2]);
+        aws_lc_rs::rand::fill(&mut unique).map_err(failed)?;
+        let time = UtcTimestamp(started_ms)
+            .date_and_time()
+            .replace(['-', ':'], "")
+            .replace(' ', "-");
+        let prefix = if kind == ManifestKind::Archive {
+            ARCHIVE
+        } else {
+            BACKUP
+        };
+        let name = format!("{prefix}{time}-{}", codec::hex(&unique));
+        Ok(Self {
+            files: FileWriter {
+                repository,
+                manifest: name.clone(),
+                count: Cell::new(0),
+            },
+            manifest: Manifest {
+                name,
+                kind,
+                started_ms,
+                mariadb,
+                ..Manifest::default()
+            },
+        })
+    }
+
+    /// Adds a restore point, and stores the manifest. If nothing has changed, the last point is extended.
+    pub(super) async fn publish(&mut self, point: RestorePoint) -> Result<(), BackupError> {
+        let repository = self.files.repository;
+        // A copy takes long, and the files of what has no manifest yet count as abandoned.
+        if point.shards.values().any(|part| part.base.is_some()) {
+            let sizes = repository.file_sizes(Some(&self.files.manifest)).await?;
+            if let Some(lost) = point
+                .files()
+                .find(|file| sizes.get(&file.path) != Some(&file.bytes))
+            {
+                return Err(failed(format!("the file {} has disappeared", lost.path)));
+            }
+        }
+        let last = self.manifest.points.last_mut();
+        let has_same_state = last.as_ref().is_some_and(|last| last.state == point.state);
+        let is_same = |last: &&mut RestorePoint| {
+            let mut pairs = last.shards.values().zip(point.shards.values());
+            has_same_state && pairs.all(|(a, b)| a.gtids == b.gtids && b.base.is_none())
+        };
+        match last.filter(is_same) {
+            Some(last) => last.until_ms = last.until_ms.max(point.until_ms),
+            None => {
+                let bytes: u64 = point.files().map(|file| file.bytes).sum();
+                self.manifest.bytes += bytes - if has_same_state { point.state.bytes } else { 0 };
+                self.manifest.points.push(point);
+            }
+        }
+        repository.write_manifest(&self.manifest).await
+    }
+}

@@ -1,0 +1,252 @@
+//! Produces restore points. A backup and the archive differ only in how many shards need a base copy.
+
+use super::context::{JobContext, REQUEST_TIMEOUT};
+use super::cut::{self, ClusterCut};
+use super::manifest_writer::{FileWriter, ManifestWriter};
+use super::segment::BinlogTail;
+use super::{base_copy, physical, settings};
+use crate::error::{BackupError, failed};
+use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
+use catalog::backup::BackupMethod;
+use catalog::{Shard, ShardId, State};
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use shard::GtidSet;
+use std::collections::BTreeMap;
+use txn::cut::PositionReader;
+
+/// Number of shards that are copied at once.
+const COPIES_MAX: usize = 4;
+/// How often shards that joined during a copy are copied too.
+const ROUNDS_MAX: u32 = 8;
+
+/// How far a shard's binlog has been stored.
+struct ShardTrack {
+    at: GtidSet,
+    /// A copy that no point has yet.
+    base: Option<BaseCopy>,
+    tail: Option<BinlogTail>,
+}
+
+impl ShardTrack {
+    fn new(at: GtidSet, base: Option<BaseCopy>) -> Self {
+        Self {
+            at,
+            base,
+            tail: None,
+        }
+    }
+}
+
+/// Records consecutive restore points. After an error, it must be resumed.
+pub(super) struct Recorder<'c> {
+    cx: &'c JobContext,
+    method: BackupMethod,
+    uses_replicas: bool,
+    positions: PositionReader,
+    tracks: BTreeMap<ShardId, ShardTrack>,
+}
+
+impl<'c> Recorder<'c> {
+    pub(super) fn new(cx: &'c JobContext, method: BackupMethod, uses_replicas: bool) -> Self {
+        let shared = cx.shared.clone();
+        Self {
+            cx,
+            method,
+            uses_replicas,
+            positions: PositionReader::new(
+                shared.peers,
+                shared.shards,
+                shared.meta,
+                shared.transactions,
+            ),
+            tracks: BTreeMap::new(),
+        }
+    }
+
+    pub(super) async fn cut(&mut self) -> Result<ClusterCut, BackupError> {
+        cut::take(self.cx, &mut self.positions).await
+    }
+
+    /// Continues after `point`, unless a failover has lost some of its transactions by the time of `cut`.
+    pub(super) fn resume(&mut self, point: &RestorePoint, cut: &ClusterCut) -> bool {
+        let track = |(id, part): (&ShardId, &ShardPoint)| {
+            let at: GtidSet = part.to.parse().ok()?;
+            let is_continued = cut.gtids.get(id).is_none_or(|now| now.contains(&at));
+            is_continued.then(|| (*id, ShardTrack::new(at, None)))
+        };
+        let tracks: Option<_> = point.shards.iter().map(track).collect();
+        self.tracks = tracks.unwrap_or_default();
+        !self.tracks.is_empty()
+    }
+
+    /// Writes the files of the next restore point.
+    pub(super) async fn record(
+        &mut self,
+        writer: &mut ManifestWriter<'_>,
+    ) -> Result<RestorePoint, BackupError> {
+        let cut = self.cut_after_base_copies(&writer.files).await?;
+        self.tracks.retain(|id, _| cut.gtids.contains_key(id));
+        let (cx, files, cut) = (self.cx, &writer.files, &cut);
+        let parts = self.tracks.iter_mut().map(async |(id, track)| {
+            let name = cut.catalog.shard_name(*id);
+            let part = extend(cx, (name, track), &cut.gtids[id], files).await;
+            Ok::<_, BackupError>((
+                *id,
+                part.map_err(|error| error.on(&format!("shard {name}")))?,
+            ))
+        });
+        let shards = try_join_all(parts).await?.into_iter().collect();
+        let state = match writer
+            .manifest
+            .points
+            .last()
+            .filter(|last| last.epoch == cut.catalog.epoch)
+        {
+            Some(last) => last.state.clone(),
+            None => write_state(cx, cut, files).await?,
+        };
+        Ok(RestorePoint {
+            time_ms: cut.time_ms,
+            until_ms: cut.time_ms,
+            epoch: cut.catalog.epoch,
+            state,
+            shards,
+        })
+    }
+
+    /// Copies the shards that have no track, and returns a later cut.
+    async fn cut_after_base_copies(
+        &mut self,
+        files: &FileWriter<'_>,
+    ) -> Result<ClusterCut, BackupError> {
+        let cx = self.cx;
+        for _ in 0..ROUNDS_MAX {
+            let catalog = cx.shared.catalog();
+            let new = Vec::from_iter(
+                catalog
+                    .shards
+                    .values()
+                    .filter(|s| !self.tracks.contains_key(&s.id)),
+            );
+            for shard in &new {
+                let prepared =
+                    tokio::time::timeout(2 * REQUEST_TIMEOUT, self.prepare(shard, &files.manifest));
+                let prepared = prepared.await.map_err(failed).and_then(|result| result);
+                prepared.map_err(|error| error.on(&format!("shard {}", shard.name)))?;
+            }
+            // The binlog of a copy starts at a cut, where no XA branch that will commit is prepared.
+            let cut = self.cut().await?;
+            if cut.gtids.keys().all(|id| self.tracks.contains_key(id)) {
+                return Ok(cut);
+            }
+            cx.progress.begin("copying");
+            let (method, uses_replicas) = (self.method, self.uses_replicas);
+            let new = new
+                .iter()
+                .filter_map(|s| cut.catalog.shards.get(&s.id).zip(cut.gtids.get(&s.id)));
+            let copies = new.map(async |(shard, start)| {
+                let replica = if uses_replicas {
+                    base_copy::current_replica(cx, shard, start).await
+                } else {
+                    None
+                };
+                let base = base_copy::take(
+                    cx,
+                    (shard, replica.unwrap_or(shard.primary())),
+                    method,
+                    files,
+                )
+                .await;
+                let base = base.map_err(|error| error.on(&format!("shard {}", shard.name)))?;
+                Ok::<_, BackupError>((shard.id, ShardTrack::new(start.clone(), Some(base))))
+            });
+            let copied: Vec<_> = stream::iter(copies)
+                .buffer_unordered(COPIES_MAX)
+                .try_collect()
+                .await?;
+            self.tracks.extend(copied);
+            cx.progress.begin("copying the binlogs");
+        }
+        Err(failed("shards keep joining the cluster"))
+    }
+
+    async fn prepare(&self, shard: &Shard, manifest: &str) -> Result<(), BackupError> {
+        let mut primary = self.cx.shared.connect(shard, shard.primary()).await?;
+        settings::check(&mut primary).await?;
+        if self.method == BackupMethod::Physical {
+            physical::mark(self.cx, &mut primary, manifest).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Stores a shard's binlog up to `target`.
+async fn extend(
+    cx: &JobContext,
+    (name, track): (&str, &mut ShardTrack),
+    target: &GtidSet,
+    files: &FileWriter<'_>,
+) -> Result<ShardPoint, BackupError> {
+    let copied = track
+        .base
+        .as_ref()
+        .and_then(|base| base.position.as_ref()?.parse().ok());
+    if !copied
+        .iter()
+        .chain([&track.at])
+        .all(|stored| target.contains(stored))
+    {
+        return Err(failed("its new primary lacks transactions of the old one"));
+    }
+    let (from, mut binlog) = (track.at.to_string(), Vec::new());
+    if !track.at.contains(target) {
+        // The server closes a connection that is not read for a while.
+        let reused = match &mut track.tail {
+            Some(tail) => copy_from(tail, (&track.at, target), name, files).await.ok(),
+            None => None,
+        };
+        (track.at, binlog) = match reused {
+            Some(copied) => copied,
+            None => {
+                let tail = track
+                    .tail
+                    .insert(BinlogTail::open(cx, name, &track.at).await?);
+                copy_from(tail, (&track.at, target), name, files).await?
+            }
+        };
+    }
+    Ok(ShardPoint {
+        name: name.to_string(),
+        gtids: target.to_string(),
+        base: track.base.take(),
+        from,
+        to: track.at.to_string(),
+        binlog,
+    })
+}
+
+async fn copy_from(
+    tail: &mut BinlogTail,
+    (from, target): (&GtidSet, &GtidSet),
+    shard: &str,
+    files: &FileWriter<'_>,
+) -> Result<(GtidSet, Vec<StoredFile>), BackupError> {
+    let mut at = from.clone();
+    let binlog = tail.copy((&mut at, target), shard, files).await?;
+    Ok((at, binlog))
+}
+
+/// Stores the cut's catalog, with the sequences as they are a moment later.
+async fn write_state(
+    cx: &JobContext,
+    cut: &ClusterCut,
+    files: &FileWriter<'_>,
+) -> Result<StoredFile, BackupError> {
+    let state = State {
+        catalog: (*cut.catalog).clone(),
+        ..cx.shared.meta.state().await?
+    };
+    let text = serde_json::to_vec(&state.without_proxies(cut.time_ms)).map_err(failed)?;
+    files.write(("metadata", "json"), text).await
+}

@@ -1,0 +1,417 @@
+//! A directory or S3 prefix with the backups of one cluster.
+//!
+//! ```text
+//! repository.json            the format, and fingerprints of the cluster and the key
+//! manifests/NAME.json.zst    a Manifest; never encrypted, so that listing needs no key
+//! data/NAME/*.zst[.enc]      its files
+//! ```
+//!
+//! Files are small enough to be encoded in memory and written in one atomic request.
+
+pub(crate) mod codec;
+mod location;
+
+use crate::error::{BackupError, failed, refused};
+use crate::manifest::{Manifest, StoredFile};
+use catalog::backup::BackupDestination;
+use codec::EncryptionKey;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const FORMAT: u32 = 1;
+const IDENTITY: &str = "repository.json";
+const MANIFESTS: &str = "manifests";
+const MANIFEST_SUFFIX: &str = ".json.zst";
+const DATA: &str = "data";
+/// Number of manifests that are read at once.
+const READS_MAX: usize = 8;
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Identity {
+    format: u32,
+    cluster: String,
+    key: Option<String>,
+}
+
+/// The manifests of a repository.
+#[derive(Debug, Default)]
+pub struct ManifestList {
+    /// The readable manifests.
+    pub manifests: Vec<Arc<Manifest>>,
+    /// The paths of the others.
+    pub damaged: Vec<String>,
+}
+
+impl ManifestList {
+    /// Returns the readable manifests.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Manifest> {
+        self.manifests.iter().map(|manifest| &**manifest)
+    }
+}
+
+/// An open repository.
+pub struct Repository {
+    /// The directory or URL.
+    pub location: String,
+    store: Arc<dyn ObjectStore>,
+    identity: Identity,
+    key: Option<Arc<EncryptionKey>>,
+    /// The summary of each manifest at the last listing.
+    summaries: Mutex<HashMap<Path, (ObjectMeta, Arc<Manifest>)>>,
+}
+
+fn fingerprint(cluster: &str) -> String {
+    codec::sha256(format!("backup cluster {cluster}").as_bytes())
+}
+
+fn read_key(destination: &BackupDestination) -> Result<Option<Arc<EncryptionKey>>, BackupError> {
+    let key = destination
+        .key_file
+        .as_ref()
+        .map(|file| EncryptionKey::read(file.as_ref()));
+    Ok(key.transpose()?.map(Arc::new))
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, BackupError> {
+    tokio::task::spawn_blocking(work).await.map_err(failed)
+}
+
+async fn get(store: &dyn ObjectStore, path: &Path) -> Result<Option<Vec<u8>>, object_store::Error> {
+    match store.get(path).await {
+        Err(object_store::Error::NotFound { .. }) => Ok(None),
+        result => Ok(Some(result?.bytes().await?.into())),
+    }
+}
+
+impl Repository {
+    /// Opens a repository; `None` if the location has none.
+    ///
+    /// # Errors
+    /// The storage is unreachable, or the key is not the repository's. No key is needed to list and verify.
+    pub async fn find(destination: &BackupDestination) -> Result<Option<Self>, BackupError> {
+        let (location, key) = (destination.location.clone(), read_key(destination)?);
+        let Some(store) = location::open(&location, false)? else {
+            return Ok(None);
+        };
+        let text = get(&*store, &IDENTITY.into()).await;
+        let Some(text) = text.map_err(|e| failed(format!("cannot read {location}: {e}")))? else {
+            return Ok(None);
+        };
+        let identity = serde_json::from_slice::<Identity>(&text).ok();
+        let Some(identity) = identity.filter(|identity| identity.format == FORMAT) else {
+            return refused(format!(
+                "{location}/{IDENTITY} is damaged, or is from a newer version"
+            ));
+        };
+        match (key.as_ref().map(|key| &key.fingerprint), &identity.key) {
+            (Some(_), None) => {
+                return refused(format!(
+                    "{location} is not encrypted: omit the key, or use a new location"
+                ));
+            }
+            (Some(given), Some(own)) if given != own => {
+                return refused(format!(
+                    "wrong key: the backups in {location} are encrypted with another one"
+                ));
+            }
+            _ => {}
+        }
+        Ok(Some(Self {
+            location,
+            store,
+            identity,
+            key,
+            summaries: Mutex::default(),
+        }))
+    }
+
+    /// Like [`Self::find`], but a missing repository is an error.
+    pub async fn open(destination: &BackupDestination) -> Result<Self, BackupError> {
+        let missing = format!(
+            "{} has no backup repository on this host; a directory must be on storage that all proxies share",
+            destination.location
+        );
+        Self::find(destination)
+            .await?
+            .ok_or(BackupError::Refused(missing))
+    }
+
+    /// Makes sure that the cluster named `cluster` can write to a destination, and creates the repository if
+    /// there is none. A dry run creates nothing.
+    pub async fn prepare(
+        destination: &BackupDestination,
+        cluster: &str,
+        dry_run: bool,
+    ) -> Result<(), BackupError> {
+        if let Some(repository) = Self::find(destination).await? {
+            return repository.check_writer(cluster);
+        }
+        let Some(store) = location::open(&destination.location, !dry_run)?.filter(|_| !dry_run)
+        else {
+            return Ok(());
+        };
+        let identity = Identity {
+            format: FORMAT,
+            cluster: fingerprint(cluster),
+            key: read_key(destination)?.map(|key| key.fingerprint.clone()),
+        };
+        let text = serde_json::to_vec(&identity).map_err(failed)?;
+        let written = store.put(&IDENTITY.into(), text.into()).await;
+        written
+            .map(drop)
+            .map_err(|e| failed(format!("cannot write to {}: {e}", destination.location)))
+    }
+
+    /// Fails if the repository is another cluster's, or needs a key that was not given.
+    pub(crate) fn check_writer(&self, cluster: &str) -> Result<(), BackupError> {
+        if self.identity.cluster != fingerprint(cluster) {
+            return refused(format!(
+                "{} has the backups of another cluster: use a new location",
+                self.location
+            ));
+        }
+        self.check_key()
+    }
+
+    /// Fails if the repository needs a key that was not given.
+    pub(crate) fn check_key(&self) -> Result<(), BackupError> {
+        if self.is_encrypted() && self.key.is_none() {
+            return refused(format!(
+                "the backups in {} are encrypted: pass --key-file",
+                self.location
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns true if the files are encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        self.identity.key.is_some()
+    }
+
+    fn unreadable(&self, error: object_store::Error) -> BackupError {
+        failed(format!("cannot read {}: {error}", self.location))
+    }
+
+    async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        let written = self.store.put(&path.into(), bytes.into()).await;
+        written
+            .map(drop)
+            .map_err(|e| failed(format!("cannot write {path} to {}: {e}", self.location)))
+    }
+
+    /// Stores a file of the manifest `manifest`.
+    pub(crate) async fn write_file(
+        &self,
+        manifest: &str,
+        name: &str,
+        content: Vec<u8>,
+    ) -> Result<StoredFile, BackupError> {
+        let suffix = if self.is_encrypted() { ".enc" } else { "" };
+        let (key, path) = (
+            self.key.clone(),
+            format!("{DATA}/{manifest}/{name}.zst{suffix}"),
+        );
+        let encode = move || {
+            let stored = codec::encode(key.as_deref(), &path, &content)?;
+            let (bytes, sha256) = (stored.len() as u64, codec::sha256(&stored));
+            Ok::<_, BackupError>((
+                StoredFile {
+                    path,
+                    bytes,
+                    sha256,
+                },
+                stored,
+            ))
+        };
+        let (file, stored) = blocking(encode).await??;
+        self.put(&file.path, stored).await?;
+        Ok(file)
+    }
+
+    /// Returns a file's content, after comparing its checksum. Without the repository's key, the content is
+    /// empty.
+    pub(crate) async fn read_file(&self, file: &StoredFile) -> Result<Vec<u8>, BackupError> {
+        let damaged = |why| BackupError::Damaged {
+            path: file.path.clone(),
+            why,
+        };
+        let stored = get(&*self.store, &file.path.as_str().into()).await;
+        let stored = stored
+            .map_err(|e| self.unreadable(e))?
+            .ok_or_else(|| damaged("is missing"))?;
+        let (key, file, has_key) = (self.key.clone(), file.clone(), self.check_key().is_ok());
+        let decode = move || match codec::sha256(&stored) {
+            sum if sum != file.sha256 => Err("is damaged: its checksum differs"),
+            _ if !has_key => Ok(Vec::new()),
+            _ => codec::decode(key.as_deref(), &file.path, stored)
+                .ok_or("is damaged: it cannot be decoded"),
+        };
+        blocking(decode).await?.map_err(damaged)
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectMeta>, BackupError> {
+        let listed = self.store.list(Some(&prefix.into())).try_collect().await;
+        listed.map_err(|e| self.unreadable(e))
+    }
+
+    /// Returns the size of each file of a manifest, or of all manifests, by path.
+    pub(crate) async fn file_sizes(
+        &self,
+        manifest: Option<&str>,
+    ) -> Result<HashMap<String, u64>, BackupError> {
+        let listed = self
+            .list(&format!("{DATA}/{}", manifest.unwrap_or_default()))
+            .await?;
+        Ok(listed
+            .into_iter()
+            .map(|file| (file.location.into(), file.size))
+            .collect())
+    }
+
+    /// Writes or replaces a manifest.
+    pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
+        let bytes = codec::compress(&serde_json::to_vec(manifest).map_err(failed)?)?;
+        self.put(&manifest_path(&manifest.name), bytes).await
+    }
+
+    /// Reads a manifest. Fails with [`BackupError::Damaged`] if it is missing or unreadable.
+    pub async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
+        let path = manifest_path(name);
+        let stored = get(&*self.store, &path.as_str().into())
+            .await
+            .map_err(|e| self.unreadable(e))?;
+        let decode = move || {
+            let text = zstd::decode_all(&stored.ok_or(MISSING)?[..]).ok();
+            text.and_then(|text| serde_json::from_slice::<Manifest>(&text).ok())
+                .ok_or("is damaged")
+        };
+        blocking(decode)
+            .await?
+            .map_err(|why| BackupError::Damaged { path, why })
+    }
+
+    /// Reads all manifests in full.
+    pub async fn manifests(&self) -> Result<ManifestList, BackupError> {
+        self.read_all(self.list(MANIFESTS).await?, false).await
+    }
+
+    /// Returns all manifests without their files. Only those that changed since the last call are read.
+    pub async fn summaries(&self) -> Result<ManifestList, BackupError> {
+        let listed = self.list(MANIFESTS).await?;
+        let mut unchanged = Vec::new();
+        let changed = {
+            let mut cache = self
+                .summaries
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            let mut old = std::mem::take(&mut *cache);
+            let mut is_changed = |meta: &ObjectMeta| {
+                let known = old
+                    .remove(&meta.location)
+                    .filter(|(known, _)| known == meta);
+                unchanged.extend(known.iter().map(|(_, summary)| summary.clone()));
+                known
+                    .map(|known| cache.insert(meta.location.clone(), known))
+                    .is_none()
+            };
+            Vec::from_iter(listed.into_iter().filter(|meta| is_changed(meta)))
+        };
+        let mut list = self.read_all(changed, true).await?;
+        list.manifests.extend(unchanged);
+        list.manifests.sort_by_key(|manifest| manifest.started_ms);
+        Ok(list)
+    }
+
+    async fn read_all(
+        &self,
+        listed: Vec<ObjectMeta>,
+        summarize: bool,
+    ) -> Result<ManifestList, BackupError> {
+        let mut reads = Vec::new();
+        for meta in listed {
+            if let Some(name) = manifest_name(&meta).map(str::to_string) {
+                reads.push(async move { (meta, self.manifest(&name).await) });
+            }
+        }
+        let (mut reads, mut list) = (
+            stream::iter(reads).buffered(READS_MAX),
+            ManifestList::default(),
+        );
+        while let Some((meta, read)) = reads.next().await {
+            match read {
+                Ok(manifest) if summarize => {
+                    let summary = Arc::new(manifest.summarize());
+                    let mut cache = self
+                        .summaries
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner);
+                    cache.insert(meta.location.clone(), (meta, summary.clone()));
+                    list.manifests.push(summary);
+                }
+                Ok(manifest) => list.manifests.push(Arc::new(manifest)),
+                // Retention has just deleted it.
+                Err(BackupError::Damaged { why: MISSING, .. }) => {}
+                Err(BackupError::Damaged { path, .. }) => list.damaged.push(path),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(list)
+    }
+
+    /// Returns the names under which files exist without a manifest.
+    pub(crate) async fn incomplete(&self) -> Result<Vec<String>, BackupError> {
+        let directories = self.store.list_with_delimiter(Some(&DATA.into())).await;
+        let directories = directories.map_err(|e| self.unreadable(e))?.common_prefixes;
+        let manifests = self.list(MANIFESTS).await?;
+        let complete =
+            std::collections::HashSet::<_>::from_iter(manifests.iter().filter_map(manifest_name));
+        let names = directories.iter().filter_map(Path::filename);
+        Ok(names
+            .filter(|name| !complete.contains(name))
+            .map(str::to_string)
+            .collect())
+    }
+
+    /// Deletes a manifest, and then its files.
+    pub(crate) async fn delete(&self, name: &str) -> Result<(), BackupError> {
+        let files = self
+            .list(&format!("{DATA}/{name}"))
+            .await?
+            .into_iter()
+            .map(|file| file.location);
+        for paths in [vec![Path::from(manifest_path(name))], files.collect()] {
+            let mut deleted = self
+                .store
+                .delete_stream(stream::iter(paths).map(Ok).boxed());
+            while let Some(result) = deleted.next().await {
+                match result {
+                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(e) => {
+                        return Err(failed(format!(
+                            "cannot delete {name} in {}: {e}",
+                            self.location
+                        )));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+const MISSING: &str = "is missing";
+
+fn manifest_path(name: &str) -> String {
+    format!("{MANIFESTS}/{name}{MANIFEST_SUFFIX}")
+}
+
+fn manifest_name(file: &ObjectMeta) -> Option<&str> {
+    file.location.filename()?.strip_suffix(MANIFEST_SUFFIX)
+}

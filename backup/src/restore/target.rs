@@ -1,0 +1,301 @@
+//! The server that receives one shard: the checks that protect other data, and its new identity.
+
+use super::handoff;
+use crate::error::{BackupError, failed, refused};
+use crate::manifest::BaseCopy;
+use catalog::backup::BackupMethod;
+use catalog::{Catalog, ShardId, State};
+use ha::InstanceLogin;
+use ha::server::InstanceConn;
+use ha::snapshot::{account_names, user_databases};
+use mysql_async::prelude::{FromValue, Queryable};
+use shard::GtidSet;
+use sql::ident::quote_string;
+use std::collections::HashSet;
+use std::time::Duration;
+
+/// The database that marks a server on which a restore has begun. A repeated restore may clear that server.
+const MARKER: &str = "`shardwright_restore`";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The connection is idle while the other shards are restored.
+const SESSION: &str = "SET NAMES utf8mb4, wait_timeout = 2147483, lock_wait_timeout = 60, sql_log_bin = 1 \
+    /*M! , max_statement_time = 0 */ /*!80017 , information_schema_stats_expiry = 0 */";
+/// Global variables, with their values during a restore. Events must not change rows meanwhile, and MySQL
+/// creates most functions only if it trusts their creator.
+const GLOBALS: [(&str, &str); 2] = [
+    ("event_scheduler", "OFF"),
+    ("log_bin_trust_function_creators", "ON"),
+];
+
+pub(super) async fn connect(
+    login: &InstanceLogin,
+    (host, port): (&str, u16),
+) -> Result<InstanceConn, BackupError> {
+    let connected =
+        tokio::time::timeout(CONNECT_TIMEOUT, InstanceConn::connect(login, (host, port))).await;
+    let connected = connected.map_err(failed).and_then(|conn| Ok(conn?));
+    let mut conn = connected.map_err(|error| error.on("cannot connect"))?;
+    conn.run(SESSION).await?;
+    Ok(conn)
+}
+
+/// Returns the first column of a query's first row; `None` without a row, or if the table is missing.
+pub(super) async fn value<T: FromValue + Send + 'static>(
+    conn: &mut InstanceConn,
+    sql: &str,
+) -> Result<Option<T>, BackupError> {
+    match conn.conn.query_first::<(Option<T>,), _>(sql).await {
+        Err(mysql_async::Error::Server(e)) if [1049, 1146].contains(&e.code) => Ok(None),
+        row => Ok(row?.and_then(|(value,)| value)),
+    }
+}
+
+/// A server that has passed the checks.
+pub(super) struct RestoreTarget {
+    /// The shard and the address, for messages.
+    pub label: String,
+    pub conn: InstanceConn,
+    login: InstanceLogin,
+    address: (String, u16),
+    /// The statement that reverts [`GLOBALS`].
+    reset: Option<String>,
+}
+
+impl RestoreTarget {
+    /// Connects to the server for a shard of `catalog`, and checks that it may be overwritten.
+    pub(super) async fn check(
+        login: &InstanceLogin,
+        address: &(String, u16),
+        (catalog, shard, mariadb): (&Catalog, ShardId, bool),
+        (backup, base): (&str, &BaseCopy),
+    ) -> Result<Self, BackupError> {
+        let label = format!(
+            "shard {} at {}:{}",
+            catalog.shard_name(shard),
+            address.0,
+            address.1
+        );
+        let checked = async {
+            let mut conn = connect(login, (&address.0, address.1)).await?;
+            if conn.mariadb != mariadb {
+                return refused(format!(
+                    "the backup needs a {} server",
+                    if mariadb { "MariaDB" } else { "MySQL" }
+                ));
+            }
+            let case: Option<u8> = value(&mut conn, "SELECT @@lower_case_table_names").await?;
+            if case != Some(catalog.lower_case_names.into()) {
+                return refused(format!(
+                    "lower_case_table_names must be {}",
+                    u8::from(catalog.lower_case_names)
+                ));
+            }
+            let status = conn.status().await?;
+            let is_replicating = status.source.is_some_and(|source| source.is_applying);
+            if is_replicating || !status.is_writable {
+                return refused("the server is a replica, or read-only");
+            }
+            match base.method {
+                BackupMethod::Logical => check_empty(&mut conn).await?,
+                BackupMethod::Physical => check_extracted(&mut conn, (backup, shard)).await?,
+            }
+            Ok(conn)
+        };
+        Ok(Self {
+            conn: checked.await.map_err(|error| error.on(&label))?,
+            label,
+            login: login.clone(),
+            address: address.clone(),
+            reset: None,
+        })
+    }
+
+    /// Marks the server, clears it for a logical copy, and returns the accounts that it had of its own.
+    pub(super) async fn begin(
+        &mut self,
+        method: BackupMethod,
+    ) -> Result<HashSet<String>, BackupError> {
+        let conn = &mut self.conn;
+        conn.run(&format!(
+            "CREATE DATABASE IF NOT EXISTS {MARKER} CHARACTER SET utf8mb4"
+        ))
+        .await?;
+        let table = format!("{MARKER}.own_account");
+        conn.run(&format!(
+            "CREATE TABLE IF NOT EXISTS {table} (name VARBINARY(500) PRIMARY KEY)"
+        ))
+        .await?;
+        let mut own: Vec<String> = conn.conn.query(format!("SELECT name FROM {table}")).await?;
+        if own.is_empty() {
+            own = account_names(conn)
+                .await?
+                .into_iter()
+                .map(|(_, name)| name)
+                .collect();
+            let rows = Vec::from_iter(
+                own.iter()
+                    .map(|name| format!("({})", quote_string(name, false))),
+            );
+            conn.run(&format!("INSERT INTO {table} VALUES {}", rows.join(", ")))
+                .await?;
+        }
+        let mut reverted = Vec::new();
+        for (name, wanted) in GLOBALS {
+            let now: Option<String> =
+                value(conn, &format!("SELECT CONCAT(@@global.{name})")).await?;
+            if let Some(now) = now.filter(|now| now != "DISABLED") {
+                conn.run(&format!("SET GLOBAL {name} = {wanted}")).await?;
+                reverted.push(format!("GLOBAL {name} = {now}"));
+            }
+        }
+        self.reset = Some(format!("SET {}", reverted.join(", ")));
+        if method == BackupMethod::Physical {
+            // The replay applies those that commit. A clone of a replica also knows its source.
+            conn.roll_back_prepared().await?;
+            conn.run("RESET REPLICA ALL").await?;
+        } else {
+            conn.run("SET SESSION foreign_key_checks = 0").await?;
+            for database in user_databases(conn)
+                .await?
+                .iter()
+                .filter(|name| *name != MARKER)
+            {
+                conn.run(&format!("DROP DATABASE {database}")).await?;
+            }
+        }
+        Ok(own.into_iter().collect())
+    }
+
+    /// Opens a connection that accepts the largest statements. It gets the limit at its login.
+    pub(super) async fn connect_for_load(&mut self) -> Result<InstanceConn, BackupError> {
+        let limit: Option<u64> =
+            value(&mut self.conn, "SELECT @@global.max_allowed_packet").await?;
+        self.conn
+            .run("SET GLOBAL max_allowed_packet = 1073741824")
+            .await?;
+        let connected = connect(&self.login, (&self.address.0, self.address.1)).await;
+        self.conn
+            .run(&format!(
+                "SET GLOBAL max_allowed_packet = {}",
+                limit.unwrap_or(1 << 24)
+            ))
+            .await?;
+        connected
+    }
+
+    /// Reverts the global variables, on a new connection because a failed restore leaves the others in use.
+    pub(super) async fn reset_globals(&self) {
+        let Some(reset) = &self.reset else { return };
+        let done = async {
+            connect(&self.login, (&self.address.0, self.address.1))
+                .await?
+                .run(reset)
+                .await
+                .map_err(failed)
+        };
+        if let Err(error) = done.await {
+            tracing::warn!(server = self.label, %error, reset, "cannot revert global variables");
+        }
+    }
+
+    /// Gives the server to the cluster of `state`. Returns a note about events that do not run.
+    pub(super) async fn finish(&mut self, state: &State) -> Result<Option<String>, BackupError> {
+        let (conn, cluster) = (&mut self.conn, quote_string(&state.catalog.cluster, false));
+        for sql in [
+            "SET SESSION foreign_key_checks = 0",
+            "DROP DATABASE IF EXISTS shardwright_move",
+            "DELETE FROM shardwright_sys.reshard",
+            &format!("REPLACE INTO shardwright_sys.owner (cluster) VALUES ({cluster})"),
+        ] {
+            conn.run(sql).await?;
+        }
+        handoff::leave_state(conn, state).await?;
+        let sql =
+            "SELECT COUNT(*) FROM information_schema.EVENTS WHERE STATUS LIKE '%SIDE_DISABLED'";
+        let count = value::<u64>(conn, sql).await?.filter(|count| *count > 0);
+        let label = &self.label;
+        Ok(count.map(|n| {
+            format!("{label}: {n} events were copied from a replica; ALTER EVENT ... ENABLE them")
+        }))
+    }
+
+    /// Removes the marker. From now on the server's data is protected from other restores.
+    pub(super) async fn release(&mut self) -> Result<(), BackupError> {
+        Ok(self.conn.run(&format!("DROP DATABASE {MARKER}")).await?)
+    }
+}
+
+/// Returns the transactions of an extracted MySQL clone.
+pub(super) async fn clone_position(conn: &mut InstanceConn) -> Result<GtidSet, BackupError> {
+    let purged: Option<String> = value(conn, "SELECT @@global.gtid_purged").await?;
+    purged.unwrap_or_default().parse().map_err(failed)
+}
+
+async fn check_empty(conn: &mut InstanceConn) -> Result<(), BackupError> {
+    let mut databases = user_databases(conn).await?;
+    if databases.iter().any(|name| name == MARKER) {
+        return Ok(());
+    }
+    // MariaDB's installer creates it.
+    let test_table = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'test' LIMIT 1";
+    if value::<u8>(conn, test_table).await?.is_none() {
+        databases.retain(|name| name != "`test`");
+    }
+    match databases.first() {
+        Some(name) => refused(format!(
+            "the server is not empty: it has the database {name}; use a new server"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Checks that the server runs on the files of this copy, and has not logged anything since.
+async fn check_extracted(
+    conn: &mut InstanceConn,
+    (backup, shard): (&str, ShardId),
+) -> Result<(), BackupError> {
+    let name: Option<String> =
+        value(conn, "SELECT name FROM shardwright_sys.physical_backup").await?;
+    let place: Option<u32> = value(conn, "SELECT shard FROM shardwright_sys.place").await?;
+    let is_unchanged = if conn.mariadb {
+        "SELECT 1 FROM DUAL WHERE @@global.gtid_binlog_pos = ''"
+    } else {
+        "SELECT 1 FROM DUAL WHERE GTID_SUBSET(@@global.gtid_executed, @@global.gtid_purged)"
+    };
+    let is_new =
+        value::<u8>(conn, is_unchanged).await?.is_some() && !handoff::has_proxies(conn).await?;
+    let has_begun = user_databases(conn)
+        .await?
+        .iter()
+        .any(|name| name == MARKER);
+    if name.as_deref() == Some(backup)
+        && place.is_none_or(|id| id == shard.0)
+        && is_new
+        && !has_begun
+    {
+        return Ok(());
+    }
+    refused(format!(
+        "{backup} is a physical backup, and the server was not just started on this shard's files of it: \
+         see shardctl backup extract --help"
+    ))
+}
+
+/// Fails if two addresses lead to one server.
+pub(super) async fn check_distinct(targets: &mut [RestoreTarget]) -> Result<(), BackupError> {
+    for target in targets {
+        if value::<u8>(
+            &mut target.conn,
+            "SELECT GET_LOCK('shardwright_restore', 0)",
+        )
+        .await?
+            != Some(1)
+        {
+            return refused(format!(
+                "{}: the server is given for another shard or restore too",
+                target.label
+            ));
+        }
+    }
+    Ok(())
+}

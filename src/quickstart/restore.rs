@@ -1,0 +1,89 @@
+//! `quickstart --restore`: starts new servers and restores a backup onto them.
+
+use super::servers::{self, NAME_FILE};
+use crate::cli::{QuickstartArgs, print_line};
+use anyhow::{Result, bail};
+use backup::restore::{ClusterRestore, RestoreServers};
+use backup::timeline::PointChoice;
+use backup::{Repository, TransferProgress};
+use catalog::backup::{BackupDestination, BackupMethod};
+use stats::UtcTimestamp;
+use std::path::Path;
+use std::time::Duration;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Result<()> {
+    if dir.join("meta").exists() {
+        bail!(
+            "{} already has a cluster: pass another --dir, or --fresh to replace it",
+            dir.display()
+        );
+    }
+    let absolute = std::path::absolute(location)?.display().to_string();
+    let destination = BackupDestination {
+        location: if location.contains("://") {
+            location.to_string()
+        } else {
+            absolute
+        },
+        key_file: args
+            .key_file
+            .as_ref()
+            .map(|path| path.display().to_string()),
+    };
+    let choice = args.to_time.map_or(PointChoice::Latest, PointChoice::Time);
+    let restore = ClusterRestore::open(Repository::open(&destination).await?, choice).await?;
+    let planned = restore.report()?;
+    if planned
+        .shards
+        .iter()
+        .any(|shard| shard.method == BackupMethod::Physical)
+    {
+        bail!(
+            "the backup is physical: restore it with shardctl backup extract and shardctl restore"
+        );
+    }
+    let started = servers::start(
+        dir,
+        planned.shards.len().try_into()?,
+        &args.shard_option,
+        print_line,
+    )?;
+    let mut targets = RestoreServers {
+        login: ha::InstanceLogin {
+            user: "root".to_string(),
+            ..Default::default()
+        },
+        addresses: Default::default(),
+    };
+    for (server, shard) in started.iter().zip(&planned.shards) {
+        std::fs::write(server.number.dir(dir).join(NAME_FILE), &shard.name)?;
+        targets
+            .addresses
+            .insert(shard.name.clone(), ("127.0.0.1".to_string(), server.port));
+    }
+    print_line(&format!(
+        "restoring the cluster as of {}",
+        UtcTimestamp(planned.point_ms)
+    ));
+    let progress = TransferProgress::new(0);
+    let mut work = std::pin::pin!(restore.run(&targets, false, &progress));
+    let report = loop {
+        if let Ok(report) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
+            break report?;
+        }
+        let now = progress.get();
+        print_line(&format!(
+            "{}: {} of {} MiB",
+            now.stage,
+            now.done_bytes >> 20,
+            now.total_bytes >> 20
+        ));
+    };
+    report
+        .notes
+        .iter()
+        .for_each(|note| print_line(&format!("note: {note}")));
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! S3 against MinIO, and physical backups with `mariadb-backup`. `make soak PARTS=backup` installs both.
+
+use super::fixture::{Standalone, archived_now, assert_restores, change, contents, fill, restore};
+use crate::harness::bare_server::BareServer;
+use crate::harness::binaries::shardctl;
+use crate::harness::cluster::cached_install_env;
+use crate::harness::ports::free_port;
+use crate::harness::temp_dir::TestDir;
+use crate::harness::wait::eventually;
+use std::net::TcpStream;
+use std::process::Stdio;
+use tokio::process::{Child, Command};
+
+const S3_SECRET: &str = "only-for-this-test";
+
+async fn spawn(command: &mut Command, port: u16) -> Child {
+    let child = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn();
+    eventually("the server listens", async || {
+        TcpStream::connect(("127.0.0.1", port)).is_ok()
+    })
+    .await;
+    child.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn s3_holds_the_backup_and_the_archive() {
+    let (dir, port) = (TestDir::new("s3"), free_port());
+    std::fs::create_dir(dir.join("bucket")).unwrap();
+    let mut minio =
+        Command::new(std::env::var("SHARDWRIGHT_MINIO").expect("run make soak PARTS=backup"));
+    minio
+        .args(["server", "--address", &format!("127.0.0.1:{port}")])
+        .arg(&*dir);
+    minio.envs([
+        ("MINIO_ROOT_USER", "backup"),
+        ("MINIO_ROOT_PASSWORD", S3_SECRET),
+        ("MINIO_BROWSER", "off"),
+    ]);
+    let _minio = spawn(&mut minio, port).await;
+    let endpoint = format!("http://127.0.0.1:{port}");
+    let environment = [
+        ("AWS_ENDPOINT", &*endpoint),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_ACCESS_KEY_ID", "backup"),
+        ("AWS_SECRET_ACCESS_KEY", S3_SECRET),
+    ];
+    let (server, target) = (
+        BareServer::start("s3-source"),
+        BareServer::start("s3-target"),
+    );
+    let source = Standalone::start(&[server.port], &environment);
+    let (mut c, location) = (source.connect().await, "s3://bucket/some/prefix");
+    fill(&mut c).await;
+    let first = source.ctl(&["backup", "create", "--to", location, "--wait"]);
+    source.ctl(&["backup", "create", "--wait"]);
+    source.ctl(&["backup", "delete", first["name"].as_str().unwrap(), "--yes"]);
+    source.ctl(&["backup", "schedule", "--point-interval", "500ms"]);
+    change(&mut c).await;
+    archived_now(async || source.ctl(&["backup", "list"])).await;
+    source.ctl(&["backup", "verify"]);
+    let shard = format!("--shard=s1=127.0.0.1:{}", target.port);
+    let mut command = Command::new(shardctl());
+    let out = command
+        .args(["restore", "--from", location, &shard])
+        .envs(environment)
+        .output()
+        .await;
+    assert!(out.as_ref().unwrap().status.success(), "{out:?}");
+    let restored = Standalone::start(&[target.port], &[]);
+    assert_eq!(
+        contents(&mut restored.connect().await).await,
+        contents(&mut c).await
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn physical_backup_is_extracted_and_rolled_forward() {
+    let servers = ["physical-1", "physical-2"].map(BareServer::start);
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/deploy/backup/stream-server.sh"
+    );
+    let command = format!("{script} --no-defaults --user=root --host=$HOST --port=$PORT");
+    let path = cached_install_env()[0].1.clone();
+    let environment = [
+        ("SHARDWRIGHT_BACKUP__PHYSICAL_COMMAND", &*command),
+        ("PATH", &path),
+    ];
+    let source = Standalone::start(&servers.each_ref().map(|server| server.port), &environment);
+    let (location, rows) = source.back_up("physical").await;
+    let (code, text) = restore(
+        &location,
+        &servers.each_ref().map(|server| server.port),
+        &[],
+    );
+    assert!(code == 1 && text.contains("backup extract"), "{text}");
+
+    let name = source.ctl(&["backup", "show"])["name"]
+        .as_str()
+        .unwrap()
+        .to_string();
+    let (mut ports, mut running) = (Vec::new(), Vec::new());
+    for shard in ["s1", "s2"] {
+        let (dir, port) = (TestDir::new("extracted"), free_port());
+        let (shardctl, at) = (shardctl().display().to_string(), dir.display());
+        let script = format!(
+            "{shardctl} backup extract {name} {shard} --from {location} | mbstream -x -C {at} && \
+             mariadb-backup --no-defaults --prepare --target-dir={at} && \
+             exec mariadbd --no-defaults --datadir={at} --tmpdir={at} --port={port} --bind-address=127.0.0.1 \
+             --socket=s --user=root --skip-name-resolve --log-bin=new --binlog-format=ROW \
+             --innodb-log-file-size=16M --character-set-server=utf8mb4"
+        );
+        running.push((
+            spawn(
+                Command::new("sh").args(["-c", &script]).env("PATH", &path),
+                port,
+            )
+            .await,
+            dir,
+        ));
+        ports.push(port);
+    }
+    assert_restores(&location, &ports, &rows).await;
+}

@@ -1,0 +1,91 @@
+//! Finds the transactions that may be visible on only some of their shards although the gates are held: those
+//! left to recovery, and those that change other tables.
+
+use super::connections::{IdleConns, ShardConns};
+use super::error::CutError;
+use crate::Gid;
+use crate::recovery_service::{check_term, list};
+use catalog::Catalog;
+use futures_util::future::{join_all, try_join_all};
+use shard::{ServerConn, ShardError};
+use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+
+/// Maximum number of transactions per query for decisions.
+const DECISION_BATCH_SIZE: usize = 1_000;
+
+/// The transactions with a branch that has not ended.
+#[derive(Default)]
+pub(super) struct OpenBranches {
+    /// A prepared branch is invisible, so its coordinator must not have committed by the end of the cut.
+    pub prepared: BTreeSet<Gid>,
+    /// A provisional branch is visible, so its coordinator must have committed by the start of the cut.
+    pub provisional: BTreeSet<Gid>,
+}
+
+/// Lists the open branches on all shards of `conns`, in parallel.
+pub(super) async fn open_branches(conns: &mut ShardConns) -> Result<OpenBranches, CutError> {
+    let listing = conns.iter_mut().map(|(shard, conn)| list(conn, *shard));
+    let mut open = OpenBranches::default();
+    for (prepared, provisional) in try_join_all(listing).await? {
+        open.prepared.extend(prepared.iter().map(|xid| xid.gid));
+        open.provisional
+            .extend(provisional.iter().map(|(xid, _)| xid.gid));
+    }
+    Ok(open)
+}
+
+/// Removes the transactions from `gids` of which the coordinator confirms that they have committed, or with
+/// `committed` false, that they have not. Those of an unavailable coordinator remain.
+pub(super) async fn remove_confirmed(
+    (idle, conns): (&IdleConns, &mut ShardConns),
+    catalog: &Catalog,
+    gids: &mut BTreeSet<Gid>,
+    committed: bool,
+) {
+    let coordinators: BTreeSet<_> = gids.iter().map(Gid::coordinator).collect();
+    for shard in coordinators {
+        if let Entry::Vacant(missing) = conns.entry(shard)
+            && let Ok(conn) = idle.take(catalog, shard).await
+        {
+            missing.insert(conn);
+        }
+    }
+    let queries = conns.iter_mut().map(|(shard, conn)| {
+        let is_decided_here =
+            |gid: &Gid| gid.coordinator() == *shard && check_term(conn, *gid).is_ok();
+        let mut asked: Vec<Gid> = gids.iter().copied().filter(is_decided_here).collect();
+        async move {
+            let found = committed_among(conn, &asked).await.ok()?;
+            asked.retain(|gid| found.contains(gid) == committed);
+            Some(asked)
+        }
+    });
+    let confirmed = join_all(queries).await;
+    for gid in confirmed.iter().flatten().flatten() {
+        gids.remove(gid);
+    }
+}
+
+async fn committed_among(
+    coordinator: &mut ServerConn,
+    gids: &[Gid],
+) -> Result<BTreeSet<Gid>, ShardError> {
+    let mut committed = BTreeSet::new();
+    for batch in gids.chunks(DECISION_BATCH_SIZE) {
+        let list: Vec<_> = batch.iter().map(|gid| format!("X'{gid}'")).collect();
+        let sql = format!(
+            "SELECT HEX(gid) FROM shardwright_sys.branch WHERE state = 'committed' AND gid IN ({}) LIMIT {}",
+            list.join(","),
+            batch.len()
+        );
+        let rows = coordinator.run(&sql).await?.text_rows();
+        let rows = rows.map_err(|e| coordinator.broken(e))?;
+        committed.extend(
+            rows.iter()
+                .flatten()
+                .filter_map(|gid| gid.parse::<Gid>().ok()),
+        );
+    }
+    Ok(committed)
+}

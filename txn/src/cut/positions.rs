@@ -1,0 +1,103 @@
+//! Reads the binlog positions of all shards at a cut, for backups and restore points.
+
+use super::connections::ShardConns;
+use super::coordinator::{CutCoordinator, CutScope};
+use super::error::CutError;
+use super::membership::ProxyMembership;
+use crate::TransactionConfig;
+use catalog::{Catalog, ShardId};
+use futures_util::future::try_join_all;
+use meta_client::MetaService;
+use peers::Peers;
+use peers::call::TableBits;
+use shard::{GtidSet, ServerConn, ShardDirectory, ShardError};
+use sql::Flavor;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum number of attempts per read; the first usually succeeds.
+const ATTEMPTS: u32 = 8;
+/// Delay between attempts, which gives recovery time to finish.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Connections are closed after this time without use, as are those to a removed shard.
+const IDLE_TIME: Duration = Duration::from_secs(60);
+
+/// Reads GTID sets at cuts, and keeps its connections between reads. Needs a local runtime.
+pub struct PositionReader {
+    cuts: Rc<CutCoordinator>,
+    hold: Duration,
+}
+
+impl PositionReader {
+    /// Creates a reader without connections.
+    pub fn new(
+        peers: Peers,
+        shards: Arc<ShardDirectory>,
+        meta: Arc<dyn MetaService>,
+        config: TransactionConfig,
+    ) -> Self {
+        let membership = Arc::new(ProxyMembership::new(peers, shards, meta));
+        Self {
+            cuts: CutCoordinator::new(membership, &config),
+            hold: config.snapshot_hold(),
+        }
+    }
+
+    /// Returns the GTIDs of every shard's primary at one cut over all tables. As of these positions, a
+    /// prepared branch has no commit decision, and a provisional branch has one.
+    ///
+    /// # Errors
+    /// The reason why the last of a few attempts failed.
+    pub async fn read(
+        &mut self,
+        catalog: &Catalog,
+    ) -> Result<BTreeMap<ShardId, GtidSet>, CutError> {
+        self.cuts.close_idle(IDLE_TIME);
+        for _ in 1..ATTEMPTS {
+            if let Ok(positions) = self.attempt(catalog).await {
+                return Ok(positions);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        self.attempt(catalog).await
+    }
+
+    async fn attempt(&self, catalog: &Catalog) -> Result<BTreeMap<ShardId, GtidSet>, CutError> {
+        let scope = CutScope {
+            tables: TableBits::ALL,
+            shards: catalog.shard_ids(),
+        };
+        let mut conns = self.cuts.conns.take_all(catalog, &scope.shards).await?;
+        let positions = self.read_at_cut(&scope, &mut conns).await;
+        self.cuts.conns.put_all(conns);
+        Ok(scope.shards.into_iter().zip(positions?).collect())
+    }
+
+    async fn read_at_cut(
+        &self,
+        scope: &CutScope,
+        conns: &mut ShardConns,
+    ) -> Result<Vec<GtidSet>, CutError> {
+        let window = self.cuts.open(scope).await?;
+        let reading = try_join_all(conns.values_mut().map(position));
+        let positions = tokio::time::timeout(self.hold, reading).await;
+        let positions = positions.map_err(|_| CutError::Expired)??;
+        window.close().await?;
+        Ok(positions)
+    }
+}
+
+/// Returns all GTIDs that the server has logged; on MariaDB, the last one of each domain and server id.
+async fn position(conn: &mut ServerConn) -> Result<GtidSet, ShardError> {
+    let sql = if Flavor::from_version(&conn.version).mariadb {
+        "SELECT CONCAT(@@global.gtid_binlog_state) LIMIT 1"
+    } else {
+        "SELECT @@global.gtid_executed LIMIT 1"
+    };
+    let rows = conn.run(sql).await?.text_rows();
+    let text = rows.map_err(|e| conn.broken(e))?.concat().concat();
+    text.parse::<GtidSet>()
+        .map_err(|e| conn.broken(e.to_string()))
+}
