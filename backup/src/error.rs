@@ -74,9 +74,9 @@ impl From<MetaError> for BackupError {
 impl From<SnapshotError> for BackupError {
     fn from(error: SnapshotError) -> Self {
         match error {
-            SnapshotError::Unsupported(why) => {
-                Self::Refused(format!("{why}, or use --method physical"))
-            }
+            SnapshotError::Unsupported(why) => Self::Refused(format!(
+                "{why} (on MariaDB, --method physical copies any table)"
+            )),
             other => failed(other),
         }
     }

@@ -161,6 +161,12 @@ impl InstanceConn {
         Ok(named.collect())
     }
 
+    /// Returns true if `read_only` is on, from which the management account may be exempt.
+    pub async fn is_read_only(&mut self) -> Result<bool, InstanceError> {
+        let writable = "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')";
+        Ok(self.rows(writable).await?.is_empty())
+    }
+
     /// Kills a connection, if it still exists.
     pub async fn kill(&mut self, thread: u64) -> Result<(), InstanceError> {
         match self.run(&format!("KILL CONNECTION {thread}")).await {

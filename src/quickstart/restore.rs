@@ -67,8 +67,12 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
         "restoring the cluster as of {}",
         UtcTimestamp(planned.point_ms)
     ));
+    restore_with_progress(&restore, &targets).await
+}
+
+async fn restore_with_progress(restore: &ClusterRestore, targets: &RestoreServers) -> Result<()> {
     let progress = TransferProgress::new(0);
-    let mut work = std::pin::pin!(restore.run(&targets, false, &progress));
+    let mut work = std::pin::pin!(restore.run(targets, false, &progress));
     let report = loop {
         if let Ok(report) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
             break report?;

@@ -168,7 +168,11 @@ impl Target<'_> {
                 self.run(&format!("CREATE TABLE IF NOT EXISTS {table}"))
                     .await
             }
-            None => self.run(&create).await,
+            // The schema is copied twice.
+            None => {
+                self.run(&create.replacen("CREATE ", "CREATE OR REPLACE ", 1))
+                    .await
+            }
         }
     }
 

@@ -41,7 +41,8 @@ pub(crate) enum Meaning<'e> {
     /// Session variables for the next statement, as assignments.
     Assignments(String),
     Statement(LoggedStatement<'e>),
-    Commit,
+    /// True if the transaction has changed only transactional tables.
+    Commit(bool),
     Rollback,
     /// The XA branch with this XID, in lower case, is prepared.
     Prepare(Vec<u8>),
@@ -126,10 +127,10 @@ impl EventReader {
             }
             2 => self.read_statement(event)?,
             5 | 13 => Meaning::Assignments(assignments(kind, Reader::new(body))?),
-            16 => Meaning::Commit,
+            16 => Meaning::Commit(true),
             38 => match decoded()? {
                 EventContent::Prepared(xid) => Meaning::Prepare(xid.to_ascii_lowercase()),
-                _ => Meaning::Commit,
+                _ => Meaning::Commit(true),
             },
             19 => Meaning::TableMap,
             23..=25 | 30..=32 | 39 => Meaning::Rows,
@@ -152,7 +153,7 @@ impl EventReader {
             _ => Meaning::Other,
         };
         let ends = match meaning {
-            Meaning::Commit | Meaning::Rollback | Meaning::Prepare(_) | Meaning::Resolve(..) => {
+            Meaning::Commit(_) | Meaning::Rollback | Meaning::Prepare(_) | Meaning::Resolve(..) => {
                 true
             }
             Meaning::Statement(_) => self.position == Position::Started,
@@ -191,7 +192,7 @@ impl EventReader {
         } else if text.starts_with(b"XA END ") {
             Meaning::Marker
         } else if text == b"COMMIT" {
-            Meaning::Commit
+            Meaning::Commit(false)
         } else if text == b"ROLLBACK" {
             Meaning::Rollback
         } else if let Some(xid) = xid(b"XA COMMIT ") {

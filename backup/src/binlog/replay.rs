@@ -33,10 +33,16 @@ pub(crate) const STALE_GRANT: &[u16] = &[1133, 1141, 1146, 1147, 1269, 1305, 139
 /// A request to the target server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// ASCII statements, which may share a packet with their neighbors.
-    Batched(String),
-    /// A statement that is sent alone, and the error codes that are expected; `None` if any is.
-    Alone(Vec<u8>, Option<&'static [u16]>),
+    /// Complete statements as events, for [`binlog_statement`]. Neighbors may be concatenated.
+    Events(Vec<u8>),
+    /// A statement, and the error codes that are expected; `None` if any is.
+    Sql(Vec<u8>, Option<&'static [u16]>),
+}
+
+impl Step {
+    fn sql(text: impl Into<Vec<u8>>) -> Self {
+        Self::Sql(text.into(), Some(&[]))
+    }
 }
 
 /// What happens to the current transaction.
@@ -67,17 +73,20 @@ pub(crate) struct Replay {
     /// The steps of the current transaction, if it is an XA branch.
     branch: Option<Vec<Step>>,
     prepared: HashMap<Vec<u8>, Vec<Step>>,
-    /// True once the current transaction has its savepoint.
-    has_savepoint: bool,
+    /// True once the current transaction has a step. A COMMIT then separates it from the batch.
+    has_begun: bool,
+    /// The index of that COMMIT in `steps`, until these are taken.
+    separator_at: Option<usize>,
     uncommitted: u32,
     steps: Vec<Step>,
 }
 
-fn binlog_statement(events: &[u8]) -> Step {
-    Step::Batched(format!(
+/// Returns the statement with which a server applies events.
+pub(crate) fn binlog_statement(events: &[u8]) -> String {
+    format!(
         "BINLOG '{}'",
         base64::engine::general_purpose::STANDARD.encode(events)
-    ))
+    )
 }
 
 /// Returns true for a statement that changes accounts or privileges.
@@ -120,6 +129,7 @@ impl Replay {
 
     /// Returns the steps for the events read since the last call.
     pub(crate) fn take_steps(&mut self) -> Vec<Step> {
+        self.separator_at = None;
         std::mem::take(&mut self.steps)
     }
 
@@ -135,7 +145,10 @@ impl Replay {
             Meaning::Format if self.format != event => {
                 self.format = event.to_vec();
                 self.commit_batch();
-                self.steps.push(binlog_statement(event));
+                self.steps.push(Step::sql(binlog_statement(event)));
+                // After this event, MySQL expects the source's GTIDs.
+                self.steps
+                    .extend((!self.mariadb).then(|| Step::sql("SET gtid_next = 'AUTOMATIC'")));
             }
             Meaning::Format | Meaning::Marker | Meaning::Other => {}
             Meaning::Start(gtid, is_branch) => self.start(gtid, is_branch),
@@ -149,13 +162,14 @@ impl Replay {
                 self.prepared
                     .insert(xid, self.branch.take().unwrap_or_default()),
             ),
-            Meaning::Commit => {
+            // MySQL refuses to mix other tables with transactional ones.
+            Meaning::Commit(false) if self.has_begun => self.commit_batch(),
+            Meaning::Commit(_) => {
                 let one_phase = self.branch.take();
                 self.end(one_phase.unwrap_or_default());
             }
-            Meaning::Rollback if self.has_savepoint => {
-                self.emit(Step::Batched("ROLLBACK TO replayed".into()))
-            }
+            // A transaction that has used a temporary table is logged even if it is rolled back.
+            Meaning::Rollback if self.has_begun => self.emit(Step::sql("ROLLBACK")),
             Meaning::Rollback => {}
             Meaning::Resolve(xid, commits) => match self.prepared.remove(&xid) {
                 Some(steps) if commits => self.end(steps),
@@ -181,7 +195,7 @@ impl Replay {
             (true, false) => Treatment::Apply,
         };
         self.branch = is_branch.then(Vec::new);
-        self.has_savepoint = false;
+        (self.has_begun, self.separator_at) = (false, None);
         self.table_maps.clear();
     }
 
@@ -190,9 +204,9 @@ impl Replay {
         if let Some(branch) = &mut self.branch {
             branch.push(step);
         } else if self.treatment == Treatment::Apply {
-            // A transaction that has used a temporary table is logged even if it is rolled back.
-            if !std::mem::replace(&mut self.has_savepoint, true) {
-                self.steps.push(Step::Batched("SAVEPOINT replayed".into()));
+            if !std::mem::replace(&mut self.has_begun, true) {
+                self.separator_at = Some(self.steps.len());
+                self.steps.push(Step::sql("COMMIT"));
             }
             self.steps.push(step);
         }
@@ -200,6 +214,10 @@ impl Replay {
 
     /// Ends a transaction that commits, with the steps of its XA branch.
     fn end(&mut self, branch: Vec<Step>) {
+        // The transaction joins the batch, and can share a round trip with its neighbors.
+        if let Some(at) = self.separator_at.take() {
+            self.steps.remove(at);
+        }
         if self.treatment == Treatment::Apply {
             self.steps.extend(branch);
             self.uncommitted += 1;
@@ -210,7 +228,7 @@ impl Replay {
     }
 
     fn commit_batch(&mut self) {
-        self.steps.push(Step::Batched(format!("COMMIT; {SESSION}")));
+        self.steps.push(Step::sql(format!("COMMIT; {SESSION}")));
         self.uncommitted = 0;
     }
 
@@ -231,9 +249,7 @@ impl Replay {
             *checksum = crc32fast::hash(content).to_le_bytes();
         }
         if self.branch.is_some() || self.treatment == Treatment::Apply {
-            self.emit(binlog_statement(
-                &[&self.table_maps[..], &self.rows].concat(),
-            ));
+            self.emit(Step::Events([&self.table_maps[..], &self.rows].concat()));
         }
         self.rows.clear();
         if is_last {
@@ -246,7 +262,7 @@ impl Replay {
         let (text, earlier) = (statement.text, std::mem::take(&mut self.assignments));
         let mut expected = (!statement.has_failed).then_some(&[][..]);
         if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") {
-            self.emit(Step::Alone(text.to_vec(), expected));
+            self.emit(Step::Sql(text.to_vec(), expected));
             return Ok(());
         }
         if is_account_statement(text) {
@@ -262,19 +278,16 @@ impl Replay {
                 "USE {}",
                 quote_name(&String::from_utf8_lossy(statement.database))
             );
-            self.emit(Step::Alone(select.into_bytes(), Some(DATABASE_DROPPED)));
+            self.emit(Step::Sql(select.into_bytes(), Some(DATABASE_DROPPED)));
         }
         let assignments = [session::assignments(statement, self.mariadb)?, earlier].concat();
-        self.emit(Step::Alone(
-            format!("SET {}", assignments.join(", ")).into_bytes(),
-            Some(&[]),
-        ));
-        self.emit(Step::Alone(text.to_vec(), expected));
+        self.emit(Step::sql(format!("SET {}", assignments.join(", "))));
+        self.emit(Step::Sql(text.to_vec(), expected));
         // MySQL allows only row events between this and the commit of a CREATE TABLE ... SELECT.
         if text.ends_with(b" START TRANSACTION") {
             self.uncommitted = BATCH_TRANSACTIONS;
         } else {
-            self.emit(Step::Batched(SESSION.into()));
+            self.emit(Step::sql(SESSION));
         }
         Ok(())
     }

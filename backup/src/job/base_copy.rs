@@ -18,13 +18,45 @@ use tokio::time::{Instant, sleep, timeout};
 /// How far behind a replica may be, and how long it gets to reach the start of the backup's binlog.
 const LAG_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const XA_STATEMENTS: &str = "SELECT ID, HEX(LEFT(INFO, 400)) FROM information_schema.PROCESSLIST \
+    WHERE INFO LIKE 'XA PREPARE%' OR INFO LIKE 'XA COMMIT%'";
 /// A dump fails if its server sends nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 /// The `max_allowed_packet` that a restore uses.
 const PACKET_MAX: usize = 1 << 30;
 
+/// Chooses the instance to copy, once it has finished every XA branch that is prepared by now. The binlog of
+/// the copy has the prepares of all later ones.
+pub(super) async fn source<'s>(
+    cx: &JobContext,
+    shard: &'s Shard,
+    uses_replicas: bool,
+) -> Result<&'s Instance, BackupError> {
+    let mut primary = cx.shared.connect(shard, shard.primary()).await?;
+    let finished = async {
+        // A branch is in the binlog a moment before and after XA RECOVER lists it.
+        for query in [XA_STATEMENTS, "XA RECOVER", XA_STATEMENTS] {
+            let mut left = primary.rows(query).await?;
+            while !left.is_empty() {
+                sleep(POLL_INTERVAL).await;
+                let now = primary.rows(query).await?;
+                left.retain(|row| now.contains(row));
+            }
+        }
+        primary.executed().await
+    };
+    let in_doubt = |_| failed("an XA branch stays prepared; see shardctl txn list");
+    let finished = timeout(LAG_MAX, finished).await.map_err(in_doubt)??;
+    let replica = if uses_replicas {
+        current_replica(cx, shard, &finished).await
+    } else {
+        None
+    };
+    Ok(replica.unwrap_or(shard.primary()))
+}
+
 /// Returns a replica that has applied `start`, if there is one.
-pub(super) async fn current_replica<'s>(
+async fn current_replica<'s>(
     cx: &JobContext,
     shard: &'s Shard,
     start: &GtidSet,

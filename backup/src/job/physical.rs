@@ -19,6 +19,11 @@ const LOG_BYTES: usize = 64 << 10;
 /// What precedes the position in the log of `mariadb-backup`.
 const POSITION_LABEL: &str = "GTID of the last change '";
 
+/// Finds a table whose rows MySQL's clone plugin does not copy.
+const NOT_CLONED: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name \
+    FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' \
+    AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema') LIMIT 1";
+
 fn command(cx: &JobContext) -> Result<&str, BackupError> {
     match &cx.shared.config.physical_command {
         Some(command) => Ok(command),
@@ -35,13 +40,16 @@ pub(super) async fn mark(
     name: &str,
 ) -> Result<(), BackupError> {
     command(cx)?;
-    // The management account can write to a demoted primary.
-    if primary
-        .rows("SELECT 1 FROM DUAL WHERE @@global.read_only IN ('0', 'OFF')")
-        .await?
-        .is_empty()
-    {
+    if primary.is_read_only().await? {
         return Err(failed("its primary is read-only"));
+    }
+    if !primary.mariadb
+        && let Some(row) = primary.rows(NOT_CLONED).await?.first()
+    {
+        let table = row.get("name").map_or("", String::as_str);
+        return refused(format!(
+            "CLONE would omit the rows of table {table}: convert it to InnoDB"
+        ));
     }
     let table = "shardwright_sys.physical_backup";
     let columns = "one TINYINT NOT NULL PRIMARY KEY, name VARCHAR(64) NOT NULL";

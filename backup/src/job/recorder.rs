@@ -135,7 +135,7 @@ impl<'c> Recorder<'c> {
                 let prepared = prepared.await.map_err(failed).and_then(|result| result);
                 prepared.map_err(|error| error.on(&format!("shard {}", shard.name)))?;
             }
-            // The binlog of a copy starts at a cut, where no XA branch that will commit is prepared.
+            // The binlog of a new copy starts at this cut.
             let cut = self.cut().await?;
             if cut.gtids.keys().all(|id| self.tracks.contains_key(id)) {
                 return Ok(cut);
@@ -146,19 +146,13 @@ impl<'c> Recorder<'c> {
                 .iter()
                 .filter_map(|s| cut.catalog.shards.get(&s.id).zip(cut.gtids.get(&s.id)));
             let copies = new.map(async |(shard, start)| {
-                let replica = if uses_replicas {
-                    base_copy::current_replica(cx, shard, start).await
-                } else {
-                    None
+                let copy = async {
+                    let instance = base_copy::source(cx, shard, uses_replicas).await?;
+                    base_copy::take(cx, (shard, instance), method, files).await
                 };
-                let base = base_copy::take(
-                    cx,
-                    (shard, replica.unwrap_or(shard.primary())),
-                    method,
-                    files,
-                )
-                .await;
-                let base = base.map_err(|error| error.on(&format!("shard {}", shard.name)))?;
+                let base = copy
+                    .await
+                    .map_err(|error| error.on(&format!("shard {}", shard.name)))?;
                 Ok::<_, BackupError>((shard.id, ShardTrack::new(start.clone(), Some(base))))
             });
             let copied: Vec<_> = stream::iter(copies)

@@ -180,8 +180,6 @@ impl ScheduleRun<'_> {
                 {
                     // A gap that is seen from now on needs another backup.
                     self.has_gap.set(false);
-                    next_attempt =
-                        next_attempt.min(Instant::now() + review_interval.min(REVIEW_INTERVAL / 6));
                 }
                 last_backup_ms = reviewed.as_ref().ok().copied();
                 let expired = async { reviewed.and(self.expire().await) };

@@ -2,7 +2,7 @@
 
 use super::target::{RestoreTarget, clone_position};
 use crate::binlog::event::{self, MAGIC};
-use crate::binlog::replay::{self, Replay, STALE_GRANT, Step};
+use crate::binlog::replay::{self, Replay, STALE_GRANT, Step, binlog_statement};
 use crate::dump_format;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::{BaseCopy, StoredFile};
@@ -17,7 +17,7 @@ use mysql_async::prelude::Queryable;
 use shard::GtidSet;
 use std::collections::{BTreeMap, HashSet};
 
-/// The size at which batched statements are sent.
+/// The size at which events are sent.
 const PACKET_BYTES: usize = 1 << 20;
 /// Number of files that are read at once.
 const READS_MAX: usize = 2;
@@ -149,15 +149,17 @@ fn names_commit_role(statement: &[u8]) -> bool {
     statement.starts_with(b"GRANT `shardwright_commit`")
 }
 
+/// MariaDB answers a BINLOG statement as if it were the last of its packet, so each is sent alone.
 async fn run_steps(conn: &mut InstanceConn, steps: Vec<Step>) -> Result<(), InstanceError> {
-    let mut packet = String::new();
+    let mut events = Vec::new();
     for step in steps {
-        if !packet.is_empty() && (packet.len() > PACKET_BYTES || matches!(step, Step::Alone(..))) {
-            conn.run(&std::mem::take(&mut packet)).await?;
+        if !events.is_empty() && (events.len() > PACKET_BYTES || matches!(step, Step::Sql(..))) {
+            conn.run(&binlog_statement(&std::mem::take(&mut events)))
+                .await?;
         }
         match step {
-            Step::Batched(sql) => packet.extend([if packet.is_empty() { "" } else { "; " }, &sql]),
-            Step::Alone(sql, expected) => {
+            Step::Events(more) => events.extend(more),
+            Step::Sql(sql, expected) => {
                 let Err(error) = conn.conn.query_drop(sql).await.map_err(InstanceError::from)
                 else {
                     continue;
@@ -171,9 +173,8 @@ async fn run_steps(conn: &mut InstanceConn, steps: Vec<Step>) -> Result<(), Inst
             }
         }
     }
-    if packet.is_empty() {
-        Ok(())
-    } else {
-        conn.run(&packet).await
+    if !events.is_empty() {
+        conn.run(&binlog_statement(&events)).await?;
     }
+    Ok(())
 }

@@ -233,7 +233,7 @@ pub(super) async fn clone_position(conn: &mut InstanceConn) -> Result<GtidSet, B
 
 async fn check_empty(conn: &mut InstanceConn) -> Result<(), BackupError> {
     let mut databases = user_databases(conn).await?;
-    if databases.iter().any(|name| name == MARKER) {
+    if databases.iter().any(|name| name == MARKER) && !handoff::has_proxies(conn).await? {
         return Ok(());
     }
     // MariaDB's installer creates it.

@@ -137,10 +137,8 @@ impl Definitions {
                 }
                 ("SEQUENCE", _) | ("BASE TABLE", "InnoDB") => true,
                 ("SYSTEM VERSIONED", _) => {
-                    return Err(unsupported(
-                        &name,
-                        "is system-versioned; drop its versioning",
-                    ));
+                    let why = "is system-versioned; drop its versioning";
+                    return Err(unsupported(&name, why));
                 }
                 (_, engine) => {
                     unversioned_bytes += size;

@@ -376,10 +376,7 @@ impl Command {
                 format!("set lower_case_table_names to {}", u8::from(*lower_case))
             }
             Command::Set { name, value } => crate::settings::audit_text(name, value.as_deref()),
-            Command::SetGlobals { values } => {
-                let names: Vec<_> = values.keys().map(String::as_str).collect();
-                format!("set {} on all shards", names.join(", "))
-            }
+            Command::SetGlobals { values } => globals_text(values),
             Command::PutSilence(silence) => format!("silenced {}", silence.describe_match()),
             Command::DropSilence { number } => format!("removed silence {number}"),
             Command::StartBackupJob(job) => job.text(),
@@ -410,6 +407,11 @@ impl Command {
             _ => return None,
         })
     }
+}
+
+fn globals_text(values: &BTreeMap<String, String>) -> String {
+    let names: Vec<_> = values.keys().map(String::as_str).collect();
+    format!("set {} on all shards", names.join(", "))
 }
 
 fn installed_text(routines: &[StoredRoutine]) -> Option<String> {

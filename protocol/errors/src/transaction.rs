@@ -116,8 +116,7 @@ area! {
         "Shard {shard} may have a branch of the transaction but cannot be queried: {why}; retry when it is \
          available, or remove it from the cluster first";
 
-    /// START TRANSACTION WITH CONSISTENT SNAPSHOT briefly pauses distributed commits on every proxy, and that
-    /// did not succeed. No transaction was started.
+    /// A consistent read, such as a cross-shard total, must briefly pause commits on every proxy.
     SnapshotUnavailable { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "Cannot take a consistent snapshot of all shards: {why}; retry the transaction";
 

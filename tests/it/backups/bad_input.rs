@@ -47,6 +47,19 @@ fn names(cluster: &Cluster) -> Vec<String> {
     )
 }
 
+async fn refuses_statement_logging(cluster: &Cluster) {
+    run(
+        &mut connect(cluster.shard_port).await,
+        &["SET GLOBAL binlog_format = MIXED"],
+    )
+    .await;
+    refused(
+        cluster,
+        &["backup", "create", "--wait"],
+        "set binlog_format to ROW",
+    );
+}
+
 #[tokio::test]
 async fn bad_requests_and_damaged_files_get_clear_errors() {
     let (cluster, mut c, location) = cluster_with_table("backup-errors").await;
@@ -134,16 +147,7 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
         [1]
     );
 
-    run(
-        &mut connect(cluster.shard_port).await,
-        &["SET GLOBAL binlog_format = MIXED"],
-    )
-    .await;
-    refused(
-        &cluster,
-        &["backup", "create", "--wait"],
-        "set binlog_format to ROW",
-    );
+    refuses_statement_logging(&cluster).await;
     ctl_ok(
         &cluster,
         &["backup", "delete", &names(&cluster)[1], "--yes"],

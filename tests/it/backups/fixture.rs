@@ -15,7 +15,8 @@ use stats::UtcTimestamp;
 /// Creates what a base copy has to restore.
 pub async fn fill(c: &mut Conn) {
     let statements = [
-        "CREATE DATABASE shop",
+        "SET NAMES utf8mb4",
+        "CREATE DATABASE shop CHARACTER SET utf8mb4",
         "USE shop",
         "CREATE USER clerk IDENTIFIED BY 'secret'",
         "GRANT SELECT ON shop.* TO clerk",
@@ -72,6 +73,7 @@ pub async fn change(c: &mut Conn) {
 /// Returns all rows of the schema.
 pub async fn contents(c: &mut Conn) -> Vec<String> {
     let mut all = Vec::new();
+    run(c, &["SET NAMES utf8mb4"]).await;
     for query in [
         "SELECT *, CAST(f AS DOUBLE) FROM shop.member ORDER BY id",
         "SELECT member, n, LENGTH(text) FROM shop.note ORDER BY member, n",
@@ -186,6 +188,18 @@ impl Standalone {
             self.dir.join("backups").display().to_string(),
         );
         fill(&mut c).await;
+        let version: String = c.query_first("SELECT VERSION()").await.unwrap().unwrap();
+        if method == "physical" && !version.contains("MariaDB") {
+            let create = [
+                "backup", "create", "--to", &location, "--method", method, "--wait",
+            ];
+            let (code, text) = ctl_at(
+                self.proxy.admin,
+                &[&create[..], &["--token-file", &self.token]].concat(),
+            );
+            assert!(code == 1 && text.contains("shop.legacy"), "{text}");
+            run(&mut c, &["ALTER TABLE legacy ENGINE = InnoDB"]).await;
+        }
         self.ctl(&[
             "backup", "create", "--to", &location, "--method", method, "--wait",
         ]);

@@ -71,7 +71,8 @@ async fn restore_at(
         let host = &server.address;
         command += &format!(" --shard {name}={host}");
         config += &format!(
-            "[[shards]]\nname = '{name}'\nhost = '{host}'\nmanager_user = '{user}'\nmanager_password = '{password}'\n"
+            "[[shards]]\nname = '{name}'\nhost = '{host}'\nmanager_user = '{user}'\n\
+             manager_password = '{password}'\n"
         );
     }
     cluster.ctl(&Vec::from_iter(command.split(' '))).await;
@@ -138,6 +139,11 @@ pub async fn restore_repeatedly(restores: usize, mysql: Option<&Path>) {
         archived_now(async || serde_json::from_str(&cluster.ctl(&list).await).unwrap()).await;
     };
     archived(&cluster).await;
+    assert_eq!(
+        cluster.repair().await,
+        0,
+        "the backup has written to a replica"
+    );
     let primary = cluster.members("s1").await[0];
     cluster.servers[primary].kill();
     archived(&cluster).await;

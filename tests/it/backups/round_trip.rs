@@ -61,7 +61,7 @@ async fn quickstart_restores_a_time_before_a_table_was_dropped() {
         ],
     );
     let (rows, time) = (contents(&mut c).await, archived_now(list).await);
-    run(&mut c, &["DROP TABLE note", "DELETE FROM keyless"]).await;
+    run(&mut c, &["DROP TABLE copied", "DELETE FROM keyless"]).await;
     archived_now(list).await;
     ctl_ok(&cluster, &["backup", "verify"]);
     assert_eq!(list().await["backups"].as_array().unwrap().len(), 1);

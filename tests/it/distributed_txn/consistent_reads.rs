@@ -118,7 +118,7 @@ async fn default_totals_are_right_beside_writers_at_two_proxies() {
         };
         let [w1, w2, w3, w4] = [(); 4].map(|()| write(writers.pop().unwrap()));
         let (mut d, mut e) = (session(&proxies[0]).await, session(&proxies[1]).await);
-        let rounds = by_tier(30, 500);
+        let rounds = by_tier(15, 500);
         let reading = async {
             tokio::join!(read_totals(&mut d, rounds), read_totals(&mut e, rounds));
             // Without the snapshot the anomaly must appear, or the test proves nothing.

@@ -72,8 +72,17 @@ async fn clone_is_extracted_and_rolled_forward() {
     let targets = ["s1", "s2"].map(|shard| {
         let data = dir.join(shard);
         let (shardctl, at) = (shardctl().display().to_string(), data.display());
-        let extract = format!("mkdir {at} && {shardctl} backup extract {name} {shard} --from {location} | tar -x -C {at}");
-        assert!(Command::new("sh").args(["-c", &extract]).status().unwrap().success());
+        let extract = format!(
+            "mkdir {at} && {shardctl} backup extract {name} {shard} --from {location} \
+             | tar -x -C {at}"
+        );
+        assert!(
+            Command::new("sh")
+                .args(["-c", &extract])
+                .status()
+                .unwrap()
+                .success()
+        );
         MySql::run(data, free_port(), &OPTIONS)
     });
     assert_restores(

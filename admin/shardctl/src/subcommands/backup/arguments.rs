@@ -77,11 +77,11 @@ pub(crate) enum Verb {
     /// Write one shard's copy to standard output: the first step in restoring a physical backup.
     ///
     /// Start a server on the extracted files, let nothing write to it, and give it to `shardctl restore`.
-    #[command(
-        after_help = "MariaDB:\n  shardctl backup extract NAME s1 --from /mnt/backups | mbstream -x -C DATADIR\n  \
-        mariadb-backup --prepare --target-dir=DATADIR\n\nMySQL (start the server with --skip-replica-start):\n  \
-        shardctl backup extract NAME s1 --from /mnt/backups | tar -x -C DATADIR"
-    )]
+    #[command(after_help = "MariaDB:\n  \
+        shardctl backup extract NAME s1 --from /mnt/backups | mbstream -x -C DATADIR\n  \
+        mariadb-backup --prepare --target-dir=DATADIR\n\n\
+        MySQL (start the server with --skip-replica-start):\n  \
+        shardctl backup extract NAME s1 --from /mnt/backups | tar -x -C DATADIR")]
     Extract {
         /// Backup name, from `shardctl restore --dry-run`.
         backup: String,
