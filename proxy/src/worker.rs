@@ -196,6 +196,9 @@ impl Worker {
     }
 
     /// Switches to `catalog` for planning, if it is newer than the current one.
+    ///
+    /// The caller must not hold a borrow of the catalog's watch channel: this borrows it again, which
+    /// deadlocks the process when a new catalog is published in between.
     pub(crate) fn set_catalog(&self, catalog: Arc<Catalog>) {
         if catalog.epoch > self.catalog.borrow().epoch {
             self.drop_moved_instances(&catalog);

@@ -12,3 +12,4 @@ mod sizes;
 mod source;
 mod statements;
 mod terminology;
+mod watch_borrows;

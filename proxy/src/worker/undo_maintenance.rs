@@ -28,7 +28,8 @@ impl Worker {
         let interval = trust_period(self.shared.transactions.undo_log_retention()) / 2;
         let (mut updates, mut retry) = (self.shared.meta.watch(), RETRY_MIN);
         loop {
-            self.set_catalog(updates.borrow_and_update().clone());
+            let catalog = updates.borrow_and_update().clone();
+            self.set_catalog(catalog);
             let pause = if self.prepare_undo_logs(None).await {
                 retry = RETRY_MIN;
                 supervisor::succeeded();

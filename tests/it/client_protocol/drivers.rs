@@ -134,7 +134,9 @@ fn maximum_number_of_placeholders_is_accepted() {
         let seen = compare(capabilities, |r, seen| {
             r.send(0, &prepare(&text));
             let mut answer = r.read_response(Expect::Prepare, capabilities);
-            answer[0].1.truncate(1);
+            let first = &mut answer[0].1;
+            assert_eq!(first[0], 0, "{}", String::from_utf8_lossy(first));
+            first.truncate(1);
             seen.push(answer);
             r.send(0, &query("SELECT 2"));
             seen.push(r.read_response(Expect::Result, capabilities));

@@ -99,8 +99,8 @@ impl DdlExecutor<'_> {
         let mut updates = self.worker.shared.meta.watch();
         let known =
             tokio::time::timeout(self.ddl_timeout(), updates.wait_for(|c| c.epoch >= epoch)).await;
-        if let Ok(Ok(catalog)) = known {
-            self.worker.set_catalog(catalog.clone());
+        if let Ok(Ok(catalog)) = known.map(|seen| seen.map(|guard| guard.clone())) {
+            self.worker.set_catalog(catalog);
         }
     }
 
