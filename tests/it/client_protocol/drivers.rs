@@ -4,7 +4,7 @@
 mod session_tracking;
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{connect, plain, shared};
+use crate::harness::cluster::{Cluster, connect, plain, shared};
 use crate::harness::wait::until_disconnected;
 use mysql_async::prelude::Queryable;
 use wire::caps::*;
@@ -494,12 +494,14 @@ async fn extended_column_metadata_follows_the_capability() {
 
 #[tokio::test]
 async fn wait_timeout_is_enforced() {
-    let mut patient = connect(shared().port).await;
-    let mut c = connect(shared().port).await;
+    // Its own cluster: the short timeouts also close pooled shard connections, which other tests would use.
+    let cluster = Cluster::start("wait-timeout", 1, &[]);
+    let mut patient = connect(cluster.port).await;
+    let mut c = connect(cluster.port).await;
     c.query_drop("SET SESSION wait_timeout = 3").await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     c.ping().await.unwrap();
-    until_disconnected(&mut connect(shared().port).await, c.id()).await;
+    until_disconnected(&mut connect(cluster.port).await, c.id()).await;
     assert!(c.ping().await.is_err());
     patient.ping().await.unwrap();
     // Raising the timeout again takes effect.
