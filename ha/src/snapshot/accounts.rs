@@ -41,7 +41,7 @@ pub async fn account_names(
     Ok(server.conn.query_map(sql, named).await?)
 }
 
-/// True for the server's own accounts, and for those that a cluster creates anew.
+/// True for the server's own accounts, and for those that a cluster recreates.
 fn is_local(user: &str) -> bool {
     ["", "PUBLIC", "shardwright_commit"].contains(&user)
         || ["mysql.", "mariadb.", "shardwright_repl_"]
