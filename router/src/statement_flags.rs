@@ -230,6 +230,10 @@ impl StatementFlags {
             }
             "warning_count" | "error_count" => self.diagnostics = true,
             "pseudo_thread_id" | "in_transaction" => self.session_values = true,
+            "wait_timeout" => {
+                self.session_values = true;
+                (self.non_deterministic, self.server_specific) = (true, true);
+            }
             "last_gtid" => self.last_value = true,
             own if own.starts_with("session_track_") || own.starts_with("shardwright_") => {
                 self.session_values = true;

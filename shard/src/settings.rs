@@ -47,9 +47,8 @@ const CHARACTER_SETS: [&str; 4] = [
 /// Variables that USE resets to the database's defaults.
 const OF_DATABASE: [&str; 2] = ["character_set_database", "collation_database"];
 
-/// Prefix of the session tracking variables. Clients set them only toward the proxy, which controls them on
-/// shards.
-const OF_CLIENT: &str = "session_track_";
+/// The variable that closes an idle connection.
+pub const WAIT_TIMEOUT: &str = "wait_timeout";
 
 /// The character set of a fresh connection.
 const FRESH_NAMES: &str = "utf8mb4";
@@ -59,6 +58,12 @@ fn is_character_set(name: &str) -> bool {
 }
 
 impl Settings {
+    /// True for the variables that configure the client's connection to the proxy and are never sent to
+    /// shards: the proxy uses session tracking itself, and a pooled connection must outlive a `wait_timeout`.
+    pub fn is_client_variable(name: &str) -> bool {
+        name.starts_with("session_track_") || name == WAIT_TIMEOUT
+    }
+
     /// Returns the SQL text of a setting's value.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
@@ -189,10 +194,9 @@ impl Settings {
             .map(|(k, v)| (&k[..], &v[..]))
     }
 
-    /// Returns the settings without session tracking variables, which are never sent, and without user
-    /// variables, for statements that use none.
+    /// Returns the settings without user variables, for statements that use none.
     pub fn without_user_variables(&self) -> Settings {
-        let plain = |k: &str| !k.starts_with('@') && !k.starts_with(OF_CLIENT);
+        let plain = |k: &str| !k.starts_with('@') && !Self::is_client_variable(k);
         let values = self.values.iter().filter(|(k, _)| plain(k));
         Settings {
             values: values.map(|(k, v)| (k.clone(), v.clone())).collect(),
@@ -231,7 +235,7 @@ impl Settings {
             let set = |c: &&str| wanted.get(c).map(|v| format!("{c} = {v}"));
             changes.extend(CHARACTER_SETS.iter().filter_map(set));
         }
-        let is_sent = |n: &str| !is_character_set(n) && !n.starts_with(OF_CLIENT);
+        let is_sent = |n: &str| !is_character_set(n) && !Self::is_client_variable(n);
         for name in self.values.keys().filter(|n| is_sent(n)) {
             if !wanted.values.contains_key(name) {
                 if name.starts_with('@') {

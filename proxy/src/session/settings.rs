@@ -103,7 +103,7 @@ impl SessionSettings {
         let limit = limit.and_then(|l| l.trim_matches('\'').parse().ok());
         self.select_limit = limit.filter(|l| *l < u64::MAX);
         let timeout = settings
-            .get("wait_timeout")
+            .get(shard::WAIT_TIMEOUT)
             .map(|t| t.trim_matches('\'').parse());
         self.wait_timeout = timeout.and_then(Result::ok).map(Duration::from_secs);
         let variables = settings.get("session_track_system_variables");

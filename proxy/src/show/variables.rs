@@ -1,5 +1,5 @@
-//! SHOW SESSION VARIABLES. The proxy enables session tracking on server connections for its own use, so their
-//! `session_track_` values are not the client's.
+//! SHOW SESSION VARIABLES. A server connection does not have the client's `wait_timeout` and
+//! `session_track_` values; see [`shard::Settings::is_client_variable`].
 
 use super::create_table::can_modify_result;
 use super::send_result;
@@ -11,7 +11,7 @@ use catalog::ShardId;
 
 const TRACKING: &str = "session_track_";
 
-/// Returns the shard's result, with the tracking variables replaced by the client's values or the defaults.
+/// Returns the shard's result, with the client's own values of those variables.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
     if !can_modify_result(s, run) {
         return leased::run(s, shard, None, run).await;
@@ -41,6 +41,15 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
                     .get(&name)
                     .map(display_value)
                     .or(Some(default));
+            }
+        }
+    }
+    if let Some(timeout) = s.client.settings.wait_timeout {
+        for row in &mut set.rows {
+            if let [Some(name), value] = &mut row[..]
+                && name == shard::WAIT_TIMEOUT
+            {
+                *value = Some(timeout.as_secs().to_string());
             }
         }
     }

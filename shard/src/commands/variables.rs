@@ -4,6 +4,7 @@ use super::variable_literals;
 use super::xa::COMMIT_ROLE;
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
+use crate::settings::WAIT_TIMEOUT;
 use sql::ident::{quote_name, quote_string};
 use sql::parameters::ParameterValue;
 use sql::user_variable::canonical_name;
@@ -183,6 +184,18 @@ impl ServerConn {
         self.run(&format!("SET SESSION {assignments}"))
             .await
             .map(drop)
+    }
+
+    /// Undoes a client's assignment to `wait_timeout`, if that is among the `changed` variables.
+    pub async fn restore_wait_timeout(&mut self, changed: &[String]) -> Result<(), ShardError> {
+        if changed.iter().any(|name| name == WAIT_TIMEOUT) {
+            let was_known = !self.state_is_unknown();
+            self.set_session("wait_timeout = DEFAULT").await?;
+            if was_known {
+                self.mark_state_known();
+            }
+        }
+        Ok(())
     }
 
     /// Fails with the server's error if the assignments are not allowed in SET STATEMENT.

@@ -4,7 +4,7 @@
 mod session_tracking;
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{Cluster, connect, plain, shared};
+use crate::harness::cluster::{connect, database, plain, shared};
 use crate::harness::wait::until_disconnected;
 use mysql_async::prelude::Queryable;
 use wire::caps::*;
@@ -494,8 +494,7 @@ async fn extended_column_metadata_follows_the_capability() {
 
 #[tokio::test]
 async fn wait_timeout_is_enforced() {
-    // Its own cluster: the short timeouts also close pooled shard connections, which other tests would use.
-    let cluster = Cluster::start("wait-timeout", 1, &[]);
+    let cluster = shared();
     let mut patient = connect(cluster.port).await;
     let mut c = connect(cluster.port).await;
     c.query_drop("SET SESSION wait_timeout = 3").await.unwrap();
@@ -509,6 +508,34 @@ async fn wait_timeout_is_enforced() {
     patient.query_drop("SET wait_timeout = 100").await.unwrap();
     tokio::time::sleep(std::time::Duration::from_millis(1_600)).await;
     patient.ping().await.unwrap();
+}
+
+#[tokio::test]
+async fn wait_timeout_does_not_close_the_idle_branch_of_an_active_transaction() {
+    let (mut c, _) = database().await;
+    let table = "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY LIST (id) \
+        (PARTITION a VALUES IN (1) ON s1, PARTITION b VALUES IN (2) ON s2)";
+    let start = [
+        "SET wait_timeout = 2 + 2",
+        "BEGIN",
+        "INSERT INTO t VALUES (1)",
+    ];
+    for sql in [table].into_iter().chain(start) {
+        c.query_drop(sql).await.unwrap();
+    }
+    let read = "SELECT @@wait_timeout, @@global.wait_timeout > 4";
+    assert_eq!(c.query_first(read).await.unwrap(), Some((4, true)));
+    let shown = c.query_first("SHOW VARIABLES LIKE 'wait_timeout'").await;
+    assert_eq!(shown.unwrap(), Some(("wait_timeout".to_string(), 4)));
+    c.query_drop("INSERT INTO t VALUES (2)").await.unwrap();
+    c.query_drop("SELECT SLEEP(5) FROM t WHERE id = 2")
+        .await
+        .unwrap();
+    c.query_drop("COMMIT").await.unwrap();
+    assert_eq!(
+        c.query_first("SELECT SUM(id) FROM t").await.unwrap(),
+        Some(3)
+    );
 }
 
 #[test]

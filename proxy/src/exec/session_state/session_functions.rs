@@ -108,6 +108,10 @@ fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Opt
         own if own.starts_with("SHARDWRIGHT_") => proxy_variable(client, own),
         "WARNING_COUNT" => conditions(client.last.diagnostics.count()),
         "ERROR_COUNT" => conditions(client.last.diagnostics.errors()),
+        "WAIT_TIMEOUT" if !name.contains("GLOBAL.") => {
+            let seconds = client.settings.wait_timeout?.as_secs();
+            Some(nullable_count(seconds as usize))
+        }
         "PSEUDO_THREAD_ID" => Some(client.info.id.to_string()),
         "IN_TRANSACTION" => Some(nullable_count(client.info.in_transaction().into())),
         _ => None,

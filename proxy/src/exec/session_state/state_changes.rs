@@ -72,6 +72,7 @@ pub(crate) async fn sync_variables(
         on_conn = session.clone();
     }
     conn.settings = s.worker.intern(on_conn);
+    conn.restore_wait_timeout(&names).await?;
     if is_known {
         conn.mark_state_known()
     } else {

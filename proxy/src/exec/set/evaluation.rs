@@ -104,6 +104,7 @@ async fn adopt(
     let conn = s.branches.held(done.shard)?.conn()?;
     let now = s.worker.intern(after.clone());
     conn.settings = now;
+    conn.restore_wait_timeout(&set.system).await?;
     if let Err(stop) = allowed {
         if let Some(back) = conn.settings.change_to(&before) {
             conn.run(&back).await?;

@@ -7,7 +7,7 @@ use crate::exec::{Run, any_shard};
 use crate::session::settings::SessionSettings;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
-use shard::Settings;
+use shard::{Settings, WAIT_TIMEOUT};
 use sql::set::{Assignment, SetTarget};
 use wire::caps::CLIENT_SESSION_TRACK;
 use wire::session_state::StateEntry;
@@ -144,6 +144,7 @@ fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {
     Some(match name {
         "autocommit" if settings.autocommit => "ON".to_string(),
         "autocommit" => "OFF".to_string(),
+        WAIT_TIMEOUT => unquote(all.get(name)?),
         "time_zone" => unquote(all.get(name).unwrap_or("SYSTEM")),
         "character_set_client" => all.client_charset().to_string(),
         "character_set_results" => charset(all, all.get(name)),
