@@ -133,13 +133,9 @@ impl Repository {
 
     /// Like [`Self::find`], but a missing repository is an error.
     pub async fn open(destination: &BackupDestination) -> Result<Self, BackupError> {
-        let missing = format!(
-            "{} has no backup repository on this host; a directory must be on storage that all proxies share",
-            destination.location
-        );
         Self::find(destination)
             .await?
-            .ok_or(BackupError::Refused(missing))
+            .ok_or_else(|| BackupError::Refused(location::missing(&destination.location)))
     }
 
     /// Makes sure that the cluster named `cluster` can write to a destination, and creates the repository if
@@ -199,7 +195,19 @@ impl Repository {
         failed(format!("cannot read {}: {error}", self.location))
     }
 
+    /// Fails if the repository has disappeared, as when its file system is unmounted. A write would create
+    /// the directory anew, and a listing would be empty.
+    async fn check_present(&self) -> Result<(), BackupError> {
+        match self.store.head(&IDENTITY.into()).await {
+            Err(object_store::Error::NotFound { .. }) => {
+                Err(failed(location::missing(&self.location)))
+            }
+            found => found.map(drop).map_err(|e| self.unreadable(e)),
+        }
+    }
+
     async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        self.check_present().await?;
         let written = self.store.put(&path.into(), bytes.into()).await;
         written
             .map(drop)
@@ -257,6 +265,7 @@ impl Repository {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectMeta>, BackupError> {
+        self.check_present().await?;
         let listed = self.store.list(Some(&prefix.into())).try_collect().await;
         listed.map_err(|e| self.unreadable(e))
     }

@@ -30,10 +30,11 @@ const NAME_BYTES: usize = 16;
 
 /// Parses `2027-01-05 14:30:00`, in UTC, or an RFC 3339 time. Returns Unix milliseconds.
 pub fn parse_time(text: &str) -> Result<u64, String> {
-    let with_zone = DateTime::parse_from_rfc3339(text)
+    let with_zone = DateTime::parse_from_rfc3339(&text.replace(" +", "+").replace(" -", "-"))
         .ok()
         .map(|time| time.timestamp_millis());
-    let utc = || NaiveDateTime::parse_from_str(&text.replace('T', " "), "%F %T%.f").ok();
+    let parse = |format| NaiveDateTime::parse_from_str(&text.replace('T', " "), format).ok();
+    let utc = || parse("%F %T%.f").or_else(|| parse("%F %R"));
     let ms = with_zone.or_else(|| Some(utc()?.and_utc().timestamp_millis()));
     let expected =
         "expected a time such as '2027-01-05 14:30:00' (UTC) or 2027-01-05T15:30:00+01:00";

@@ -11,7 +11,7 @@ use catalog::ShardId;
 use stats::UtcTimestamp;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// How many of the most recent base copies of a shard are tried for a point.
+/// How many of the base copies of a shard from before a point are tried for it.
 const BASES_TRIED: usize = 2;
 
 /// Which restore point to use.
@@ -25,13 +25,15 @@ pub enum PointChoice {
     Backup(String),
 }
 
-/// The ways to restore a shard up to the start of a point's binlog. Neither is set for a base copy.
+/// The ways to restore a shard up to the start of a point's binlog. None is set for a base copy.
 #[derive(Debug, Clone, Copy, Default)]
 struct Link {
     /// The entry whose binlog ends there.
     previous: Option<usize>,
     /// An entry with a base copy, whose binlog ends there or later.
     base: Option<usize>,
+    /// Without `previous`, the earliest such entry: a merged point can span several base copies.
+    first_base: Option<usize>,
 }
 
 struct Entry<'m> {
@@ -99,15 +101,18 @@ impl<'m> Timeline<'m> {
                     let fits = |base: &ShardPoint| {
                         includes(&base.to, &part.from) && includes(&part.gtids, &base.gtids)
                     };
-                    let near = near
-                        .enumerate()
-                        .take_while(|(k, (at, _))| *at > n || *k < BASES_TRIED);
-                    link.base = near
-                        .map(|(_, base)| base)
-                        .find(|(_, base)| fits(base))
-                        .map(|(at, _)| *at);
+                    let mut earlier = 0;
+                    let near = near.take_while(|(at, _)| {
+                        earlier += usize::from(points[*at].1.time_ms < point.time_ms);
+                        earlier <= BASES_TRIED
+                    });
+                    let mut fitting = near.filter(|(_, base)| fits(base)).map(|(at, _)| *at);
+                    link.base = fitting.next();
                     link.previous = ends.get(&(*id, part.from.as_str())).copied();
-                    match (link.previous, link.base) {
+                    if link.previous.is_none() {
+                        link.first_base = fitting.last().or(link.base);
+                    }
+                    match (link.previous, link.first_base) {
                         (None, None) => continue,
                         (None, Some(base)) => since_ms = since_ms.max(points[base].1.time_ms),
                         (Some(_), _) => {}
@@ -172,7 +177,10 @@ impl<'m> Timeline<'m> {
         std::iter::successors(Some(n), move |at| {
             let link = self.0[*at].links.get(&shard)?;
             let is_early = |base: &usize| *at != n || self.0[*base].point.time_ms <= at_ms;
-            link.base.filter(is_early).or(link.previous).or(link.base)
+            link.base
+                .filter(is_early)
+                .or(link.previous)
+                .or(link.first_base)
         })
     }
 

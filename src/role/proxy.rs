@@ -250,7 +250,7 @@ async fn serve(
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
     let logins = control::instance_logins(&config.shards, config.new_shards.as_ref());
-    let cluster = Arc::new(cluster(logins, &proxy.shared, is_worker));
+    let cluster = Arc::new(cluster(logins, &proxy.shared, config.backup, is_worker));
     let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
@@ -266,7 +266,7 @@ async fn serve(
         accounts: config.shards,
         new_shards: config.new_shards,
     };
-    start_tasks(&proxy.shared, &cluster, config.backup, is_worker)?;
+    start_tasks(&proxy.shared, &cluster, is_worker)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
@@ -318,7 +318,12 @@ impl ReshardStarter for SqlReshardStarter {
 }
 
 /// Builds the cluster handle that admin commands use.
-fn cluster(logins: ha::LoginSource, proxy: &Arc<Shared>, is_reshard_worker: bool) -> Cluster {
+fn cluster(
+    logins: ha::LoginSource,
+    proxy: &Arc<Shared>,
+    backup_config: BackupConfig,
+    is_reshard_worker: bool,
+) -> Cluster {
     Cluster {
         meta: proxy.meta.clone(),
         shards: proxy.directory.clone(),
@@ -334,6 +339,7 @@ fn cluster(logins: ha::LoginSource, proxy: &Arc<Shared>, is_reshard_worker: bool
         incarnation: proxy.incarnation.clone(),
         sizes: proxy.sizes.clone(),
         repository: Default::default(),
+        backup_config,
         decision_retention: proxy.transactions.decision_retention(),
     }
 }
@@ -350,19 +356,14 @@ fn client_tls(
 }
 
 /// Starts the proxy's background tasks.
-fn start_tasks(
-    proxy: &Arc<Shared>,
-    cluster: &Arc<Cluster>,
-    backups: BackupConfig,
-    is_reshard_worker: bool,
-) -> Result<()> {
+fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     start_recovery(proxy);
-    start_job_runner(proxy, cluster, backups, is_reshard_worker)?;
+    start_job_runner(proxy, cluster, is_reshard_worker)?;
     let monitor = ha::Monitor {
         meta: proxy.meta.clone(),
         peers: proxy.peers.clone(),
@@ -410,7 +411,6 @@ fn start_recovery(proxy: &Shared) {
 fn start_job_runner(
     proxy: &Arc<Shared>,
     cluster: &Arc<Cluster>,
-    config: BackupConfig,
     is_reshard_worker: bool,
 ) -> Result<()> {
     let (meta, shards) = (proxy.meta.clone(), proxy.directory.clone());
@@ -436,7 +436,7 @@ fn start_job_runner(
             logins: cluster.logins.clone(),
             topology: proxy.topology.clone(),
             transactions: proxy.transactions.clone(),
-            config,
+            config: cluster.backup_config.clone(),
         })?;
         handlers.insert(JobType::Backup, Rc::new(backups));
     }

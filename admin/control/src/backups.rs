@@ -1,10 +1,12 @@
 //! Starts backup jobs, and reads the cluster's backup repository.
 
 use crate::Cluster;
+use crate::alerts::AlertsConfig;
 use admin_types::backup::BackupCommand;
+use admin_types::report::{Finding, Severity};
 use backup::overview::BackupOverview;
 use backup::{BackupError, Repository, maintenance};
-use catalog::backup::{BackupDestination, BackupJob, BackupTask};
+use catalog::backup::{BackupDestination, BackupJob, BackupMethod, BackupSchedule, BackupTask};
 use catalog::{Catalog, Change, Command, Rejected};
 use meta_client::MetaError;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,6 +14,9 @@ use std::time::Duration;
 
 /// Timeout for reading a repository, whose storage may hang.
 const READ_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// How long the repository may delay the other alerts, or an inspection.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The open repository, which caches what it has read.
 #[derive(Default)]
@@ -53,6 +58,59 @@ pub(crate) async fn overview(cluster: &Cluster) -> Result<BackupOverview, MetaEr
             .map(|(_, schedule)| schedule.clone()),
         ..overview
     })
+}
+
+/// Returns the alert name and the text of each way in which the schedule fails. `restore_point_s` is the
+/// maximum age of the last restore point; 0 for none.
+pub(crate) async fn problems(
+    cluster: &Cluster,
+    restore_point_s: u64,
+    now_ms: u64,
+) -> Vec<(&'static str, String)> {
+    let catalog = cluster.catalog();
+    let Some((job, schedule)) = catalog.backups.schedule() else {
+        return Vec::new();
+    };
+    let overview = match tokio::time::timeout(CHECK_TIMEOUT, overview(cluster)).await {
+        Ok(Ok(overview)) => overview,
+        Ok(Err(error)) => return vec![("BackupUnreadable", error.to_string())],
+        Err(_) => return vec![("BackupUnreadable", "the storage is not responding".into())],
+    };
+    let last_backup = overview.backups.last().map(|backup| backup.point_ms);
+    let last_point = overview.windows.last().map(|window| window.to_ms);
+    let backup_limit_s = schedule.every_s.saturating_add(schedule.every_s / 2);
+    let point_limit_s = restore_point_s * u64::from(schedule.point_interval_ms.is_some());
+    let check = |(name, what, last_ms, limit_s): (_, _, Option<u64>, u64)| {
+        let state = match last_ms.map(|ms| now_ms.saturating_sub(ms) / 1_000) {
+            Some(age_s) if limit_s > 0 && age_s > limit_s => {
+                format!("the last {what} is {age_s} s old")
+            }
+            None if limit_s > 0 && catalog.backups.running_backup().is_none() => {
+                format!("there is no {what}")
+            }
+            _ => return None,
+        };
+        Some((name, format!("{state}: see shardctl job show {}", job.0)))
+    };
+    let limits = [
+        ("BackupOld", "backup", last_backup, backup_limit_s),
+        (
+            "RestorePointOld",
+            "restore point",
+            last_point,
+            point_limit_s,
+        ),
+    ];
+    limits.into_iter().filter_map(check).collect()
+}
+
+/// Reports a failing schedule. These findings are warnings, because they have critical alerts of their own.
+pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
+    let restore_point_s = AlertsConfig::default().restore_point_s;
+    let problems = problems(cluster, restore_point_s, meta_client::clock::now_ms()).await;
+    let advice = "recent data may not be restorable; compare shardctl backup list";
+    let finding = |(_, text)| Finding::new(Severity::Warning, "backups", text, advice);
+    problems.into_iter().map(finding).collect()
 }
 
 /// Completes a destination from the cluster's.
@@ -121,7 +179,11 @@ pub(crate) async fn start(
     catalog.apply(&command)?;
     let checked = async {
         match &job.task {
-            BackupTask::Create { .. } | BackupTask::Schedule(_) => {
+            BackupTask::Create { options, .. }
+            | BackupTask::Schedule(BackupSchedule { options, .. }) => {
+                if options.method == BackupMethod::Physical {
+                    cluster.backup_config.physical_command()?;
+                }
                 Repository::prepare(&job.destination, &catalog.cluster, dry_run).await
             }
             BackupTask::Verify { .. } => Ok(()),

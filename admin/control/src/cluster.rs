@@ -54,6 +54,8 @@ pub struct Cluster {
     pub sizes: Arc<SizeCache>,
     /// The backup repository, once it has been read.
     pub repository: crate::RepositoryCache,
+    /// The `[backup]` section of this proxy.
+    pub backup_config: backup::job::BackupConfig,
     /// How long the outcome of a distributed transaction is retained.
     pub decision_retention: Duration,
 }

@@ -26,6 +26,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     shards(cluster, &mut out).await;
     out.extend(crate::transaction_mode::inspect(cluster).await);
     out.extend(crate::orphans::inspect(cluster).await);
+    out.extend(crate::backups::inspect(cluster).await);
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {

@@ -24,12 +24,15 @@ const NOT_CLONED: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name \
     FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' AND ENGINE <> 'InnoDB' \
     AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'performance_schema') LIMIT 1";
 
-fn command(cx: &JobContext) -> Result<&str, BackupError> {
-    match &cx.shared.config.physical_command {
-        Some(command) => Ok(command),
-        None => refused(
-            "a physical backup needs backup.physical_command in the configuration of every proxy",
-        ),
+impl super::BackupConfig {
+    /// Returns the command for physical backups, or the error that none is configured.
+    pub fn physical_command(&self) -> Result<&str, BackupError> {
+        match &self.physical_command {
+            Some(command) => Ok(command),
+            None => refused(
+                "a physical backup needs backup.physical_command in the configuration of every proxy",
+            ),
+        }
     }
 }
 
@@ -39,7 +42,7 @@ pub(super) async fn mark(
     primary: &mut InstanceConn,
     name: &str,
 ) -> Result<(), BackupError> {
-    command(cx)?;
+    cx.shared.config.physical_command()?;
     if primary.is_read_only().await? {
         return Err(failed("its primary is read-only"));
     }
@@ -70,7 +73,7 @@ pub(super) async fn copy(
     chunks: &mut ChunkWriter<'_>,
 ) -> Result<Option<GtidSet>, BackupError> {
     let mut child = Command::new("sh")
-        .args(["-c", command(cx)?])
+        .args(["-c", cx.shared.config.physical_command()?])
         .envs([
             ("SHARD", &shard.name),
             ("INSTANCE", &instance.name),

@@ -3,7 +3,7 @@
 use super::context::{AUDIT_USER, JobContext};
 use super::manifest_writer::{ARCHIVE, ManifestWriter};
 use super::recorder::Recorder;
-use crate::error::BackupError;
+use crate::error::{BackupError, failed};
 use crate::maintenance;
 use crate::manifest::ManifestKind;
 use crate::repository::Repository;
@@ -167,23 +167,30 @@ impl ScheduleRun<'_> {
         let review_interval = (every / 4).clamp(POLL_INTERVAL, REVIEW_INTERVAL);
         let (mut next_review, mut next_attempt, mut last_backup_ms) =
             (Instant::now(), Instant::now(), None);
-        let mut was_running = false;
+        let (mut was_running, mut is_own, mut has_failed) = (false, false, false);
         loop {
             let is_running = self.cx.shared.catalog().backups.running_backup().is_some();
             let has_ended = std::mem::replace(&mut was_running, is_running) && !is_running;
             if has_ended || Instant::now() >= next_review {
                 next_review = Instant::now() + review_interval;
                 let reviewed = self.last_backup_ms().await;
-                if reviewed
+                let has_new_backup = reviewed
                     .as_ref()
-                    .is_ok_and(|now| Some(*now) != last_backup_ms)
-                {
+                    .is_ok_and(|now| Some(*now) != last_backup_ms);
+                if has_new_backup {
                     // A gap that is seen from now on needs another backup.
                     self.has_gap.set(false);
                 }
+                has_failed = !has_new_backup && (has_failed || has_ended && is_own);
+                is_own &= !has_ended;
                 last_backup_ms = reviewed.as_ref().ok().copied();
-                let expired = async { reviewed.and(self.expire().await) };
-                self.report(1, &expired.await).await;
+                let mut result = reviewed.and(self.expire().await);
+                if has_failed && result.is_ok() {
+                    result = Err(failed(
+                        "the last backup did not complete: see shardctl job list",
+                    ));
+                }
+                self.report(1, &result).await;
             }
             let is_due = last_backup_ms.is_some_and(|last: Option<u64>| {
                 let is_late =
@@ -193,7 +200,7 @@ impl ScheduleRun<'_> {
             });
             if is_due && !is_running && Instant::now() >= next_attempt {
                 next_attempt = Instant::now() + every.min(RETRY_INTERVAL);
-                was_running = true;
+                (was_running, is_own) = (true, true);
                 self.report(1, &self.start_backup().await).await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;

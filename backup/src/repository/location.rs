@@ -1,11 +1,11 @@
 //! Opens the object store that a location names.
 
 use crate::error::{BackupError, refused};
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, RetryConfig};
-use std::os::unix::fs::DirBuilderExt;
+use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,10 +31,15 @@ pub(super) fn open(
             retry_timeout: RETRY_TIME,
             ..RetryConfig::default()
         };
-        let store = AmazonS3Builder::from_env()
-            .with_bucket_name(bucket)
-            .with_retry(retry)
-            .build();
+        let builder = AmazonS3Builder::from_env();
+        let value = |key| builder.get_config_value(&key).unwrap_or_default();
+        let allows_http = value(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
+        if value(AmazonS3ConfigKey::Endpoint).starts_with("http://") && allows_http == "false" {
+            return Err(unusable(
+                &"AWS_ENDPOINT has no TLS; use https, or set AWS_ALLOW_HTTP=true",
+            ));
+        }
+        let store = builder.with_bucket_name(bucket).with_retry(retry).build();
         return Ok(Some(Arc::new(PrefixStore::new(
             store.map_err(|e| unusable(&e))?,
             prefix,
@@ -52,6 +57,7 @@ pub(super) fn open(
             .mode(0o700)
             .create(path);
         created.map_err(|e| unusable(&e))?;
+        hide_if_empty(path);
     } else if !path.try_exists().map_err(|e| unusable(&e))? {
         return Ok(None);
     }
@@ -59,4 +65,30 @@ pub(super) fn open(
     Ok(Some(Arc::new(
         store.with_fsync(true).with_automatic_cleanup(true),
     )))
+}
+
+/// Closes an empty directory to other users, if this one owns it: it is about to hold all rows.
+fn hide_if_empty(path: &Path) {
+    let is_empty = path
+        .read_dir()
+        .is_ok_and(|mut files| files.next().is_none());
+    let mode = path.metadata().map(|found| found.permissions().mode());
+    // A sticky directory is shared, like /tmp.
+    if let Some(mode) = mode.ok().filter(|mode| is_empty && mode & 0o1000 == 0) {
+        let _ = std::fs::set_permissions(path, PermissionsExt::from_mode(mode & !0o007));
+    }
+}
+
+/// Describes a location that has no repository.
+pub(super) fn missing(location: &str) -> String {
+    if location.starts_with("s3://") {
+        format!(
+            "{location} has no backup repository; check the bucket, the prefix and AWS_ENDPOINT"
+        )
+    } else {
+        format!(
+            "{location} has no backup repository on this host; a directory must be mounted, and on storage \
+             that all proxies share"
+        )
+    }
 }

@@ -210,12 +210,14 @@ impl RestoreTarget {
             conn.run(sql).await?;
         }
         handoff::leave_state(conn, state).await?;
-        let sql =
-            "SELECT COUNT(*) FROM information_schema.EVENTS WHERE STATUS LIKE '%SIDE_DISABLED'";
-        let count = value::<u64>(conn, sql).await?.filter(|count| *count > 0);
+        let sql = "SELECT COALESCE(GROUP_CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), '') AS names \
+            FROM information_schema.EVENTS WHERE STATUS LIKE '%SIDE_DISABLED'";
+        let names = value::<String>(conn, sql)
+            .await?
+            .filter(|names| !names.is_empty());
         let label = &self.label;
-        Ok(count.map(|n| {
-            format!("{label}: {n} events were copied from a replica; ALTER EVENT ... ENABLE them")
+        Ok(names.map(|names| {
+            format!("{label}: events from a replica are disabled; run ALTER EVENT ... ENABLE for {names}")
         }))
     }
 

@@ -143,3 +143,18 @@ fn retention_keeps_every_time_since_the_cutoff_restorable() {
     assert_eq!(expired, ["Archive 20", "Archive 70", "Scheduled 10"]);
     assert_eq!(all.len() - coarse.expired(u64::MAX / 2).len(), 3);
 }
+
+#[test]
+fn retention_keeps_the_first_of_several_backups_within_one_manifest() {
+    let all = [
+        backup(10),
+        archive(10, 90),
+        backup(35),
+        backup(55),
+        backup(75),
+    ];
+    let summaries = all.map(Manifest::summarize);
+    let coarse = Timeline::new(&summaries, |_| true);
+    assert_eq!(coarse.windows(), [(10_000, 90_000)]);
+    assert!(!coarse.expired(25_000).contains("Scheduled 10"));
+}

@@ -215,7 +215,11 @@ pub(crate) async fn authenticate(
     let known = shared.users.find(&response.user, &shared.catalog());
     let user = known.clone().unwrap_or_default();
     let requested = response.plugin.as_deref().unwrap_or(greeted_with);
-    let plugin = user.plugin(requested);
+    // With caching_sha2_password and no TLS, the `mariadb` client sends its password in plaintext.
+    let is_libmariadb =
+        |(name, value): &(String, String)| name == "_client_name" && value == "libmariadb";
+    let avoids_sha2 = !over_tls && response.attributes.iter().any(is_libmariadb);
+    let plugin = user.plugin(if avoids_sha2 { NATIVE } else { requested });
     let mut auth_data = response.auth.clone();
     let mut nonce = *nonce;
     // A client that lacks the greeting's plugin names its own and waits for an auth switch.

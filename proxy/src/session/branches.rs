@@ -43,6 +43,8 @@ pub(crate) struct Branches {
     pub merged: Duration,
     /// The statement's requests to shards, with their timings.
     pub calls: Rc<ShardCalls>,
+    /// The open branches have only run statements without tables, such as a driver's `SELECT @@version`.
+    pub has_used_no_table: bool,
     /// The catalog epoch at which the open transaction began on a server, or the next one will.
     pub began: u64,
     /// The resharding jobs whose tables the transaction has used, which blocks their cutover.

@@ -156,6 +156,32 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
     cluster.stop();
 }
 
+async fn survives_unmounted_storage(cluster: &Cluster, c: &mut Conn, location: &str) {
+    let list = async || json(cluster, &["backup", "list"]);
+    refused(
+        cluster,
+        &["backup", "schedule", "--method", "physical"],
+        "physical_command",
+    );
+    ctl_ok(cluster, &["backup", "schedule", "--keep", "30d"]);
+    assert_eq!(list().await["schedule"]["point_interval_ms"], 300);
+    archived_now(list).await;
+    let away = format!("{location}.away");
+    std::fs::rename(location, &away).unwrap();
+    run(c, &["UPDATE d.t SET v = v WHERE v = 2"]).await;
+    let is_reported = async || {
+        json(cluster, &["job", "list"])
+            .to_string()
+            .contains("must be mounted")
+    };
+    eventually("the schedule reports the storage", is_reported).await;
+    refused(cluster, &["backup", "list"], "must be mounted");
+    // A write that was under way may have created it again.
+    let _ = std::fs::remove_dir_all(location);
+    std::fs::rename(&away, location).unwrap();
+    archived_now(list).await;
+}
+
 #[tokio::test]
 async fn schedule_closes_a_gap_with_a_backup_and_deletes_what_has_expired() {
     let (cluster, mut c, location) = cluster_with_table("backup-schedule").await;
@@ -181,6 +207,7 @@ async fn schedule_closes_a_gap_with_a_backup_and_deletes_what_has_expired() {
     archived_now(list).await;
     run(&mut c, &["INSERT INTO d.t VALUES (2, '')"]).await;
     archived_now(list).await;
+    survives_unmounted_storage(&cluster, &mut c, &location).await;
     let first = names(&cluster).remove(0);
     refused(
         &cluster,

@@ -71,8 +71,12 @@ async fn read_totals(c: &mut Conn, rounds: usize) {
     for round in 0..rounds {
         assert_eq!(number(c, SUM).await, TOTAL, "round {round}");
         let sql = others[round % others.len()];
-        let (before, after): (&[&str], &[&str]) = match round % 3 {
+        let (before, after): (&[&str], &[&str]) = match round % 4 {
             0 => (&[], &[]),
+            2 => (
+                &["BEGIN", "SELECT @@version", "SET @a = 1 + 1"],
+                &["COMMIT"],
+            ),
             1 => (&["BEGIN"], &["COMMIT"]),
             _ => (&["SET autocommit = 0"], &["SET autocommit = 1"]),
         };

@@ -177,3 +177,18 @@ fn drivers_log_in_with_passwords() {
         crate::client_protocol::clients::run(driver, server.port, user, PASSWORD);
     }
 }
+
+#[test]
+fn mariadb_client_logs_in_without_tls_when_it_starts_with_caching_sha2() {
+    let proxy = proxy();
+    let mut client = std::process::Command::new("mariadb");
+    client.args([
+        "--no-defaults",
+        "-h127.0.0.1",
+        "-uboth",
+        "--default-auth=caching_sha2_password",
+    ]);
+    client.args([format!("-P{}", proxy.port), format!("-p{PASSWORD}")]);
+    let output = client.args(["-e", "DO 1"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}

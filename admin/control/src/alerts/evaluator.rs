@@ -20,8 +20,6 @@ const RATE_WINDOW_S: u64 = 60;
 const STATEMENTS_MIN: u64 = 100;
 /// How long an unresponsive proxy is still reported after its removal from the cluster.
 const REPORT_REMOVED_MS: u64 = 3_600_000;
-/// How long the backup repository may delay the other alerts.
-const REPOSITORY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// Failed polls before a proxy is reported; a proxy that is shutting down is briefly unresponsive.
 const FAILED_POLLS_MIN: u32 = 2;
 
@@ -242,69 +240,18 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
     }
 }
 
-/// Reports a schedule that does not produce backups or restore points.
 async fn backups(
     cluster: &Cluster,
     config: &AlertsConfig,
     now_ms: u64,
     out: &mut Vec<AlertCondition>,
 ) {
-    let catalog = cluster.catalog();
-    let Some((job, schedule)) = catalog.backups.schedule() else {
-        return;
-    };
-    let read = tokio::time::timeout(REPOSITORY_TIMEOUT, crate::backups::overview(cluster)).await;
-    let overview = match read {
-        Ok(Ok(overview)) => overview,
-        Ok(Err(error)) => {
-            return out.push(condition(
-                "BackupUnreadable",
-                "backups",
-                true,
-                error.to_string(),
-            ));
-        }
-        Err(_) => {
-            return out.push(condition(
-                "BackupUnreadable",
-                "backups",
-                true,
-                "the storage is not responding",
-            ));
-        }
-    };
-    let last_backup = overview.backups.last().map(|backup| backup.point_ms);
-    let last_point = overview.windows.last().map(|window| window.to_ms);
-    let point_limit_s = config.restore_point_s * u64::from(schedule.point_interval_ms.is_some());
-    for (name, what, last_ms, limit_s) in [
-        (
-            "BackupOld",
-            "backup",
-            last_backup,
-            schedule.every_s.saturating_add(schedule.every_s / 2),
-        ),
-        (
-            "RestorePointOld",
-            "restore point",
-            last_point,
-            point_limit_s,
-        ),
-    ] {
-        let state = match last_ms.map(|ms| now_ms.saturating_sub(ms) / 1_000) {
-            Some(age_s) if limit_s > 0 && age_s > limit_s => {
-                format!("the last {what} is {age_s} s old")
-            }
-            None if limit_s > 0 && catalog.backups.running_backup().is_none() => {
-                format!("there is no {what}")
-            }
-            _ => continue,
-        };
-        let text = format!(
-            "{state}: see shardctl job show {}, and the last backup in shardctl job list",
-            job.0
-        );
-        out.push(condition(name, "backups", true, text));
-    }
+    let problems = crate::backups::problems(cluster, config.restore_point_s, now_ms).await;
+    out.extend(
+        problems
+            .into_iter()
+            .map(|(name, text)| condition(name, "backups", true, text)),
+    );
 }
 
 /// Checks the error rate and the number of slow statements over the last minute.

@@ -19,7 +19,7 @@ use backup::overview::BackupOverview;
 use backup::restore::ClusterRestore;
 use backup::timeline::PointChoice;
 use backup::{Repository, TransferProgress, maintenance};
-use catalog::backup::{BackupDestination, BackupSchedule};
+use catalog::backup::BackupDestination;
 use std::io::IsTerminal;
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
@@ -32,7 +32,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         } => {
             let command = BackupCommand::CreateBackup {
                 destination: given(to)?,
-                options: copy.options(),
+                options: copy.options(Default::default()),
             };
             create(client, command, *wait, options).await
         }
@@ -211,18 +211,10 @@ async fn schedule(client: &Client, args: &ScheduleArgs) -> CliResult {
             )
             .await;
     }
-    let schedule = BackupSchedule {
-        every_s: args.every.as_secs(),
-        between: args.between.unwrap_or_default(),
-        keep_s: args.keep.as_secs(),
-        point_interval_ms: (!args.no_archive).then(|| {
-            args.point_interval
-                .as_millis()
-                .try_into()
-                .unwrap_or(u64::MAX)
-        }),
-        options: args.copy.options(),
-    };
+    let schedule = args.schedule(client.get("/v1/backups/schedule").await?);
+    if client.format == Format::Table {
+        println!("Schedule: {}", listing::describe(&schedule));
+    }
     let destination = given(&args.to)?;
     let command = AdminCommand::Backup(BackupCommand::ScheduleBackups {
         destination,

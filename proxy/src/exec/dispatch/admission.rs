@@ -104,7 +104,10 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     }
     let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
     let is_nested = s.branches.cross_shard_use.is_some();
+    let had_used_no_table = s.branches.has_used_no_table || !s.branches.is_begun();
+    s.branches.has_used_no_table = had_used_no_table;
     let mut done = execute(s, run).await;
+    s.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
     s.branches.cross_shard_use.take_if(|_| !is_nested);
     s.branches.write_set = outer;
     if let Ok(outcome) = &mut done
@@ -114,6 +117,16 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
         outcome.rows_sent = outcome.rows_sent.or(outcome.found_rows.take());
     }
     done
+}
+
+/// Returns true for a SELECT or SET that gives its transaction neither a snapshot nor a lock.
+fn uses_no_table(run: Run<'_>) -> bool {
+    let is_set = matches!(
+        run.plan.statement,
+        Statement::Set(sql::set::Set::Session(_))
+    );
+    run.plan.tables.is_empty()
+        && (run.plan.flags.keeps_conditions || is_set && !run.plan.flags.stored_code)
 }
 
 /// Applies the traffic rules to a client statement, once, even if it runs nested statements. Statements that

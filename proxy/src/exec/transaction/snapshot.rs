@@ -146,8 +146,9 @@ fn is_first_read(s: &Session) -> bool {
         Transaction::Open(open) => !open.is_hidden,
         Transaction::Aborted | Transaction::Committing => false,
     };
+    let has_temporary_tables = branches.iter().any(|b| b.pins.may_have_tables());
     is_usable
-        && !branches.is_begun()
+        && (!branches.is_begun() || branches.has_used_no_table && !has_temporary_tables)
         && branches.locked().next().is_none()
         && isolation_level(s) == Isolation::RepeatableRead
         && chosen.mode.unwrap_or(s.client.default_mode) != TransactionMode::Single
@@ -196,6 +197,10 @@ async fn begin_at_cut(
         std::mem::take(&mut s.branches.transaction),
         s.branches.next.take(),
     );
+    if std::mem::take(&mut s.branches.has_used_no_table) && s.branches.is_begun() {
+        // A branch cannot get its snapshot after it has begun, and these have nothing to lose.
+        s.branches.rollback_all().await;
+    }
     let deadline = Instant::now() + s.worker.shared.transactions.snapshot_wait();
     let mut delay = RETRY_DELAY_MIN;
     let error = loop {

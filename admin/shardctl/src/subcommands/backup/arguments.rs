@@ -3,7 +3,7 @@
 use crate::cli::ChangeOptions;
 use crate::transfer::parse_rate;
 use catalog::DayWindow;
-use catalog::backup::{BackupMethod, BackupOptions};
+use catalog::backup::{BackupMethod, BackupOptions, BackupSchedule};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(crate) enum Verb {
     },
     /// Take periodic backups, archive binlogs for point-in-time recovery, and delete what has expired.
     ///
-    /// Replaces the previous schedule. The first backup starts at once if the location has none.
+    /// Options that are not given keep their values. The first backup starts at once if the location has none.
     #[command(
         after_help = "Examples:\n  shardctl backup schedule --to /mnt/backups\n  \
         shardctl backup schedule --every 1week --between 01:00-05:00 --keep 35d\n  \
@@ -94,7 +94,7 @@ pub(crate) enum Verb {
 
 #[derive(Debug, Args)]
 pub(crate) struct DestinationArgs {
-    /// A directory that all proxies share, or s3://BUCKET/PREFIX [default: the last one used].
+    /// A directory that all proxies share, or s3://BUCKET/PREFIX [default: the schedule's or last one].
     #[arg(long, value_name = "LOCATION")]
     pub(super) to: Option<String>,
     /// Encrypt with the key in this file, which every proxy must have (openssl rand -hex 32).
@@ -114,23 +114,24 @@ pub(crate) struct RepositoryArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CopyArgs {
-    /// `physical` copies data files with the proxies' backup.physical_command.
-    #[arg(long, default_value = "logical", value_parser = ["logical", "physical"])]
-    method: String,
-    /// Read at most this many MiB per second from all shards together; 0 for no limit.
-    #[arg(long, value_name = "MIB", default_value = "0", value_parser = parse_rate)]
-    max_rate: u64,
+    /// `physical` copies data files with the proxies' backup.physical_command [default: logical].
+    #[arg(long, value_parser = ["logical", "physical"])]
+    method: Option<String>,
+    /// Read at most this many MiB per second from all shards together [default: 0, no limit].
+    #[arg(long, value_name = "MIB", value_parser = parse_rate)]
+    max_rate: Option<u64>,
 }
 
 impl CopyArgs {
-    pub(super) fn options(&self) -> BackupOptions {
+    /// Returns the given options, and those of `base` for the others.
+    pub(super) fn options(&self, base: BackupOptions) -> BackupOptions {
         BackupOptions {
-            method: if self.method == "physical" {
-                BackupMethod::Physical
-            } else {
-                BackupMethod::Logical
+            method: match self.method.as_deref() {
+                Some("physical") => BackupMethod::Physical,
+                Some(_) => BackupMethod::Logical,
+                None => base.method,
             },
-            bytes_per_second: self.max_rate,
+            bytes_per_second: self.max_rate.unwrap_or(base.bytes_per_second),
         }
     }
 }
@@ -139,18 +140,18 @@ impl CopyArgs {
 pub(crate) struct ScheduleArgs {
     #[command(flatten)]
     pub(super) to: DestinationArgs,
-    /// Time between full backups.
-    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = humantime::parse_duration)]
-    pub(super) every: Duration,
+    /// Time between full backups [default: 1d].
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    every: Option<Duration>,
     /// Start periodic backups only in this daily window, in UTC.
     #[arg(long, value_name = "HH:MM-HH:MM")]
     pub(super) between: Option<DayWindow>,
-    /// Keep every restore point of this period, and the backups that they need.
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = humantime::parse_duration)]
-    pub(super) keep: Duration,
-    /// Time between restore points.
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = humantime::parse_duration)]
-    pub(super) point_interval: Duration,
+    /// Keep every restore point of this period, and the backups that they need [default: 7d].
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    keep: Option<Duration>,
+    /// Time between restore points [default: 5s].
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    point_interval: Option<Duration>,
     /// Do not archive binlogs: only the backups themselves can be restored.
     #[arg(long, conflicts_with = "point_interval")]
     pub(super) no_archive: bool,
@@ -161,4 +162,29 @@ pub(crate) struct ScheduleArgs {
     pub(super) off: bool,
     #[command(flatten)]
     pub(super) options: ChangeOptions,
+}
+
+impl ScheduleArgs {
+    /// Returns the `current` schedule, or else the default one, with the given options.
+    pub(super) fn schedule(&self, current: Option<BackupSchedule>) -> BackupSchedule {
+        let base = current.unwrap_or(BackupSchedule {
+            every_s: 86_400,
+            between: DayWindow::default(),
+            keep_s: 7 * 86_400,
+            point_interval_ms: Some(5_000),
+            options: BackupOptions::default(),
+        });
+        let interval_ms = self
+            .point_interval
+            .map(|d| d.as_millis().try_into().unwrap_or(u64::MAX));
+        BackupSchedule {
+            every_s: self.every.map_or(base.every_s, |d| d.as_secs()),
+            between: self.between.unwrap_or(base.between),
+            keep_s: self.keep.map_or(base.keep_s, |d| d.as_secs()),
+            point_interval_ms: interval_ms
+                .or(base.point_interval_ms)
+                .filter(|_| !self.no_archive),
+            options: self.copy.options(base.options),
+        }
+    }
 }

@@ -5,6 +5,7 @@ use crate::cli::Format;
 use crate::output::{json, table, time};
 use crate::transfer::size;
 use backup::overview::{BackupOverview, BackupShardView, BackupView};
+use catalog::backup::BackupSchedule;
 use humantime::format_duration;
 use stats::UtcTimestamp;
 use std::time::Duration;
@@ -15,6 +16,21 @@ fn took(backup: &BackupView) -> String {
         .saturating_sub(backup.started_ms)
         .div_ceil(1_000);
     format_duration(Duration::from_secs(seconds)).to_string()
+}
+
+pub(super) fn describe(schedule: &BackupSchedule) -> String {
+    let [every, keep] =
+        [schedule.every_s, schedule.keep_s].map(|s| format_duration(Duration::from_secs(s)));
+    let points = match schedule.point_interval_ms.map(Duration::from_millis) {
+        Some(interval) => format!("a restore point every {}", format_duration(interval)),
+        None => "no binlog archive".to_string(),
+    };
+    let between = match schedule.between {
+        always if always == Default::default() => String::new(),
+        window => format!(" ({window} UTC)"),
+    };
+    let method = schedule.options.method.name();
+    format!("a {method} backup every {every}{between}, {points}, kept for {keep}")
 }
 
 pub(super) fn list(format: Format, overview: &BackupOverview) -> CliResult {
@@ -37,13 +53,7 @@ pub(super) fn list(format: Format, overview: &BackupOverview) -> CliResult {
         size(overview.archive_bytes)
     );
     if let Some(schedule) = &overview.schedule {
-        let [every, keep] =
-            [schedule.every_s, schedule.keep_s].map(|s| format_duration(Duration::from_secs(s)));
-        let points = match schedule.point_interval_ms.map(Duration::from_millis) {
-            Some(interval) => format!("a restore point every {}", format_duration(interval)),
-            None => "no binlog archive".to_string(),
-        };
-        println!("Schedule     a backup every {every}, {points}, kept for {keep}");
+        println!("Schedule     {}", describe(schedule));
     }
     for window in &overview.windows {
         println!(
