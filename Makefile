@@ -3,10 +3,13 @@
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 .PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-backup-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
+.PHONY: install-image-tools install-package-test-tools portable package image
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
 	@echo "make build        build optimized binaries in target/release"
+	@echo "make package      build a Debian package and a tarball in target/dist (needs micromamba)"
+	@echo "make image        build an OCI image archive in target/dist (needs micromamba)"
 	@echo "make test         run the functional and fault tests on MariaDB; ONLY=reshard:: selects tests"
 	@echo "make test-mysql   run a short suite on MySQL 8.0 and 8.4 (needs micromamba)"
 	@echo "make soak         run long tests and all server versions; PARTS=list lists the parts"
@@ -34,6 +37,7 @@ install-servers:
 # A browser and tools that parse the proxy's output. Without them, tests report what they skip.
 install-reading-tools:
 	-$(call install,chromium:chromium pt-query-digest:percona-toolkit promtool:prometheus)
+	-$(call install,prometheus-mysqld-exporter:prometheus-mysqld-exporter)
 
 # For the network partition test, which reports if it cannot run.
 install-network-tools:
@@ -52,11 +56,29 @@ install-application-tools:
 install-backup-tools:
 	$(call install,mariadb-backup:mariadb-backup)
 
+install-image-tools:
+	$(call install,umoci:umoci ca-certificates:ca-certificates)
+
+# For the soak parts `package` and `ansible`.
+install-package-test-tools: install-image-tools
+	$(call install,sshd:openssh-server ssh:openssh-client haproxy:haproxy ip:iproute2 pgrep:procps)
+	$(call install,systemd-nspawn:systemd-container python3-venv:python3-venv python3-yaml:python3-yaml)
+
 install-bench-tools: install-servers
 	$(call install,sysbench:sysbench haproxy:haproxy)
 
 build:
 	cargo build --release
+
+# With BINARIES=DIRECTORY, `package` and `image` use those binaries instead.
+portable:
+	$(if $(BINARIES),,deploy/package/compile.sh)
+
+package: portable
+	deploy/package/build.sh
+
+image: install-image-tools portable
+	deploy/image/build.sh
 
 quickstart: install-servers
 	cargo build --profile quickstart

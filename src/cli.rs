@@ -53,16 +53,22 @@ pub(crate) enum Command {
     )]
     ReshardWorker(ProxyArgs),
     /// Run a node of the metadata service.
-    #[command(
-        after_help = "Examples:\n  openssl rand -hex 32 >token && chmod 600 token\n  \
-        shardwright meta --id 1 --dir m1 --listen 127.0.0.1:7001 --token-file token --init\n  \
-        shardwright meta --id 2 --dir m2 --listen 127.0.0.1:7002 --token-file token \
-        --join 127.0.0.1:7001"
-    )]
+    ///
+    /// A new node waits for `shardctl cluster init`, unless it has --init or --join. It serves /healthz,
+    /// /readyz and /metrics without a token.
+    #[command(after_help = "Example:\n  shardctl pki init --dir pki\n  \
+        shardwright meta --id 1 --dir m1 --listen 127.0.0.1:7001 --token-file pki/cluster.token &\n  \
+        shardctl cluster init --node 1=127.0.0.1:7001 --cluster-token-file pki/cluster.token")]
     Meta(MetaArgs),
     /// Read a password from standard input and print its hashes for the configuration file.
     #[command(after_help = "Example:\n  printf %s secret | shardwright hash-password")]
     HashPassword,
+    /// Print the version and the catalog formats of this build as JSON, for checks before an upgrade.
+    ///
+    /// This build can join a cluster whose catalog format is at most `format`, beside versions whose `format`
+    /// is at least `oldest_format`.
+    #[command(after_help = "Example:\n  shardwright compatibility | jq .format")]
+    Compatibility,
 }
 
 /// Arguments of `quickstart`.
@@ -163,7 +169,7 @@ pub(crate) struct MetaArgs {
     /// Host and port that other nodes and proxies connect to, if different from --listen.
     #[arg(long)]
     pub(crate) advertise: Option<String>,
-    /// File with the cluster token; must be readable only by its owner.
+    /// File with the cluster token; must be readable only by its owner and group.
     #[arg(long)]
     pub(crate) token_file: PathBuf,
     /// Bootstrap a new metadata service; ignored if this node is already a member of one.
@@ -201,6 +207,19 @@ pub(crate) struct ProxyArgs {
 pub(crate) fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{text}").and_then(|()| out.flush());
+}
+
+/// Prints the version and the catalog formats of this build.
+pub(crate) fn compatibility() -> Result<()> {
+    let version = env!("CARGO_PKG_VERSION");
+    let report = serde_json::json!({
+        "version": version,
+        "build": option_env!("SHARDWRIGHT_BUILD").filter(|b| !b.is_empty()).unwrap_or(version),
+        "format": catalog::format::LATEST_FORMAT,
+        "oldest_format": catalog::format::OLDEST_FORMAT,
+    });
+    print_line(&serde_json::to_string_pretty(&report)?);
+    Ok(())
 }
 
 /// Reads a password from standard input and prints its verifiers.

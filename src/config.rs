@@ -1,8 +1,8 @@
 //! Loads the TOML configuration file and applies environment overrides. Unknown keys are rejected with their
 //! line number.
 //!
-//! An override is named after its key: `SHARDWRIGHT_POOL__WAIT_MS=500` sets `pool.wait_ms`. Lists (`shards`,
-//! `users`) can only be set in the file.
+//! An override is named after its key: `SHARDWRIGHT_POOL__WAIT_MS=500` sets `pool.wait_ms`. Lists of tables
+//! (`shards`, `users`) can only be set in the file.
 
 use crate::log::LogConfig;
 use admin::AccessRole;
@@ -79,6 +79,23 @@ pub(crate) struct Config {
     /// Superusers defined in the configuration file.
     #[serde(default)]
     pub(crate) users: Vec<UserConfig>,
+    /// The file that this configuration was read from, if any.
+    #[serde(skip)]
+    pub(crate) source: Option<ConfigSource>,
+}
+
+/// A configuration file and its contents, without environment overrides.
+#[derive(Clone)]
+pub(crate) struct ConfigSource {
+    pub(crate) path: PathBuf,
+    pub(crate) table: toml::Table,
+}
+
+impl std::fmt::Debug for ConfigSource {
+    /// Omits the contents, which include passwords.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.path.fmt(f)
+    }
 }
 
 /// `[admin]`: health and metrics over HTTP.
@@ -164,8 +181,11 @@ impl AdminConfig {
 /// Reads the file, applies environment overrides and validates the result.
 pub(crate) fn load(path: &Path) -> Result<Config> {
     let text = std::fs::read_to_string(path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
-    let config = parse(&text, std::env::vars()).map_err(|e| anyhow!("{}: {e}", path.display()))?;
+    let mut config =
+        parse(&text, std::env::vars()).map_err(|e| anyhow!("{}: {e}", path.display()))?;
     check(&config).map_err(|e| anyhow!("{}: {e}", path.display()))?;
+    let (path, table) = (path.to_path_buf(), toml::from_str(&text)?);
+    config.source = Some(ConfigSource { path, table });
     Ok(config)
 }
 
@@ -188,7 +208,7 @@ fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Conf
         let Some(entry) = entry.as_table_mut() else {
             bail!("{name}: {section} cannot be set from the environment");
         };
-        entry.insert(key.to_ascii_lowercase(), scalar(&value));
+        entry.insert(key.to_ascii_lowercase(), env_value(&value));
         changed = true;
     }
     if !changed {
@@ -199,9 +219,12 @@ fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Conf
         .map_err(|e| anyhow!("after applying the {PREFIX}* environment variables: {e}"))
 }
 
-fn scalar(value: &str) -> toml::Value {
+fn env_value(value: &str) -> toml::Value {
     if let Ok(n) = value.parse::<i64>() {
         return n.into();
+    }
+    if let Ok(list @ toml::Value::Array(_)) = value.parse() {
+        return list;
     }
     match value {
         "true" => true.into(),
@@ -240,6 +263,19 @@ fn check(c: &Config) -> Result<()> {
     if c.proxy.require_tls && c.proxy.tls_cert.is_none() {
         bail!("proxy.require_tls requires proxy.tls_cert and proxy.tls_key");
     }
+    if !c.proxy.proxy_protocol_networks.is_empty() && c.proxy.tls_cert.is_none() {
+        bail!(
+            "proxy.proxy_protocol_networks requires proxy.tls_cert and proxy.tls_key: a load balancer \
+             brings in clients from other hosts, even on a loopback address"
+        );
+    }
+    if c.proxy
+        .name
+        .as_ref()
+        .is_some_and(|name| name.trim().is_empty())
+    {
+        bail!("proxy.name is empty; remove it to use the host name");
+    }
     c.admin.check()?;
     if c.meta.tls_ca.is_none()
         && let Some(e) = c.meta.endpoints.iter().find(|e| !is_loopback(e))
@@ -247,9 +283,6 @@ fn check(c: &Config) -> Result<()> {
         bail!("meta.endpoints: {e} is not a loopback address and requires TLS: set meta.tls_ca");
     }
     c.peers.check()?;
-    if c.pool.connections_per_shard == Some(0) {
-        bail!("pool.connections_per_shard must be at least 1");
-    }
     if let Some(u) = c.users.iter().find(|u| u.password.is_empty()) {
         bail!(
             "user {} has no password; generate the line with `shardwright hash-password`",
@@ -296,7 +329,7 @@ mod tests {
             ("SHARDWRIGHT_LOG", "debug"),
         ]);
         let c = parse(FILE, vars.into_iter()).unwrap();
-        assert_eq!(c.pool.wait_ms, 77);
+        assert_eq!(c.pool.wait_ms.get(), 77);
         let bad = env(&[("SHARDWRIGHT_POOL__WAITMS", "77")]);
         assert!(
             parse(FILE, bad.into_iter())

@@ -4,6 +4,7 @@
 mod cli;
 mod config;
 mod log;
+mod online_config;
 mod quickstart;
 mod role;
 mod status;
@@ -53,5 +54,6 @@ fn run(cli: &cli::Cli) -> Result<()> {
             role::meta::run(args)
         }
         cli::Command::HashPassword => cli::hash_password(),
+        cli::Command::Compatibility => cli::compatibility(),
     }
 }

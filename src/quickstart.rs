@@ -268,7 +268,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
             ..Default::default()
         },
         pool: PoolConfig {
-            connections_per_shard: args.connections,
+            connections_per_shard: (args.connections.unwrap_or(0) as u64).into(),
             pipelines_per_profile: args.pipelines_per_profile,
             ..Default::default()
         },
@@ -287,7 +287,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         },
         statistics: StatisticsConfig::default(),
         slow_log: SlowLogConfig {
-            threshold_ms: SLOW_MS,
+            threshold_ms: SLOW_MS.into(),
             file: Some(dir.join("slow.log")),
             ..Default::default()
         },
@@ -299,6 +299,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         shards: shards.collect(),
         shards_just_started: true,
         is_reshard_worker: false,
+        source: None,
         // Any local server that accepts root without a password can be added.
         new_shards: Some(ShardConfig {
             name: "new".to_string(),

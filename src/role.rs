@@ -6,6 +6,17 @@ pub(crate) mod reshard_worker;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+/// What a signal asks the process to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SignalRequest {
+    /// SIGTERM: let open transactions finish, then exit.
+    Drain,
+    /// SIGINT: exit now.
+    Stop,
+    /// SIGHUP: read the configuration file again.
+    Reload,
+}
+
 /// The signals that the process handles.
 pub(crate) struct Signals {
     terminate: Signal,
@@ -26,17 +37,19 @@ impl Signals {
         })
     }
 
-    /// Waits for the next SIGTERM or Ctrl-C.
+    /// Waits for the next signal.
+    pub(crate) async fn next(&mut self) -> SignalRequest {
+        tokio::select! {
+            _ = self.terminate.recv() => SignalRequest::Drain,
+            _ = self.interrupt.recv() => SignalRequest::Stop,
+            Some(()) = self.hangup.recv() => SignalRequest::Reload,
+        }
+    }
+
+    /// Waits for the next SIGTERM or Ctrl-C, and ignores SIGHUP.
     pub(crate) async fn termination(&mut self) {
-        loop {
-            tokio::select! {
-                _ = self.terminate.recv() => return,
-                _ = self.interrupt.recv() => return,
-                Some(()) = self.hangup.recv() => {}
-            }
-            tracing::info!(
-                "SIGHUP ignored: certificates and rotated logs are reopened automatically"
-            );
+        while self.next().await == SignalRequest::Reload {
+            tracing::info!("SIGHUP ignored");
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Readiness and metrics of a running proxy, for the admin port.
 
+use crate::online_config::OnlineConfig;
 use control::{Cluster, ClusterGauges};
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
 use prometheus_client::registry::Registry;
 use proxy::{ProxyGauges, Shared};
+use shard::HealthStatus;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -12,6 +14,7 @@ use std::time::UNIX_EPOCH;
 pub(crate) struct ProxyStatus {
     proxy: Arc<Shared>,
     cluster: Arc<Cluster>,
+    online: Arc<OnlineConfig>,
     /// A resharding worker accepts no clients, but still counts as ready.
     is_reshard_worker: bool,
     proxy_gauges: ProxyGauges,
@@ -20,10 +23,16 @@ pub(crate) struct ProxyStatus {
 
 impl ProxyStatus {
     /// Creates the status of a running proxy.
-    pub(crate) fn new(proxy: Arc<Shared>, cluster: Arc<Cluster>, is_reshard_worker: bool) -> Self {
+    pub(crate) fn new(
+        proxy: Arc<Shared>,
+        cluster: Arc<Cluster>,
+        online: Arc<OnlineConfig>,
+        is_reshard_worker: bool,
+    ) -> Self {
         Self {
             proxy,
             cluster,
+            online,
             is_reshard_worker,
             proxy_gauges: ProxyGauges::default(),
             cluster_gauges: ClusterGauges::default(),
@@ -45,11 +54,23 @@ impl admin::Status for ProxyStatus {
         }
     }
 
+    fn shards_down(&self) -> Vec<String> {
+        let (catalog, handles) = (self.proxy.catalog(), self.proxy.shards());
+        let names = catalog.shards.values().map(|shard| &shard.name);
+        let is_up = |name: &String| {
+            handles
+                .get(name)
+                .is_some_and(|h| h.health.status() == HealthStatus::Up)
+        };
+        names.filter(|name| !is_up(name)).cloned().collect()
+    }
+
     fn metrics(&self) -> String {
         let mut page = String::new();
         self.proxy.metrics.encode(&mut page);
         self.proxy_gauges.encode(&self.proxy, &mut page);
         self.cluster_gauges.encode(&self.cluster, &mut page);
+        self.online.encode(&mut page);
         encode_tasks(&mut page);
         // Writing to a String cannot fail.
         let _ = encode_eof(&mut page);

@@ -56,6 +56,9 @@ backup         10 restores to random times in each mode and on MySQL 8.4; S3; ph
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
+package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
+ansible        install, upgrade and scale-out on four containers, under transfers (needs root)
+helm           the chart on a real Kubernetes API server, with pods run from the image (needs micromamba, root)
 mysql-8.0      all tests with MySQL shards (needs micromamba)
 mysql-8.4      the same
 mysql-9        the same"
@@ -99,6 +102,9 @@ soak_part() {
       run applications "--test it" applications:: &&
         SHARDWRIGHT_TRANSACTION_MODE=compensating \
           run applications-compensating "--test it" applications::django applications::dump ;;
+    package) make install-package-test-tools && tests/deploy/package.sh ;;
+    ansible) make install-package-test-tools && tests/deploy/ansible.sh ;;
+    helm) make install-image-tools && tests/deploy/helm/run.sh ;;
     mysql-*) on_mysql "${1#mysql-}" mysql:: ;;
     *) printf 'There is no part %s. The parts are:\n%s\n' "$1" "$parts" >&2; return 1 ;;
   esac

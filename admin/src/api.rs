@@ -2,6 +2,7 @@
 //! whose doc comments and `#[utoipa::path]` attributes become the OpenAPI document ([`crate::openapi`]).
 
 mod access;
+mod administrators;
 mod advice;
 mod alerts;
 mod audit;
@@ -32,6 +33,7 @@ mod version;
 pub use access::ApiAccess;
 pub(crate) use reshards::reshards;
 
+use crate::passwords::Passwords;
 use axum::http::StatusCode;
 use axum::{Json, Router};
 use catalog::{Catalog, Rejected};
@@ -45,6 +47,7 @@ use utoipa_axum::router::OpenApiRouter;
 struct App {
     controller: Arc<Controller>,
     access: ApiAccess,
+    passwords: Passwords,
 }
 
 impl App {
@@ -78,6 +81,7 @@ fn resources() -> OpenApiRouter<App> {
         .merge(alerts::routes())
         .merge(traffic::routes())
         .merge(users::routes())
+        .merge(administrators::routes())
         .merge(sequences::routes())
         .merge(settings::routes())
         .merge(audit::routes())
@@ -92,8 +96,15 @@ pub(crate) fn description() -> utoipa::openapi::OpenApi {
 }
 
 /// Builds the API routes, all of which require authorization.
-pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess) -> Router {
-    let app = App { controller, access };
+pub(crate) fn routes(
+    controller: Arc<Controller>,
+    (access, passwords): (ApiAccess, Passwords),
+) -> Router {
+    let app = App {
+        controller,
+        access,
+        passwords,
+    };
     Router::from(resources())
         .layer(axum::middleware::from_fn_with_state(
             app.clone(),

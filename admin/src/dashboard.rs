@@ -25,6 +25,7 @@ mod topology;
 mod transactions;
 
 use crate::api::ApiAccess;
+use crate::passwords::Passwords;
 use access::Logins;
 use axum::Router;
 use axum::http::{HeaderValue, header};
@@ -47,6 +48,7 @@ struct Dashboard(Arc<DashboardState>);
 struct DashboardState {
     controller: Arc<Controller>,
     access: ApiAccess,
+    passwords: Passwords,
     logins: Logins,
     /// True if the port accepts only TLS.
     has_tls: bool,
@@ -63,13 +65,18 @@ impl Deref for Dashboard {
 }
 
 /// Builds the dashboard routes. The router is empty if no random source is available for secrets.
-pub(crate) fn routes(controller: Arc<Controller>, access: ApiAccess, has_tls: bool) -> Router {
+pub(crate) fn routes(
+    controller: Arc<Controller>,
+    (access, passwords): (ApiAccess, Passwords),
+    has_tls: bool,
+) -> Router {
     let Some(logins) = Logins::new() else {
         return Router::new();
     };
     let dashboard = Dashboard(Arc::new(DashboardState {
         controller,
         access,
+        passwords,
         logins,
         has_tls,
         snapshots: SnapshotCache::default(),

@@ -3,13 +3,16 @@
 
 mod api;
 mod auth_failures;
+mod caller;
 mod dashboard;
 mod host_check;
 mod openapi;
+mod passwords;
 mod role;
 
 pub use api::ApiAccess;
-pub use role::{AccessRole, SharedToken, Tokens};
+pub use catalog::administrator::AccessRole;
+pub use role::{SharedToken, Tokens};
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -18,6 +21,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use control::Controller;
 use host_check::Hosts;
+use passwords::Passwords;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +32,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub trait Status: Send + Sync {
     /// Returns the reasons why the process is not ready; empty if it is ready.
     fn not_ready(&self) -> Vec<String>;
+
+    /// Returns the names of the shards whose primary failed its last health check.
+    fn shards_down(&self) -> Vec<String>;
 
     /// Returns the metrics in the OpenMetrics text format.
     fn metrics(&self) -> String;
@@ -61,21 +68,16 @@ pub async fn serve(
         handshake: HANDSHAKE_TIMEOUT,
         head: port.head_time,
     };
-    let pages = dashboard::routes(controller.clone(), port.access.clone(), port.tls.is_some());
-    let routes = routes(
-        status,
-        controller,
-        port.access,
-        Hosts::new(port.hosts),
-        pages,
-    );
+    let access = (port.access, Passwords::default());
+    let pages = dashboard::routes(controller.clone(), access.clone(), port.tls.is_some());
+    let routes = routes(status, controller, access, Hosts::new(port.hosts), pages);
     http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
 }
 
 fn routes(
     status: SharedStatus,
     controller: Arc<Controller>,
-    access: ApiAccess,
+    access: (ApiAccess, Passwords),
     hosts: Hosts,
     pages: Router,
 ) -> Router {
@@ -89,13 +91,22 @@ fn routes(
         // Probes may use any host name, and reveal little.
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
+        .route("/readyz/shards", get(shards_ready))
         .with_state(status)
         .merge(pages.layer(checked))
         .merge(api::routes(controller, access))
 }
 
 async fn ready(State(status): State<SharedStatus>) -> (StatusCode, String) {
-    let reasons = status.not_ready();
+    readiness(status.not_ready())
+}
+
+async fn shards_ready(State(status): State<SharedStatus>) -> (StatusCode, String) {
+    let down = status.shards_down().into_iter();
+    readiness(down.map(|name| format!("shard {name} is down")).collect())
+}
+
+fn readiness(reasons: Vec<String>) -> (StatusCode, String) {
     if reasons.is_empty() {
         return (StatusCode::OK, "ready\n".to_string());
     }

@@ -9,11 +9,12 @@ use utoipa::OpenApi;
 pub(crate) static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
 
 /// The statuses whose body is a [`MetaError`].
-const ERRORS: [(&str, &str); 6] = [
-    ("401", "The token is missing or invalid"),
-    ("403", "The role of the token does not allow the request"),
+const ERRORS: [(&str, &str); 7] = [
+    ("401", "The token or password is missing or invalid"),
+    ("403", "The role of the caller does not allow the request"),
     ("404", "The object does not exist"),
     ("409", "The request was refused; the body gives the reason"),
+    ("429", "Too many logins of this administrator have failed"),
     (
         "503",
         "The metadata service is unreachable; nothing was changed",
@@ -28,7 +29,7 @@ const ERRORS: [(&str, &str); 6] = [
 #[openapi(
     info(title = "Shardwright admin API"),
     components(schemas(MetaError)),
-    security(("token" = []))
+    security(("token" = []), ("password" = []))
 )]
 struct Root;
 
@@ -39,7 +40,10 @@ fn document() -> Value {
         add_shared_responses(method, &mut operation["responses"]);
     }
     let components = &mut document["components"];
-    components["securitySchemes"] = json!({ "token": { "type": "http", "scheme": "bearer" } });
+    components["securitySchemes"] = json!({
+        "token": { "type": "http", "scheme": "bearer" },
+        "password": { "type": "http", "scheme": "basic" },
+    });
     untag_newtype_variants(&mut components["schemas"]["AdminCommand"]);
     document
 }

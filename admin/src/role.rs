@@ -1,70 +1,46 @@
-//! Access roles of the admin port, with one token per role.
+//! What each role may do on the admin port, and the token of each role.
 
 use admin_types::command::AdminCommand;
 use admin_types::instance::ReplicationCommand;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
+use catalog::administrator::AccessRole;
 
-/// An access role. Each role includes the permissions of the roles before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AccessRole {
-    /// Read-only access.
-    Viewer,
-    /// On-call actions: kill statements, manage traffic rules and silences, control existing resharding jobs,
-    /// drain proxies, evacuate zones, replace primaries without data loss, and ask for sharding advice.
-    Operator,
-    /// Full access.
-    Admin,
+/// Returns the role required to execute an admin command.
+pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
+    match command {
+        AdminCommand::ControlJob {
+            request: admin_types::job::JobRequest::ForceCancel,
+            ..
+        } => AccessRole::Admin,
+        AdminCommand::ControlJob { .. }
+        | AdminCommand::Replication(
+            ReplicationCommand::Switchover { .. }
+            | ReplicationCommand::EvacuateZone { .. }
+            | ReplicationCommand::Failover {
+                accept_data_loss: false,
+                ..
+            },
+        )
+        | AdminCommand::Traffic(_)
+        | AdminCommand::Silence(_)
+        | AdminCommand::Drain { .. }
+        | AdminCommand::SetReshardGoal { .. }
+        | AdminCommand::SetReshardLimits { .. } => AccessRole::Operator,
+        _ => AccessRole::Admin,
+    }
 }
 
-impl AccessRole {
-    /// Returns the role's name, as used in messages and as a CSS class.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            AccessRole::Viewer => "viewer",
-            AccessRole::Operator => "operator",
-            AccessRole::Admin => "admin",
-        }
-    }
-
-    /// Returns the role required to execute an admin command.
-    pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
-        match command {
-            AdminCommand::ControlJob {
-                request: admin_types::job::JobRequest::ForceCancel,
-                ..
-            } => AccessRole::Admin,
-            AdminCommand::ControlJob { .. }
-            | AdminCommand::Replication(
-                ReplicationCommand::Switchover { .. }
-                | ReplicationCommand::EvacuateZone { .. }
-                | ReplicationCommand::Failover {
-                    accept_data_loss: false,
-                    ..
-                },
-            )
-            | AdminCommand::Traffic(_)
-            | AdminCommand::Silence(_)
-            | AdminCommand::Drain { .. }
-            | AdminCommand::SetReshardGoal { .. }
-            | AdminCommand::SetReshardLimits { .. } => AccessRole::Operator,
-            _ => AccessRole::Admin,
-        }
-    }
-
-    /// Returns the role required for a page or API path. Admin commands are checked individually afterwards.
-    pub(crate) fn required_for_request(method: &Method, path: &str) -> AccessRole {
-        match (method, path) {
-            (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => {
-                AccessRole::Viewer
-            }
-            (
-                _,
-                "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs"
-                | "/alerts" | "/alerts/unsilence",
-            ) => AccessRole::Operator,
-            _ => AccessRole::Admin,
-        }
+/// Returns the role required for a page or API path. Admin commands are checked individually afterwards.
+pub(crate) fn required_for_request(method: &Method, path: &str) -> AccessRole {
+    match (method, path) {
+        (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => AccessRole::Viewer,
+        (
+            _,
+            "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs"
+            | "/alerts" | "/alerts/unsilence",
+        ) => AccessRole::Operator,
+        _ => AccessRole::Admin,
     }
 }
 
@@ -120,7 +96,7 @@ mod tests {
 
     #[test]
     fn viewers_can_read_but_not_change() {
-        let of = |method: Method, path| AccessRole::required_for_request(&method, path);
+        let of = |method: Method, path| required_for_request(&method, path);
         assert_eq!(of(Method::GET, "/settings"), AccessRole::Viewer);
         assert_eq!(of(Method::POST, "/settings"), AccessRole::Admin);
         assert_eq!(of(Method::POST, "/running/kill"), AccessRole::Operator);

@@ -10,9 +10,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use catalog::format::{FIRST_FORMAT, LATEST_FORMAT, too_old};
 use catalog::{Proposal, Rejected};
-use meta_client::http::has_bearer_token;
-use meta_client::protocol::{LONG_POLL_MS_MAX, Renew};
+use meta_client::http::{has_bearer_token, submit_path};
+use meta_client::protocol::{CatalogUpdateResponse, LONG_POLL_MS_MAX, Renew};
 use meta_client::{MemberChange, MetaError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -43,7 +44,7 @@ pub(crate) fn routes(node: MetaNode, token: &str, address: &str) -> Router {
     let raft = |path: &'static str| {
         post(move |State(app): State<App>, body: Bytes| async move {
             if path == network::APPEND {
-                app.node.record_leader_contact();
+                app.node.record_leader_contact(&body);
             }
             match receive(app.node.raft(), path, &body).await {
                 Some(Ok(json)) => {
@@ -54,11 +55,14 @@ pub(crate) fn routes(node: MetaNode, token: &str, address: &str) -> Router {
             }
         })
     };
-    Router::new()
+    let submit_paths = (FIRST_FORMAT..=LATEST_FORMAT).map(submit_path);
+    submit_paths
+        .fold(Router::new(), |routes, path| {
+            routes.route(&path, post(submit))
+        })
         .route(network::APPEND, raft(network::APPEND))
         .route(network::VOTE, raft(network::VOTE))
         .route(network::SNAPSHOT, raft(network::SNAPSHOT))
-        .route("/v1/submit", post(submit))
         .route("/v1/catalog", get(poll_catalog))
         .route("/v1/renew", post(renew))
         .route("/v1/state", get(state))
@@ -117,6 +121,15 @@ impl Forwarding {
 struct PollParams {
     epoch: u64,
     wait_ms: u64,
+    /// The highest catalog format that the proxy supports. Proxies of the first format do not send it.
+    format: Option<u32>,
+}
+
+/// The body of `/v1/init`.
+#[derive(Deserialize)]
+struct InitRequest {
+    /// The address at which other nodes reach this one, instead of the advertised address.
+    address: Option<String>,
 }
 
 async fn submit(
@@ -129,7 +142,19 @@ async fn submit(
 
 async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Response {
     let wait = Duration::from_millis(s.wait_ms.min(LONG_POLL_MS_MAX));
-    respond(app.node.poll_catalog(s.epoch, wait).await)
+    let update = app.node.poll_catalog(s.epoch, wait).await;
+    let (supported, format) = (s.format.unwrap_or(FIRST_FORMAT), app.node.catalog_format());
+    if supported >= format {
+        return respond(update);
+    }
+    // After an error, a starting proxy of the first format would serve clients from its outdated cache.
+    // After an empty response, it exits.
+    if s.format.is_none() && wait.is_zero() {
+        tracing::warn!("{}", too_old("a starting proxy", supported, format));
+        return respond(Ok(CatalogUpdateResponse::default()));
+    }
+    let why = too_old("this proxy", supported, format);
+    error_response(&Rejected::Invalid(why).into())
 }
 
 async fn renew(
@@ -153,7 +178,7 @@ async fn cluster(State(app): State<App>, Query(h): Query<Forwarding>) -> Respons
 }
 
 /// Bootstraps a new service on this node. Fails if the node already belongs to one.
-async fn init(State(app): State<App>) -> Response {
+async fn init(State(app): State<App>, Json(r): Json<InitRequest>) -> Response {
     match app.node.is_member().await {
         Ok(false) => {}
         Ok(true) => {
@@ -162,7 +187,8 @@ async fn init(State(app): State<App>) -> Response {
         }
         Err(e) => return error_response(&MetaError::Unavailable(e.to_string())),
     }
-    if let Err(e) = app.node.bootstrap(&app.address).await {
+    let address = r.address.as_deref().unwrap_or(&app.address);
+    if let Err(e) = app.node.bootstrap(address).await {
         return error_response(&MetaError::Unavailable(e.to_string()));
     }
     // A single voter becomes leader immediately, but its metrics take a moment to show it.

@@ -6,11 +6,15 @@
 //! The checksum covers everything after it. A value that is truncated, corrupted or in another format version
 //! is an error, and is never used in part.
 
+use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The format version. Values with any other version are refused.
+/// The format version of values in the first catalog format. Each later catalog format adds one, so that a
+/// release refuses the log entries and snapshots that it would misread.
 pub const FORMAT: u32 = 5;
+/// The highest format version that this release reads.
+const FORMAT_MAX: u32 = FORMAT + LATEST_FORMAT - FIRST_FORMAT;
 const HEADER_LEN: usize = 12;
 
 /// An error decoding a stored value.
@@ -23,19 +27,28 @@ pub enum DecodeError {
     Damaged(String),
     /// The value has another format version.
     #[error(
-        "the data has format version {0}, but this release reads only version {FORMAT}; run the release \
-        that wrote it"
+        "the data has format version {0}, but this release reads only versions {FORMAT} to {FORMAT_MAX}; \
+        run the release that wrote it"
     )]
     OtherFormat(u32),
 }
 
 /// Encodes a value with its header.
 pub fn seal<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
+    seal_as(value, FIRST_FORMAT)
+}
+
+/// Encodes a value that only releases with the given catalog format may read.
+pub(crate) fn seal_as<T: Serialize>(
+    value: &T,
+    catalog_format: u32,
+) -> Result<Vec<u8>, serde_json::Error> {
+    let format = FORMAT + catalog_format - FIRST_FORMAT;
     let mut out = vec![0; HEADER_LEN];
     serde_json::to_writer(&mut out, value)?;
     let len = (out.len() - HEADER_LEN) as u32;
     out[4..8].copy_from_slice(&len.to_le_bytes());
-    out[8..12].copy_from_slice(&FORMAT.to_le_bytes());
+    out[8..12].copy_from_slice(&format.to_le_bytes());
     let crc = crc32fast::hash(&out[4..]);
     out[..4].copy_from_slice(&crc.to_le_bytes());
     Ok(out)
@@ -55,7 +68,7 @@ pub(crate) fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError
     if field(0) != crc32fast::hash(&bytes[4..]) {
         return Err(damaged("wrong checksum"));
     }
-    if field(8) != FORMAT {
+    if !(FORMAT..=FORMAT_MAX).contains(&field(8)) {
         return Err(DecodeError::OtherFormat(field(8)));
     }
     serde_json::from_slice(body).map_err(|e| DecodeError::Damaged(e.to_string()))
@@ -80,7 +93,7 @@ mod tests {
 
     #[test]
     fn another_format_version_is_refused() {
-        for format in [FORMAT - 1, FORMAT + 1] {
+        for format in [FORMAT - 1, FORMAT_MAX + 1] {
             let mut sealed = seal(&1).unwrap();
             sealed[8..12].copy_from_slice(&format.to_le_bytes());
             let crc = crc32fast::hash(&sealed[4..]).to_le_bytes();

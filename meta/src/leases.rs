@@ -1,8 +1,10 @@
 //! Tracks each proxy's last heartbeat, only in the leader's memory. A new leader grants every proxy a full
 //! lease, so that clocks of different nodes are never compared.
 
+use catalog::format::FIRST_FORMAT;
 use catalog::state::Incarnation;
 use meta_client::ProxyView;
+use meta_client::protocol::Renew;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,6 +13,8 @@ use tokio::time::Instant;
 struct Heartbeat {
     at: Instant,
     epoch: Option<u64>,
+    /// The highest catalog format that the proxy supports; `None` before its first heartbeat.
+    format: Option<u32>,
 }
 
 /// The proxy leases known to a leader.
@@ -21,11 +25,19 @@ pub(crate) struct Leases {
 
 impl Leases {
     /// Records a heartbeat.
-    pub(crate) fn renew(&mut self, incarnation: u64, epoch: u64, now: Instant) {
-        // A proxy that has just started has not reached any epoch yet.
-        let epoch = Some(epoch).filter(|e| *e > 0);
-        self.heartbeats
-            .insert(incarnation, Heartbeat { at: now, epoch });
+    pub(crate) fn renew(&mut self, r: &Renew, now: Instant) {
+        let heartbeat = Heartbeat {
+            at: now,
+            // A proxy that has just started has not reached any epoch yet.
+            epoch: Some(r.epoch).filter(|e| *e > 0),
+            format: Some(r.format.max(FIRST_FORMAT)),
+        };
+        self.heartbeats.insert(r.incarnation, heartbeat);
+    }
+
+    /// Returns the catalog format in a proxy's last heartbeat.
+    pub(crate) fn format(&self, incarnation: u64) -> Option<u32> {
+        self.heartbeats.get(&incarnation)?.format
     }
 
     /// Clears all heartbeats when this node is not the leader, because they would become stale.
@@ -45,6 +57,7 @@ impl Leases {
         let new = Heartbeat {
             at: now,
             epoch: None,
+            format: None,
         };
         for i in registered.keys() {
             self.heartbeats.entry(*i).or_insert(new);
@@ -99,13 +112,19 @@ mod tests {
             peer: None,
             number: 0,
             resharding_worker: false,
+            format: 0,
         };
         let registered = BTreeMap::from([(1, one.clone()), (2, one)]);
         let (start, limit) = (Instant::now(), Duration::from_secs(30));
         let at = |s| start + Duration::from_secs(s);
         let mut l = Leases::default();
         assert!(l.overdue(&registered, at(0), limit).is_empty());
-        l.renew(1, 5, at(20));
+        let heartbeat = Renew {
+            incarnation: 1,
+            epoch: 5,
+            format: 0,
+        };
+        l.renew(&heartbeat, at(20));
         assert!(l.overdue(&registered, at(30), limit).is_empty());
         assert_eq!(l.overdue(&registered, at(31), limit), [2]);
         l.forget();

@@ -8,6 +8,7 @@ pub mod disk;
 pub mod encoding;
 mod leases;
 mod node;
+mod probes;
 pub mod raft;
 pub mod run;
 pub mod serve;

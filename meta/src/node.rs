@@ -1,6 +1,9 @@
 //! A node of the metadata service. It ties together Raft, storage and the state machine, and serves requests.
 
+mod format_gate;
 mod members;
+mod node_info;
+mod readiness;
 
 use crate::disk::{Disk, DiskError, RedbDisk};
 use crate::leases::Leases;
@@ -9,14 +12,17 @@ use crate::raft::network::{Network, Transport};
 use crate::raft::state_machine::{CatalogUpdate, StateMachine};
 use crate::raft::{self, Raft};
 use catalog::{Catalog, Change, ChangeResult, Fence, Proposal, State};
+use format_gate::WriteAttempt;
 use meta_client::http::{Http, HttpError};
 use meta_client::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use meta_client::request::{accepted, proposal};
 use meta_client::{
-    BoxFuture, ClusterView, MemberChange, MemberRole, MemberView, MetaError, MetaService, ProxyView,
+    BoxFuture, ClusterView, MemberChange, MemberRole, MemberView, MetaError, MetaService, NodeInfo,
+    ProxyView,
 };
 use openraft::BasicNode;
-use openraft::error::{ClientWriteError, ForwardToLeader, RaftError};
+use openraft::error::{ForwardToLeader, RaftError};
+use readiness::LeaderContact;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -68,8 +74,12 @@ struct Inner {
     machine: StateMachine,
     http: Option<Http>,
     leases: Mutex<Leases>,
-    /// When the last message from a leader arrived.
-    last_leader_contact: Mutex<Instant>,
+    leader_contact: Mutex<LeaderContact>,
+    disk: Arc<dyn Disk>,
+    /// The last report of each other node, by id.
+    node_info: Mutex<BTreeMap<u64, NodeInfo>>,
+    /// Shared while a proxy registers, and exclusive while the catalog format is raised.
+    registrations: tokio::sync::RwLock<()>,
     stopping: watch::Sender<bool>,
 }
 
@@ -106,7 +116,8 @@ impl MetaNode {
         let machine = StateMachine::open(disk.clone())?;
         let config = Arc::new(raft::config().map_err(raft_error)?);
         let network = Network { transport };
-        let log = LogStore(disk);
+        let node_info = Mutex::new(node_info::load(&*disk)?);
+        let log = LogStore(disk.clone());
         log.step_down(id).await?;
         let raft = Raft::new(id, config, network, log, machine.clone()).await;
         let node = Self(Arc::new(Inner {
@@ -115,11 +126,21 @@ impl MetaNode {
             machine,
             http,
             leases: Mutex::default(),
-            last_leader_contact: Mutex::new(Instant::now()),
+            leader_contact: Mutex::new(LeaderContact {
+                at: Instant::now(),
+                committed: None,
+            }),
+            disk,
+            node_info,
+            registrations: Default::default(),
             stopping: watch::Sender::new(false),
         }));
         let watcher = node.clone();
         supervisor::spawn("lease_expiry", move || watcher.clone().watch_leases());
+        if node.0.http.is_some() {
+            let poller = node.clone();
+            supervisor::spawn("node_info", move || poller.clone().poll_node_info());
+        }
         Ok(node)
     }
 
@@ -239,14 +260,15 @@ impl MetaNode {
         let mut why = "there is no leader: a majority of the nodes is not responding".to_string();
         loop {
             let mut to = None;
-            match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.client_write(p.clone())).await {
-                Ok(Ok(written)) => return Ok(written.data),
-                Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f)))) => {
-                    to = self.forward_address(&f);
+            match self.write(&p).await {
+                Ok(WriteAttempt::Done(result)) => return Ok(result),
+                Ok(WriteAttempt::NotLeader(leader)) => to = leader,
+                Err(MetaError::Unavailable(e)) => {
+                    why = e;
+                    break;
                 }
-                // The entry may already be in the log.
-                Ok(Err(e)) => return Err(MetaError::Unknown(e.to_string())),
-                Err(_) => {
+                Err(e) => return Err(e),
+                Ok(WriteAttempt::TimedOut) => {
                     (maybe_done, why) = (true, "a majority of the nodes is not responding".into());
                 }
             }
@@ -255,9 +277,7 @@ impl MetaNode {
                     why = "this node is not the leader".to_string();
                     break;
                 }
-                let sent =
-                    self.http()?
-                        .post(&address, "/v1/submit?forwarded=1", &p, ATTEMPT_TIMEOUT);
+                let sent = self.http()?.submit(&address, &p, true, ATTEMPT_TIMEOUT);
                 match sent.await {
                     Ok(result) => return Ok(result),
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
@@ -278,15 +298,6 @@ impl MetaNode {
         })
     }
 
-    /// Records that a message from a leader has arrived.
-    pub fn record_leader_contact(&self) {
-        *self
-            .0
-            .last_leader_contact
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Instant::now();
-    }
-
     /// Returns true if this node receives changes: it is in contact with a leader, or is a leader with a
     /// quorum.
     fn is_current(&self) -> bool {
@@ -295,12 +306,7 @@ impl MetaNode {
             None => false,
             // A removed node receives no more messages, not even about its removal.
             Some(id) if id != self.0.id => {
-                let last_leader_contact = *self
-                    .0
-                    .last_leader_contact
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner);
-                last_leader_contact.elapsed() < LEADER_CONTACT_TIMEOUT
+                self.leader_contact().at.elapsed() < LEADER_CONTACT_TIMEOUT
             }
             // A partitioned leader still considers itself the leader.
             Some(_) => {
@@ -391,7 +397,7 @@ impl MetaNode {
                 let Some((lease_ms, draining)) = known else {
                     return Ok(RenewReply::Fenced);
                 };
-                self.leases().renew(r.incarnation, r.epoch, Instant::now());
+                self.leases().renew(&r, Instant::now());
                 Ok(RenewReply::Leased {
                     lease_ms,
                     draining,
@@ -467,6 +473,7 @@ impl MetaNode {
                 None if *id == self.0.id => m.last_log_index,
                 None => None,
             },
+            info: self.node_info(*id),
         };
         ClusterView {
             node: self.0.id,
@@ -475,6 +482,7 @@ impl MetaNode {
             applied_index: m.last_applied.map(|l| l.index),
             epoch: self.0.machine.with_state(|s| s.catalog.epoch),
             members: m.membership_config.nodes().map(member).collect(),
+            info: Some(self.own_info()),
         }
     }
 

@@ -110,11 +110,9 @@ async fn run_node(
     } else if !member && let Some(at) = &config.join {
         join(&http, at, config.id, &address).await?;
     } else if !member {
-        tracing::warn!(
+        tracing::info!(
             id = config.id,
-            "this node does not belong to a metadata service yet: run `shardctl cluster init {address}` to \
-             bootstrap one, or `shardctl cluster add {} {address}` to add it to a running one",
-            config.id
+            "this node does not belong to a metadata service yet: waiting for `shardctl cluster init`"
         );
     }
     tracing::info!(id = config.id, %address, "metadata node is running");

@@ -1,7 +1,7 @@
 //! A node's HTTP listener: plain on loopback, TLS on any other address.
 
-use crate::api;
 use crate::node::MetaNode;
+use crate::{api, probes};
 use http_listener::Limits;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,5 +28,6 @@ pub struct Port {
 /// Serves a node's API until the node stops.
 pub async fn serve(node: MetaNode, listener: TcpListener, port: Port) {
     let routes = api::routes(node.clone(), &port.token, &port.address);
+    let routes = routes.merge(probes::routes(node.clone()));
     http_listener::serve(listener, routes, port.tls, LIMITS, node.stopping()).await;
 }

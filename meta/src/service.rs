@@ -1,6 +1,7 @@
 //! A proxy's connection to the metadata service, which is either an embedded node or remote nodes.
 
 use crate::{MetaNode, NodeStartError};
+use catalog::format::LATEST_FORMAT;
 use catalog::{Change, ChangeResult, Fence, PeerPort, Registration};
 use meta_client::protocol::{Renew, RenewReply};
 use meta_client::{MetaError, MetaService, Registered, RemoteConfig, RemoteMeta, token};
@@ -29,7 +30,7 @@ pub struct MetaConfig {
     pub token_file: Option<PathBuf>,
     /// PEM file with the CA of the nodes' certificates. Setting it makes TLS required.
     pub tls_ca: Option<PathBuf>,
-    /// Name of this proxy. Defaults to its address.
+    /// Name of this proxy, which `proxy.name` overrides.
     pub name: Option<String>,
 }
 
@@ -86,8 +87,8 @@ impl MetaConfig {
 
 /// The metadata service that a proxy uses.
 pub enum Service {
-    /// A single node in this process, and this proxy's incarnation.
-    Embedded(MetaNode, Arc<AtomicU64>),
+    /// A single node in this process, and this proxy's incarnation and name.
+    Embedded(MetaNode, Arc<AtomicU64>, String),
     /// A client of remote nodes.
     Remote(RemoteMeta),
 }
@@ -101,9 +102,10 @@ impl Service {
         peer: Option<PeerPort>,
         resharding_worker: bool,
     ) -> Result<Self, ServiceOpenError> {
+        let name = config.name.clone().unwrap_or_else(|| clients.to_string());
         if config.endpoints.is_empty() {
             let node = MetaNode::embedded(&config.dir).await?;
-            return Ok(Service::Embedded(node, Arc::default()));
+            return Ok(Service::Embedded(node, Arc::default(), name));
         }
         let tls = config
             .tls_ca
@@ -117,7 +119,7 @@ impl Service {
             token: config.token()?,
             tls,
             cache: Some(dir.join("catalog.cache")),
-            name: config.name.clone().unwrap_or_else(|| clients.to_string()),
+            name,
             address: clients.to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
             peer,
@@ -130,7 +132,7 @@ impl Service {
     pub fn registered(&self) -> Registered {
         match self {
             Service::Remote(remote) => remote.registered(),
-            Service::Embedded(_, incarnation) => Registered {
+            Service::Embedded(_, incarnation, _) => Registered {
                 incarnation: incarnation.load(Ordering::Relaxed),
                 ..Default::default()
             },
@@ -144,7 +146,7 @@ impl Service {
                 let remote = remote.clone();
                 Arc::new(move || remote.registered().incarnation)
             }
-            Service::Embedded(_, incarnation) => {
+            Service::Embedded(_, incarnation, _) => {
                 let incarnation = incarnation.clone();
                 Arc::new(move || incarnation.load(Ordering::Relaxed))
             }
@@ -163,8 +165,8 @@ impl Service {
                 return registered.incarnation;
             }
             match self {
-                Service::Embedded(node, incarnation) => {
-                    register_embedded(node, incarnation, clients).await;
+                Service::Embedded(node, incarnation, name) => {
+                    register_embedded(node, incarnation, name, clients).await;
                 }
                 // The service was already unreachable during startup.
                 Service::Remote(remote) if remote.is_cached() => break,
@@ -186,19 +188,20 @@ impl Service {
     /// lease task sends the heartbeat; with an embedded node, this call registers and renews. Returns true if
     /// the proxy must drain its clients.
     pub async fn heartbeat(&self, clients: SocketAddr, epoch: u64) -> bool {
-        let (node, incarnation) = match self {
+        let (node, incarnation, name) = match self {
             Service::Remote(remote) => {
                 remote.reached(epoch);
                 return remote.is_draining();
             }
-            Service::Embedded(node, incarnation) => (node, incarnation),
+            Service::Embedded(node, incarnation, name) => (node, incarnation, name),
         };
         if incarnation.load(Ordering::Relaxed) == 0 {
-            register_embedded(node, incarnation, clients).await;
+            register_embedded(node, incarnation, name, clients).await;
         }
         let renew = Renew {
             incarnation: incarnation.load(Ordering::Relaxed),
             epoch,
+            format: LATEST_FORMAT,
         };
         match node.renew(renew, false).await {
             Ok(RenewReply::Leased { draining, .. }) => return draining,
@@ -216,13 +219,18 @@ impl Service {
     /// Returns the service as a [`MetaService`].
     pub fn handle(&self) -> Arc<dyn MetaService> {
         match self {
-            Service::Embedded(node, _) => Arc::new(node.clone()),
+            Service::Embedded(node, ..) => Arc::new(node.clone()),
             Service::Remote(remote) => Arc::new(remote.clone()),
         }
     }
 }
 
-async fn register_embedded(node: &MetaNode, incarnation: &AtomicU64, clients: SocketAddr) {
+async fn register_embedded(
+    node: &MetaNode,
+    incarnation: &AtomicU64,
+    name: &str,
+    clients: SocketAddr,
+) {
     // The service is embedded in this process, so any other registered incarnation has exited.
     let known = MetaService::state(node).await;
     for old in known.iter().flat_map(|s| s.incarnations.keys()) {
@@ -236,13 +244,14 @@ async fn register_embedded(node: &MetaNode, incarnation: &AtomicU64, clients: So
         }
     }
     let register = Change::Register(Registration {
-        name: clients.to_string(),
+        name: name.to_string(),
         address: clients.to_string(),
         version: env!("CARGO_PKG_VERSION").to_string(),
         // No other proxy uses an embedded service.
         peer: None,
         number: 0,
         resharding_worker: false,
+        format: LATEST_FORMAT,
     });
     match node.submit("proxy", register, None).await {
         Ok(ChangeResult::Incarnation(n)) => incarnation.store(n, Ordering::Relaxed),

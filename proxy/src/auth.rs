@@ -2,4 +2,5 @@
 
 mod account;
 pub(crate) mod handshake;
+mod login_policy;
 pub(crate) mod privileges;

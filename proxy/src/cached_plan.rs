@@ -1,5 +1,6 @@
 //! Plan cache entries: a planned statement, and what was learned from executing it.
 
+use crate::audited_dml::AuditedDml;
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
@@ -135,6 +136,8 @@ pub(crate) struct CachedPlan {
     pub reads: ReadDependencies,
     /// The digest under which statistics are recorded.
     pub digest: Rc<Digest>,
+    /// Set if the statement goes into the audit log for some user.
+    pub audited: Option<Rc<AuditedDml>>,
     /// The SHOW STATUS counter for the statement, without the `Com_` prefix.
     pub counted_as: Option<Rc<str>>,
     /// The tables that the statement may modify.
@@ -150,7 +153,7 @@ pub(crate) struct CachedPlan {
     /// Decides whether the statement may be pipelined.
     pub eligibility: Eligibility,
     /// The accounts that read the statement's database, if it is a read that needs a privilege on just one.
-    pub readers: OnceCell<Option<Rc<Readers>>>,
+    pub readers: OnceCell<Vec<Rc<Readers>>>,
     /// Set once a result had values that cannot be merged exactly; later executions use a gather.
     pub is_unmergeable: Cell<bool>,
     /// Hash of the clauses and sql_mode with which a server last validated the statement. Used when the
@@ -181,7 +184,7 @@ impl CachedPlan {
         let offset = Offset::of(text, &lexed.tokens).filter(|_| may_skip);
         let reads = ReadDependencies::of(ctx, text, &lexed.tokens, &planned.statement);
         let digest = digest_text(text, &lexed.tokens);
-        let digest = Digest::new(ctx.database.unwrap_or_default(), digest);
+        let digest = Rc::new(Digest::new(ctx.database.unwrap_or_default(), digest));
         let mentions = IdentifierSet::of(ctx.database, text, &lexed.tokens);
         // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
         let mentions = mentions.with(planned.view_base_table.as_ref());
@@ -197,10 +200,11 @@ impl CachedPlan {
         let counted_as = status_counter_name(&planned.statement, cursor);
         Rc::new(Self {
             counted_as: counted_as.map(Rc::from),
+            audited: AuditedDml::of(ctx.catalog, &planned, &digest),
             changes,
             planned,
             text_keys,
-            digest: Rc::new(digest),
+            digest,
             resharding: resharded.state_for(&mentions),
             mentions: Rc::new(mentions),
             reads,

@@ -3,6 +3,7 @@
 mod bulk_execute;
 mod change_user;
 mod command_loop;
+mod drain;
 mod execute;
 mod fetch;
 mod field_list;

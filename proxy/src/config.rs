@@ -1,8 +1,10 @@
 //! The proxy's configuration: one struct per section, with defaults. Unknown keys are rejected.
 
+use ipnet::IpNet;
 use serde::Deserialize;
 use shard::{HealthTiming, Timeouts};
-use std::net::SocketAddr;
+use stats::OnlineValue;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,6 +14,11 @@ use std::time::Duration;
 pub struct ProxyConfig {
     /// Address that clients connect to. A non-loopback address requires TLS.
     pub listen: SocketAddr,
+    /// The proxy's name in lists, alerts and admin commands. Defaults to the host name, or to `listen` if
+    /// that is a loopback address.
+    pub name: Option<String>,
+    /// The load balancers whose connections begin with a PROXY protocol header.
+    pub proxy_protocol_networks: Vec<TrustedNetwork>,
     /// Number of worker threads; 0 means one per core.
     pub workers: usize,
     /// The proxy's availability zone, whose replicas it prefers for reads; empty if not specified.
@@ -21,25 +28,27 @@ pub struct ProxyConfig {
     /// 0 disables this.
     pub batch_from_statements: u16,
     /// Maximum number of concurrent client connections.
-    pub max_connections: usize,
+    pub max_connections: OnlineValue,
     /// Maximum size of a statement or a parameter, in bytes.
     pub max_allowed_packet_bytes: usize,
     /// Maximum concurrent client connections per user; 0 means only `max_connections` applies.
-    pub connections_per_user_max: usize,
+    pub connections_per_user_max: OnlineValue,
     /// Total memory for incoming statements and long data of all clients, beyond 64 KiB per session.
     /// Compressed packets count with their uncompressed size, before they are decompressed.
     pub client_buffers_bytes: usize,
-    /// How long open transactions and running statements may take to finish after SIGTERM.
-    pub drain_timeout_ms: u64,
+    /// How long the proxy still accepts clients after SIGTERM, while load balancers see that it is not ready.
+    pub shutdown_delay_s: OnlineValue,
+    /// How long open transactions and running statements may take to finish after that delay.
+    pub shutdown_timeout_s: OnlineValue,
     /// Timeout for a client's login.
-    pub handshake_timeout_ms: u64,
+    pub handshake_timeout_ms: OnlineValue,
     /// A client that sends nothing for this long is disconnected (wait_timeout).
-    pub idle_timeout_s: u64,
+    pub idle_timeout_s: OnlineValue,
     /// A client that reads nothing for this long is disconnected (net_write_timeout).
-    pub write_timeout_s: u64,
+    pub write_timeout_s: OnlineValue,
     /// A client that does not send a requested local file or password for this long is disconnected
     /// (net_read_timeout).
-    pub read_timeout_s: u64,
+    pub read_timeout_s: OnlineValue,
     /// Idle time before a client connection is probed (TCP keepalive).
     pub tcp_keepalive_s: u64,
     /// A client connection is closed when data stays unacknowledged for this long (TCP_USER_TIMEOUT).
@@ -57,10 +66,10 @@ pub struct ProxyConfig {
     /// Allow LOAD DATA LOCAL INFILE.
     pub local_infile: bool,
     /// How long a statement is buffered during a resharding cutover before it fails with error 1205.
-    pub cutover_wait_ms: u64,
+    pub cutover_wait_ms: OnlineValue,
     /// How long DDL waits for things other than locks: in-doubt transactions, catalog updates, and the
     /// cleanup of a table whose creation failed.
-    pub ddl_wait_ms: u64,
+    pub ddl_wait_ms: OnlineValue,
     /// Allow UPDATE and DELETE without a WHERE clause. Disable this to guard against a forgotten WHERE.
     pub allow_writes_without_where: bool,
 }
@@ -69,18 +78,21 @@ impl Default for ProxyConfig {
     fn default() -> Self {
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 3307)),
+            name: None,
+            proxy_protocol_networks: Vec::new(),
             workers: 0,
             zone: String::new(),
             batch_from_statements: 6,
-            max_connections: 20_000,
+            max_connections: 20_000.into(),
             max_allowed_packet_bytes: 64 << 20,
-            connections_per_user_max: 0,
+            connections_per_user_max: 0.into(),
             client_buffers_bytes: 1 << 30,
-            drain_timeout_ms: 20_000,
-            handshake_timeout_ms: 10_000,
-            idle_timeout_s: 28_800,
-            write_timeout_s: 60,
-            read_timeout_s: 30,
+            shutdown_delay_s: 0.into(),
+            shutdown_timeout_s: 20.into(),
+            handshake_timeout_ms: 10_000.into(),
+            idle_timeout_s: 28_800.into(),
+            write_timeout_s: 60.into(),
+            read_timeout_s: 30.into(),
             tcp_keepalive_s: 60,
             tcp_user_timeout_ms: 60_000,
             tls_cert: None,
@@ -89,10 +101,31 @@ impl Default for ProxyConfig {
             prepared_per_session_max: 4_096,
             plan_cache_bytes: 16 << 20,
             local_infile: true,
-            cutover_wait_ms: 10_000,
-            ddl_wait_ms: 10_000,
+            cutover_wait_ms: 10_000.into(),
+            ddl_wait_ms: 10_000.into(),
             allow_writes_without_where: true,
         }
+    }
+}
+
+/// A network in CIDR notation, or a single address.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(try_from = "String")]
+pub struct TrustedNetwork(IpNet);
+
+impl TryFrom<String> for TrustedNetwork {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let single = text.parse::<IpAddr>().map(IpNet::from);
+        let network = single.or_else(|_| text.parse()).map(Self);
+        network.map_err(|_| format!("{text} is not an IP address or a network such as 10.0.0.0/8"))
+    }
+}
+
+impl TrustedNetwork {
+    pub(crate) fn contains(&self, address: IpAddr) -> bool {
+        self.0.contains(&address.to_canonical())
     }
 }
 
@@ -100,21 +133,21 @@ impl Default for ProxyConfig {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PoolConfig {
-    /// Connections to each shard, summed over all workers. Defaults to this proxy's share of the server's
+    /// Connections to each shard, summed over all workers. 0 means this proxy's share of the server's
     /// `max_connections`.
-    pub connections_per_shard: Option<usize>,
+    pub connections_per_shard: OnlineValue,
     /// Percentage of a shard's connections that one user's sessions may hold for transactions, pinned state
     /// and running statements. Pipelines are shared and not counted.
-    pub connections_per_user_percent: usize,
+    pub connections_per_user_percent: OnlineValue,
     /// Maximum number of statements per worker that wait for a connection to one shard.
     pub waiters_max: usize,
     /// How long a statement waits for a connection before it fails with error 1040.
-    pub wait_ms: u64,
+    pub wait_ms: OnlineValue,
     /// A client that reads none of its result for this long is disconnected if others are waiting for its
     /// shard connection.
-    pub slow_client_ms: u64,
+    pub slow_client_ms: OnlineValue,
     /// An idle connection is closed after this time.
-    pub idle_s: u64,
+    pub idle_s: OnlineValue,
     /// Maximum number of statements prepared on one connection.
     pub prepared_per_connection_max: usize,
     /// Pipelines per worker, shard and session profile; 0 disables pipelining.
@@ -126,24 +159,24 @@ pub struct PoolConfig {
     /// queued after it run elsewhere.
     pub pipeline_stall_ms: u64,
     /// Maximum bytes that one statement may copy between shards.
-    pub gather_bytes_max: usize,
+    pub gather_bytes_max: OnlineValue,
     /// Maximum rows that one statement may copy between shards.
-    pub gather_rows_max: u64,
+    pub gather_rows_max: OnlineValue,
     /// Timeout for copying one statement's rows between shards, including lock waits; 0 for no limit.
-    pub gather_timeout_ms: u64,
+    pub gather_timeout_ms: OnlineValue,
     /// Maximum number of distinct join keys in a lookup join. With more keys, the other table is fetched
     /// using only its own predicates.
     pub gather_keys_max: usize,
     /// How long a locking statement waits for the extra connections on which it probes for its rows. Without
     /// them, a locking read with LIMIT locks up to LIMIT rows on every shard.
-    pub probe_wait_ms: u64,
+    pub probe_wait_ms: OnlineValue,
     /// LIMIT with SKIP LOCKED tries to lock as many rows at once as it still needs. The minimum batch grows
     /// by one row each time this many locked rows have been skipped, which saves round trips but may lock
     /// extra rows.
     pub skip_locked_step_rows: usize,
     /// Maximum size of a LOAD DATA LOCAL file for a table that spans several shards. Its rows are staged on
     /// one shard before they are distributed.
-    pub load_bytes_max: u64,
+    pub load_bytes_max: OnlineValue,
     /// Timeout for connecting and logging in to a shard, and for a health check.
     pub connect_timeout_ms: u64,
     /// Timeout for a KILL on a shard.
@@ -201,23 +234,23 @@ impl PoolConfig {
 impl Default for PoolConfig {
     fn default() -> Self {
         Self {
-            connections_per_shard: None,
-            connections_per_user_percent: 100,
+            connections_per_shard: 0.into(),
+            connections_per_user_percent: 100.into(),
             waiters_max: 100_000,
-            wait_ms: 10_000,
-            slow_client_ms: 5_000,
-            idle_s: 300,
+            wait_ms: 10_000.into(),
+            slow_client_ms: 5_000.into(),
+            idle_s: 300.into(),
             prepared_per_connection_max: 256,
             pipelines_per_profile: 1,
             pipelines_percent: 50,
             pipeline_stall_ms: 1_000,
-            gather_bytes_max: 256 << 20,
-            gather_rows_max: 5_000_000,
-            gather_timeout_ms: 600_000,
+            gather_bytes_max: (256 << 20).into(),
+            gather_rows_max: 5_000_000.into(),
+            gather_timeout_ms: 600_000.into(),
             gather_keys_max: 10_000,
-            probe_wait_ms: 1_000,
+            probe_wait_ms: 1_000.into(),
             skip_locked_step_rows: 64,
-            load_bytes_max: 4 << 30,
+            load_bytes_max: (4 << 30).into(),
             connect_timeout_ms: 3_000,
             kill_timeout_ms: 3_000,
             kill_grace_ms: 2_000,

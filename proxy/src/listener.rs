@@ -1,6 +1,7 @@
 //! Listening sockets and the workers' accept loops. Each worker has one thread, runtime and socket.
 
 mod balancer;
+mod proxy_protocol;
 
 pub(crate) use balancer::ClientBalancer;
 
@@ -15,6 +16,7 @@ use crate::worker::{Worker, batching};
 use crate::worker_request::WorkerRequest;
 use balancer::AcceptedClient;
 use errors::{ClientError, LoginError};
+use proxy_protocol::HeaderError;
 use shard::NetStream;
 use socket2::{Domain, Protocol, Socket, Type};
 use stats::audit::AuditEvent;
@@ -140,7 +142,7 @@ async fn serve(
 
 async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let (peer, _counted) = (arrival.peer, arrival.counted);
-    let Ok(stream) = TcpStream::from_std(arrival.stream) else {
+    let Ok(mut stream) = TcpStream::from_std(arrival.stream) else {
         return;
     };
     let shared = worker.shared.clone();
@@ -150,11 +152,21 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     if stream.set_nodelay(true).is_err() || keepalive_set.is_err() {
         return;
     }
-    let write_timeout = Duration::from_secs(shared.config.write_timeout_s);
-    let read_timeout = Duration::from_secs(shared.config.read_timeout_s);
+    let client = client_address(&shared, &mut stream, peer).await;
+    let write_timeout = shared.config.write_timeout_s.secs();
+    let read_timeout = shared.config.read_timeout_s.secs();
     let share = BufferShare::of(shared.buffers.clone());
     let timeouts = (write_timeout, read_timeout);
     let mut io = ClientIo::new(NetStream::Tcp(stream), share, timeouts);
+    let peer = match client {
+        Ok(client) => client,
+        Err(HeaderError::Closed) => return,
+        Err(error) => {
+            tracing::debug!(%peer, %error, "refused a connection");
+            let detail = error.to_string();
+            return refuse(io, LoginError::BadHandshake { detail }.into()).await;
+        }
+    };
     if shared.registry.is_draining() {
         return refuse(io, LoginError::Drained.into()).await;
     }
@@ -164,7 +176,7 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     };
     let info = entered.info.clone();
     info.set_identity("unauthenticated user", None);
-    let limit = Duration::from_millis(shared.config.handshake_timeout_ms);
+    let limit = shared.config.handshake_timeout_ms.millis();
     let login = Box::pin(handshake::log_in(&mut io, &shared, &entered));
     let logged_in = match tokio::time::timeout(limit, login).await {
         Ok(Ok(l)) => {
@@ -186,6 +198,20 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let session = Session::new(worker, io, info, logged_in);
     session.run().await;
     drop(entered);
+}
+
+/// Returns the address of the client: that in the PROXY protocol header if `peer` is a trusted load balancer.
+async fn client_address(
+    shared: &Shared,
+    stream: &mut TcpStream,
+    peer: SocketAddr,
+) -> Result<SocketAddr, HeaderError> {
+    let trusted = &shared.config.proxy_protocol_networks;
+    if !trusted.iter().any(|network| network.contains(peer.ip())) {
+        return Ok(peer);
+    }
+    let limit = shared.config.handshake_timeout_ms.millis();
+    Box::pin(proxy_protocol::client_address(stream, peer, limit)).await
 }
 
 /// Sends the client the error that explains why its connection is refused.

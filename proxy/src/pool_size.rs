@@ -24,9 +24,9 @@ fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize) -> usi
         let share = max_connections.saturating_sub(reserved) / proxies.max(1);
         share.saturating_sub(RESERVED_PER_PROXY).max(DERIVED_MIN)
     };
-    match config.connections_per_shard {
-        Some(fixed) => fixed.min(share(1)),
-        None => share(proxies).min(DERIVED_MAX),
+    match config.connections_per_shard.size() {
+        0 => share(proxies).min(DERIVED_MAX),
+        fixed => fixed.min(share(1)),
     }
 }
 
@@ -42,10 +42,10 @@ fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -
         pipelines_reserved: config.pipelines_per_profile,
         pipelines_max,
         waiters_max: config.waiters_max,
-        wait: Duration::from_millis(config.wait_ms),
-        slow_client: Duration::from_millis(config.slow_client_ms),
+        wait: config.wait_ms.millis(),
+        slow_client: config.slow_client_ms.millis(),
         prepared_max: config.prepared_per_connection_max,
-        idle: Duration::from_secs(config.idle_s),
+        idle: config.idle_s.secs(),
     }
 }
 
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn pools_leave_the_reserved_connections() {
-        let mut config = PoolConfig::default();
+        let config = PoolConfig::default();
         assert_eq!(
             [1, 2, 3, 4].map(|n| pool_size(&config, 151, n)),
             [127, 59, 37, 25]
@@ -93,7 +93,7 @@ mod tests {
             [10, 1_000, 100_000].map(|max| pool_size(&config, max, 2)),
             [8, 442, 1_000]
         );
-        config.connections_per_shard = Some(200);
+        config.connections_per_shard.replace(200);
         assert_eq!(
             [151, 1_000].map(|max| pool_size(&config, max, 9)),
             [127, 200]

@@ -9,6 +9,7 @@ pub(crate) use info::{Kill, SessionInfo};
 
 use ids::Ids;
 use peers::call::SessionView;
+use stats::OnlineValue;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +26,7 @@ struct Sessions {
 pub struct Registry {
     sessions: Mutex<Sessions>,
     count: AtomicUsize,
-    max: usize,
+    max: OnlineValue,
     started: Instant,
     /// Number of sessions accepted since startup.
     pub accepted: AtomicU64,
@@ -33,11 +34,13 @@ pub struct Registry {
     pub closing: AtomicBool,
     draining: AtomicBool,
     shutting_down: AtomicBool,
+    /// Draining for shutdown, which no admin command can undo.
+    draining_finally: AtomicBool,
 }
 
 impl Registry {
     /// Creates a registry for at most `max` sessions.
-    pub fn new(max: usize) -> Arc<Self> {
+    pub fn new(max: OnlineValue) -> Arc<Self> {
         Arc::new(Self {
             sessions: Mutex::default(),
             count: AtomicUsize::new(0),
@@ -47,12 +50,13 @@ impl Registry {
             closing: AtomicBool::new(false),
             draining: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
+            draining_finally: AtomicBool::new(false),
         })
     }
 
     /// Registers a new session. Returns `None` if the connection limit is reached.
     pub fn enter(self: &Arc<Self>, host: String, worker: usize) -> Option<SessionRegistration> {
-        if self.count.fetch_add(1, Ordering::AcqRel) >= self.max {
+        if self.count.fetch_add(1, Ordering::AcqRel) >= self.max() {
             self.count.fetch_sub(1, Ordering::AcqRel);
             return None;
         }
@@ -114,7 +118,7 @@ impl Registry {
 
     /// Returns the session limit.
     pub fn max(&self) -> usize {
-        self.max
+        self.max.size()
     }
 
     /// Kills all sessions.
@@ -128,7 +132,7 @@ impl Registry {
 
     /// Returns true if new sessions are refused.
     pub fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::Acquire) || self.is_shutting_down()
+        self.draining.load(Ordering::Acquire) || self.draining_finally.load(Ordering::Acquire)
     }
 
     /// Returns true once shutdown has begun.
@@ -136,9 +140,15 @@ impl Registry {
         self.shutting_down.load(Ordering::Acquire)
     }
 
+    /// Makes the proxy report that it is not ready. It still accepts clients.
+    pub(crate) fn announce_shutdown(&self) {
+        self.shutting_down.store(true, Ordering::Release);
+    }
+
     /// Starts draining irreversibly.
     pub(crate) fn begin_shutdown(&self) {
-        self.shutting_down.store(true, Ordering::Release);
+        self.announce_shutdown();
+        self.draining_finally.store(true, Ordering::Release);
         self.sessions().by_id.values().for_each(|s| s.wake());
     }
 
@@ -218,7 +228,7 @@ mod tests {
 
     #[test]
     fn a_new_proxy_number_kills_sessions_with_the_old_one() {
-        let r = Registry::new(10);
+        let r = Registry::new(10.into());
         let before = enter(&r);
         r.set_number(2);
         let old = enter(&r);
@@ -235,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_session_limit_applies_per_user() {
-        let r = Registry::new(10);
+        let r = Registry::new(10.into());
         let (a, b, c) = (enter(&r), enter(&r), enter(&r));
         let admits = |e: &SessionRegistration, user, max| r.try_assign_user(&e.info, user, max);
         assert!(admits(&a, "app", 2) && admits(&b, "app", 2));
@@ -247,7 +257,7 @@ mod tests {
 
     #[test]
     fn a_session_over_the_limit_is_refused() {
-        let r = Registry::new(1);
+        let r = Registry::new(1.into());
         let one = enter(&r);
         assert!(r.enter(String::new(), 0).is_none());
         drop(one);

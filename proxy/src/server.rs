@@ -131,7 +131,7 @@ impl Proxy {
         check_exposure(listen, parts.tls.is_some(), &users)?;
         let workers = workers(&config);
         let statistics = Statistics::new(parts.observing, workers)?;
-        let registry = Registry::new(config.max_connections);
+        let registry = Registry::new(config.max_connections.clone());
         registry.set_number(peers.me().registered().number);
         let (worker_queues, receivers): (Vec<_>, Vec<_>) =
             (0..workers).map(|_| worker_request::channel()).unzip();
@@ -189,8 +189,9 @@ impl Proxy {
         }
     }
 
-    /// Refuses new clients and closes each session once it is outside of a transaction. Returns when all are
-    /// closed, or after `proxy.drain_timeout_ms`.
+    /// Reports that the proxy is not ready, and serves for `proxy.shutdown_delay_s` more. Then refuses new
+    /// clients and closes each session once it is outside of a transaction. Returns when all are closed, or
+    /// after `proxy.shutdown_timeout_s`.
     pub async fn drain(&self) {
         let Shared {
             registry,
@@ -198,18 +199,23 @@ impl Proxy {
             config,
             ..
         } = &*self.shared;
+        registry.announce_shutdown();
+        // A drained proxy already refuses clients, so there is nothing to wait for.
+        if !registry.is_draining() {
+            tokio::time::sleep(config.shutdown_delay_s.secs()).await;
+        }
         registry.begin_shutdown();
         let drained = async {
             while registry.count() > 0 || !recovery.purge_queue.is_idle() {
                 tokio::time::sleep(DRAIN_POLL).await;
             }
         };
-        let limit = Duration::from_millis(config.drain_timeout_ms);
+        let limit = config.shutdown_timeout_s.secs();
         if tokio::time::timeout(limit, drained).await.is_err() {
             let sessions = registry.count();
             tracing::warn!(
                 sessions,
-                "proxy.drain_timeout_ms expired; killing the remaining sessions"
+                "proxy.shutdown_timeout_s expired; killing the remaining sessions"
             );
         }
     }

@@ -3,6 +3,7 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the components that they need. Every
 //! statement ends in [`Session::end_statement`].
 
+pub(crate) mod access;
 pub(crate) mod branch;
 pub(crate) mod branches;
 pub(crate) mod cancellation;
@@ -106,6 +107,7 @@ impl Session {
         let max = worker.shared.config.prepared_per_session_max;
         let mut client = ClientState {
             info,
+            access: access::SessionAccess::at_login(&login.user, &worker.catalog()),
             user: login.user,
             class: ConnClass::of(io.capabilities, AccountId::OWN),
             account_epoch: None,

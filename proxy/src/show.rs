@@ -5,6 +5,7 @@ pub(crate) mod create_table;
 pub(crate) mod databases;
 pub(crate) mod ddl_jobs;
 pub(crate) mod diagnostics;
+pub(crate) mod empty_listing;
 pub(crate) mod explain_shard;
 pub(crate) mod filter_clause;
 pub(crate) mod from_shard;

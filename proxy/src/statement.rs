@@ -57,8 +57,13 @@ async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 async fn flush(s: &mut Session, run: Run<'_>) -> ExecResult {
     control::commit_all(s).await?;
-    let mut words = run.lexed.tokens.iter().map(|t| &run.text[t.range()]);
-    if words.any(|w| w.eq_ignore_ascii_case(b"STATUS")) {
+    let words = run.lexed.tokens.iter().map(|t| &run.text[t.range()]);
+    let has = |word: &[u8]| words.clone().any(|w| w.eq_ignore_ascii_case(word));
+    if has(b"BINARY") {
+        let why = "no binary log was rotated, because each shard has its own; connect to the shard directly";
+        return Ok(s.skip_with_warning(why, run.more));
+    }
+    if has(b"STATUS") {
         show::server_status::reset_counters(s).await?;
     }
     s.put_ok(OkPacket::default(), run.more);
@@ -84,7 +89,9 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             Ok(Outcome::nothing())
         }
         Local::Kill { query, target } => kill::run(s, target, *query, run).await,
-        Local::AccountTables(_) | Local::VirtualTables(_) => statement::execute(s, run).await,
+        Local::AccountTables(_) | Local::VirtualTables(_) | Local::ServerTables(_) => {
+            statement::execute(s, run).await
+        }
         Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,
         Local::UnlockTables => lock_tables::unlock(s, run).await,
@@ -97,6 +104,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
         }
         Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
         Local::ExplainShard(at) => show::explain_shard::run(s, *at, run),
+        Local::ShowEmpty(listing) => Ok(show::empty_listing::run(s, *listing, run)),
         Local::ShowInstances => Ok(show::send_result(s, &show::instances::rows(s), run)),
         Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),
         Local::ShowShardedTables => {
@@ -122,8 +130,8 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             &show::ddl_jobs::rows(run.catalog),
             run,
         )),
-        Local::ShowGrants { of } => {
-            let set = show::grants::rows(s, run.catalog, of.as_deref())?;
+        Local::ShowGrants { of, using } => {
+            let set = show::grants::rows(s, run.catalog, of, using)?;
             Ok(show::send_result(s, &set, run))
         }
         Local::ShowOfShard { what, shard } => show::from_shard::run(s, what, shard, run).await,

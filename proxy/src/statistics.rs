@@ -14,7 +14,7 @@ use self::slow_log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
 use crate::start_error::StartError;
 use meta_client::clock;
-use stats::audit::{AuditEntry, AuditEvent};
+use stats::audit::{AuditEntry, AuditEvent, DmlDetail};
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
 use stats::{
     DigestId, LoadHistory, LoadSecond, LoadTotals, SlowRing, SlowStatement, UtcTimestamp,
@@ -146,10 +146,20 @@ impl Statistics {
         who: (&str, &SessionInfo),
         what: impl FnOnce() -> AuditDetail,
     ) {
+        self.audit_with(event, who, || (what(), None));
+    }
+
+    /// Like [`Self::audit`], for an event that may describe DML.
+    pub(crate) fn audit_with(
+        &self,
+        event: AuditEvent,
+        who: (&str, &SessionInfo),
+        what: impl FnOnce() -> (AuditDetail, Option<DmlDetail>),
+    ) {
         let Some(log) = &self.audit else {
             return;
         };
-        let (text, error) = what();
+        let ((text, error), dml) = what();
         log.put(AuditEntry {
             number: 0,
             at: UtcTimestamp(clock::now_ms()).to_string(),
@@ -159,6 +169,7 @@ impl Statistics {
             session: who.1.id,
             text,
             error,
+            dml,
             previous: String::new(),
         });
     }

@@ -206,7 +206,7 @@ mod tests {
     }
 
     fn admit(rules: &TrafficRules, user: &str, now_ms: u64) -> Result<Vec<Admitted>, ClientError> {
-        let registry = Registry::new(1);
+        let registry = Registry::new(1.into());
         let session = registry.enter("10.0.0.1:5000".to_string(), 0).unwrap();
         rules.admit(&IncomingStatement {
             digest: "0123456789abcdef".parse().unwrap(),

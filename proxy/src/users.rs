@@ -5,9 +5,12 @@
 //! SHA256(SHA256(password)), which is cached in memory after the first full authentication.
 
 use crate::config::UserConfig;
-use catalog::{Catalog, Verifiers};
+use catalog::user::LoginPolicy;
+use catalog::{Catalog, UserName, Verifiers};
 use sha_crypt::{PasswordVerifier, ShaCrypt};
 use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::auth::{native_check, sha2_check, sha2_verifier};
 use wire::handshake::{CACHING_SHA2, NATIVE};
@@ -17,6 +20,13 @@ use wire::handshake::{CACHING_SHA2, NATIVE};
 pub struct LoginUser {
     /// The user name.
     pub name: String,
+    /// The user's key in the catalog, which includes a host part other than `%`.
+    pub key: String,
+    host: Option<String>,
+    /// The conditions for logging in, when this value was built.
+    pub(crate) policy: LoginPolicy,
+    /// Consecutive failed logins at this proxy.
+    failed_logins: AtomicU32,
     native: Option<[u8; 20]>,
     crypt: Option<String>,
     fast: Mutex<Option<[u8; 32]>>,
@@ -43,14 +53,43 @@ pub enum Verdict {
 
 impl LoginUser {
     /// Builds a login user from a catalog user.
-    fn from_catalog(name: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
-        let config = UserConfig {
-            name: name.to_string(),
-            password: user.password.0.clone(),
-        };
-        let mut login = LoginUser::new(&config)?;
-        login.catalog_verifiers = Some(user.password.clone());
-        Ok(login)
+    fn from_catalog(key: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
+        let (UserName { name, host }, password) = (user.name(key), user.password.0.clone());
+        Ok(LoginUser {
+            key: key.to_string(),
+            host: Some(host),
+            policy: user.policy.clone(),
+            // A catalog user without a password cannot log in.
+            no_password: false,
+            catalog_verifiers: Some(user.password.clone()),
+            ..LoginUser::new(&UserConfig { name, password })?
+        })
+    }
+
+    /// Returns the name with its host part.
+    pub(crate) fn account(&self) -> UserName {
+        UserName::new(&self.name, self.host.as_deref())
+    }
+
+    /// Counts a login. Returns true if FAILED_LOGIN_ATTEMPTS has been reached; a correct password then no
+    /// longer resets the count.
+    pub(crate) fn count_login(&self, has_failed: bool) -> bool {
+        let max = self.policy.failed_logins_max;
+        if max == 0 || self.policy.lock_days == 0 {
+            return false;
+        }
+        let next = |count: u32| (count < max).then(|| if has_failed { count + 1 } else { 0 });
+        let counted = self
+            .failed_logins
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        counted.map_or(true, |before| next(before) == Some(max))
+    }
+
+    /// Returns the maximum number of sessions at this proxy, given the proxy's own limit; 0 for no limit.
+    pub(crate) fn connections_max(&self, of_proxy: usize) -> usize {
+        Some(self.policy.connections_max as usize)
+            .filter(|own| *own > 0)
+            .unwrap_or(of_proxy)
     }
 
     /// Returns true if the user's privileges are in the catalog, and false for a superuser from the
@@ -63,6 +102,7 @@ impl LoginUser {
     pub fn new(config: &UserConfig) -> Result<LoginUser, BadVerifier> {
         let mut user = LoginUser {
             name: config.name.clone(),
+            key: config.name.clone(),
             ..Default::default()
         };
         user.no_password = config.password.is_empty();
@@ -175,7 +215,23 @@ impl Users {
         names.into_iter()
     }
 
-    /// Looks up a user by name. The configuration file takes precedence over the catalog.
+    /// Looks up the account for a login from `peer`, given as `address:port`.
+    pub(crate) fn find_for_login(
+        &self,
+        name: &str,
+        peer: &str,
+        catalog: &Catalog,
+    ) -> Option<Arc<LoginUser>> {
+        if let Some(user) = self.config_users.get(name) {
+            return Some(user.clone());
+        }
+        let address = peer.rsplit_once(':')?.0.trim_matches(['[', ']']);
+        let address: IpAddr = address.split('%').next()?.parse().ok()?;
+        let found = self.find(catalog.account_for(name, address)?, catalog);
+        found.filter(|user| user.is_catalog_user())
+    }
+
+    /// Looks up a user by key. The configuration file takes precedence over the catalog.
     pub fn find(&self, name: &str, catalog: &Catalog) -> Option<Arc<LoginUser>> {
         if let Some(user) = self.config_users.get(name) {
             return Some(user.clone());
@@ -190,7 +246,11 @@ impl Users {
         };
         match seen.get(name) {
             // The cached fast-path verifier stays valid until the password changes.
-            Some(known) if known.catalog_verifiers.as_ref() == Some(&user.password) => {
+            Some(known)
+                if known.catalog_verifiers.as_ref() == Some(&user.password)
+                    && known.policy == user.policy
+                    && known.account() == user.name(name) =>
+            {
                 Some(known.clone())
             }
             _ => {

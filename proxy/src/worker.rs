@@ -27,7 +27,7 @@ use self::text_caches::{Assigned, TextCaches};
 use self::undo_table_cache::UndoTableCache;
 use crate::cached_plan::CachedPlan;
 use crate::process_state::Shared;
-use crate::reader_accounts::ReadersByDatabase;
+use crate::reader_accounts::ReadersByLevel;
 use crate::resharded_tables::ReshardedTables;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
@@ -69,7 +69,7 @@ pub(crate) struct Worker {
     pipelines: Pipelines,
     failover: managed_shards::ManagedShards,
     replicas: replica_cache::ReplicaCache,
-    pub readers: ReadersByDatabase,
+    pub readers: ReadersByLevel,
     pub user_shares: user_quotas::UserShares,
     /// Controls the thread's scheduling policy.
     pub batching: batching::Batching,
@@ -134,8 +134,10 @@ impl Worker {
             pipelines: Pipelines::default(),
             failover: Default::default(),
             replicas: Default::default(),
-            readers: ReadersByDatabase::default(),
-            user_shares: user_quotas::UserShares::new(shared.pool.connections_per_user_percent),
+            readers: ReadersByLevel::default(),
+            user_shares: user_quotas::UserShares::new(
+                shared.pool.connections_per_user_percent.clone(),
+            ),
             batching: batching::Batching::new(
                 shared.config.batch_from_statements,
                 (index, shared.workers),
@@ -257,7 +259,7 @@ impl Worker {
     fn housekeeping(&self) {
         self.batching.decay_load();
         self.refresh_modes();
-        let idle_ms = self.shared.config.idle_timeout_s.saturating_mul(1000);
+        let idle_ms = self.shared.config.idle_timeout_s.get().saturating_mul(1000);
         self.shared.registry.end_idle(self.index, idle_ms);
         self.close_idle_connections();
         self.user_shares.forget_unused();

@@ -1,5 +1,5 @@
-//! Finds `mysql.user` and `mysql.db` in a query. They are served from the catalog's users, because the
-//! accounts on a shard belong to the proxies.
+//! Finds the grant tables, such as `mysql.user`, in a query. They are served from the catalog's users,
+//! because the accounts on a shard belong to the proxies.
 
 use crate::statement_flags::is_word;
 use crate::table_references::is_table_position;
@@ -14,6 +14,16 @@ pub enum Accounts {
     Users,
     /// `mysql.db`
     Databases,
+    /// `mysql.tables_priv`
+    Tables,
+    /// `mysql.columns_priv`, which is always empty.
+    Columns,
+    /// `mysql.procs_priv`
+    Routines,
+    /// MariaDB's `mysql.roles_mapping`
+    RolesMapping,
+    /// MySQL's `mysql.role_edges`
+    RoleEdges,
 }
 
 impl Accounts {
@@ -22,6 +32,11 @@ impl Accounts {
         match self {
             Accounts::Users => "user",
             Accounts::Databases => "db",
+            Accounts::Tables => "tables_priv",
+            Accounts::Columns => "columns_priv",
+            Accounts::Routines => "procs_priv",
+            Accounts::RolesMapping => "roles_mapping",
+            Accounts::RoleEdges => "role_edges",
         }
     }
 }
@@ -78,7 +93,16 @@ const KEYWORDS_AFTER_TABLE: [&[u8]; 24] = [
 
 /// All references to account tables in a query; empty unless at least one is a row source.
 pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec<AccountTable> {
-    let all = [Accounts::Users, Accounts::Databases];
+    use Accounts::*;
+    let all = [
+        Users,
+        Databases,
+        Tables,
+        Columns,
+        Routines,
+        RolesMapping,
+        RoleEdges,
+    ];
     let table = |name: &str| all.into_iter().find(|t| name == t.name());
     let found = find_names((database, "mysql"), text, tokens, table);
     let named = |(tokens, table, role)| AccountTable {

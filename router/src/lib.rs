@@ -5,6 +5,7 @@
 //! says why and what to do.
 
 pub mod account_tables;
+pub mod accounts;
 pub mod analyze;
 pub mod args;
 pub mod cache;
@@ -22,6 +23,7 @@ pub mod read_dependencies;
 pub mod routine;
 pub mod row_key;
 pub mod schema_tables;
+pub mod server_tables;
 pub mod statement_flags;
 pub mod stored_code;
 pub mod stored_function;

@@ -22,7 +22,7 @@ use crate::privileges::{self, RequiredPrivileges};
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, referenced_tables};
-use crate::{stored_code, undo_trigger_filter, virtual_tables};
+use crate::{server_tables, stored_code, undo_trigger_filter, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
@@ -336,7 +336,10 @@ fn has_string_identifier(text: &[u8], tokens: &[Token]) -> bool {
 
 /// True for statements on virtual tables, which show each user only their own rows.
 fn reads_virtual_tables(local: &Local) -> bool {
-    matches!(local, Local::VirtualTables(_) | Local::VirtualListing(_))
+    matches!(
+        local,
+        Local::VirtualTables(_) | Local::VirtualListing(_) | Local::ServerTables(_)
+    )
 }
 
 /// The input of all planning steps: a tokenized statement with its context, flags and tables.
@@ -397,6 +400,10 @@ impl Planner<'_> {
             let known = virtual_tables::find(scope, self.text, self.tokens);
             if !known.is_empty() {
                 return Ok(utility::local::virtual_tables(known));
+            }
+            let of_server = server_tables::find(self.ctx.database, self.text, self.tokens);
+            if !of_server.is_empty() {
+                return Ok(Plan::Local(Box::new(Local::ServerTables(of_server))));
             }
         }
         self.check_variables()?;

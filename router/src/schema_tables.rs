@@ -119,8 +119,8 @@ pub fn rewrite(
 
 impl SchemaTableEdit {
     /// Omits the added rows about databases that the user may not see.
-    pub fn restrict_to(&mut self, is_visible: impl Fn(&str) -> bool) {
-        self.keys.retain(|key| is_visible(&key.child.database));
+    pub fn restrict_to(&mut self, is_visible: impl Fn(&catalog::TableName) -> bool) {
+        self.keys.retain(|key| is_visible(&key.child));
     }
 
     fn query(&self, written: &[String], totals: &TotalSizes, flavor: Flavor) -> String {

@@ -205,7 +205,9 @@ impl StatementFlags {
             self.into_file |= next_is(b"OUTFILE") || next_is(b"DUMPFILE");
         } else if word.eq_ignore_ascii_case(b"SQL_CALC_FOUND_ROWS") {
             self.calc_found_rows = true;
-        } else if word.eq_ignore_ascii_case(b"CURRENT_USER") {
+        } else if word.eq_ignore_ascii_case(b"CURRENT_USER")
+            || word.eq_ignore_ascii_case(b"CURRENT_ROLE")
+        {
             self.session_values = true;
         } else if CLOCKS.iter().any(|c| word.eq_ignore_ascii_case(c)) {
             self.clock = true;

@@ -256,7 +256,7 @@ pub(crate) fn dependencies(
 }
 
 /// The tables and views that a view reads, directly or through other views; empty for a base table.
-pub(crate) fn read_by(catalog: &Catalog, view: &Table) -> Vec<Arc<Table>> {
+pub fn read_by(catalog: &Catalog, view: &Table) -> Vec<Arc<Table>> {
     let mut all = Vec::new();
     dependencies(catalog, view, &Table::is_view, &mut all);
     all.into_iter().map(|n| n.table).collect()

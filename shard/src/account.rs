@@ -18,13 +18,14 @@ pub use definer::Definer;
 pub use fencing::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
+pub use privileges::{InternalRole, server_grants};
 pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use system_tables::{lock_name, prepare_system};
 
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
-use catalog::{Privilege, PrivilegeSet};
+use catalog::{GrantLevel, Grants, PrivilegeSet};
 use name::PREFIX;
 use std::rc::Rc;
 use wire::auth::native_verifier;
@@ -92,11 +93,14 @@ impl ManagementConn {
                 .await?;
             self.grant_lock_wait_access(&account).await?;
             self.grant_routine_access(&account).await?;
+            // Clients see these tables empty, but with the server's columns.
+            self.grant_if_supported("SELECT ON performance_schema.*", &account)
+                .await?;
         }
         if name.id.is_definitions() {
             self.grant_set_definer(&account).await?;
         }
-        if name.everywhere.allow(Privilege::Admin) {
+        if name.id != AccountId::OWN {
             // Admin tools connect to the `mysql` database. The proxy serves the user tables there; this
             // harmless grant only lets the account select the database.
             self.grant_if_supported("SELECT ON mysql.help_topic", &account)
@@ -163,26 +167,36 @@ impl ManagementConn {
         format!("IDENTIFIED VIA mysql_native_password USING '*{hex}'")
     }
 
-    /// Grants an account the server privileges for `allowed` on a database, which need not exist yet.
+    /// Grants an account server privileges at a level, which need not exist yet. `grants` are those of its
+    /// users.
     pub async fn grant(
         &mut self,
         name: AccountName,
-        database: &str,
-        allowed: PrivilegeSet,
+        (level, privileges): (&GrantLevel, PrivilegeSet),
+        grants: &Grants,
     ) -> Result<(), ShardError> {
-        let privileges = privileges::in_database(name.id, allowed);
-        if privileges.is_empty() {
-            return Ok(());
+        self.grant_to(&account(name), level, privileges).await?;
+        match level {
+            GrantLevel::Database(database) if !name.id.is_ddl() => {
+                self.grant_roles(&account(name), database, grants).await
+            }
+            _ => Ok(()),
         }
-        let (on, to) = (pattern(database), account(name));
-        let sql = format!("GRANT {} ON {on}.* TO {to}", privileges.join(", "));
-        self.conn.run_write(&sql).await.map(|_| ())
     }
 
     /// Grants every proxy account its all-database privileges on a new database.
     pub async fn grant_all(&mut self, database: &str) -> Result<(), ShardError> {
+        let (level, databases) = (
+            GrantLevel::Database(database.to_string()),
+            [database.to_string()].into(),
+        );
         for name in self.list().await? {
-            match self.grant(name, database, name.everywhere).await {
+            let grants = Grants::from_iter([(GrantLevel::Global, name.everywhere)]);
+            let privileges = server_grants(name.id, &grants, &databases).at(&level);
+            if privileges.is_empty() {
+                continue;
+            }
+            match self.grant(name, (&level, privileges), &grants).await {
                 // The account was dropped concurrently.
                 Err(ShardError::Server { err, .. }) if [1133, 1410].contains(&err.code) => {}
                 other => other?,
@@ -195,19 +209,21 @@ impl ManagementConn {
                 "timed out waiting for the definer lock; definer grants on this database may be delayed"
             );
         }
-        let everything = PrivilegeSet::of(&Privilege::ALL);
+        let privileges =
+            server_grants(AccountId::ROWS, &Grants::everything(), &databases).at(&level);
         for definer in self.definers().await?.iter().filter(|d| d.from_config) {
-            let privileges = privileges::of_rows(everything).join(", ");
-            let on = pattern(database);
-            let sql = format!("GRANT {privileges} ON {on}.* TO {definer}");
-            self.conn.run_write(&sql).await?;
+            self.grant_to(&definer.to_string(), &level, privileges)
+                .await?;
         }
         Ok(())
     }
 
-    /// Revokes the privileges of every proxy account on a database.
+    /// Revokes the privileges on a dropped database from the accounts that cannot have a grant naming it,
+    /// which would outlive the database.
     pub async fn revoke_all(&mut self, database: &str) -> Result<(), ShardError> {
-        for name in self.list().await? {
+        let has_all =
+            |n: &AccountName| n.id == AccountId::OWN || n.everywhere == PrivilegeSet::OF_DATABASES;
+        for name in self.list().await?.into_iter().filter(has_all) {
             let (on, from) = (pattern(database), account(name));
             let sql = format!("REVOKE ALL PRIVILEGES ON {on}.* FROM {from}");
             match self.conn.run_write(&sql).await {

@@ -80,6 +80,8 @@ pub struct ServerConn {
     pub(crate) relative_updates: bool,
     /// True if clients have separate shard accounts, which reach the system tables only through a role.
     pub(crate) has_roles: bool,
+    /// The active internal role.
+    pub(crate) role: Option<Rc<str>>,
     /// True if a response is pending, or the connection is in a state that forbids reuse.
     pub dirty: bool,
     /// True if the server last reported an open transaction. ERR packets do not carry this flag.
@@ -210,6 +212,7 @@ impl ServerConn {
             begun: TransactionKind::default(),
             relative_updates: false,
             has_roles: false,
+            role: None,
             dirty: false,
             in_transaction: false,
             state_changed: false,

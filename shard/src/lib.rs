@@ -58,6 +58,6 @@ pub use pool::{Lease, PoolCounts, PoolLimits, ShardPool};
 pub use profile::Profile;
 pub use rows::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
 pub use server_kind::ServerKind;
-pub use settings::{Settings, WAIT_TIMEOUT};
+pub use settings::{ACTIVE_ROLE, Settings, WAIT_TIMEOUT};
 pub use term::{PrimaryTerm, TermMarker};
 pub use timeouts::Timeouts;

@@ -47,6 +47,9 @@ const CHARACTER_SETS: [&str; 4] = [
 /// Variables that USE resets to the database's defaults.
 const OF_DATABASE: [&str; 2] = ["character_set_database", "collation_database"];
 
+/// Key under which the connection's active role is stored. No variable can have this name.
+pub const ACTIVE_ROLE: &str = "active role";
+
 /// The variable that closes an idle connection.
 pub const WAIT_TIMEOUT: &str = "wait_timeout";
 
@@ -235,7 +238,8 @@ impl Settings {
             let set = |c: &&str| wanted.get(c).map(|v| format!("{c} = {v}"));
             changes.extend(CHARACTER_SETS.iter().filter_map(set));
         }
-        let is_sent = |n: &str| !is_character_set(n) && !Self::is_client_variable(n);
+        let is_sent =
+            |n: &str| !is_character_set(n) && !Self::is_client_variable(n) && n != ACTIVE_ROLE;
         for name in self.values.keys().filter(|n| is_sent(n)) {
             if !wanted.values.contains_key(name) {
                 if name.starts_with('@') {

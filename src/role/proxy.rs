@@ -2,7 +2,8 @@
 
 use crate::cli::ProxyArgs;
 use crate::config::{AdminConfig, Config};
-use crate::role::{Signals, reshard_worker};
+use crate::online_config::OnlineConfig;
+use crate::role::{SignalRequest, Signals, reshard_worker};
 use crate::status::ProxyStatus;
 use ::proxy::users::Users;
 use ::proxy::{
@@ -114,17 +115,25 @@ pub(crate) struct RunningProxy {
     pub(crate) address: SocketAddr,
     proxy: Proxy,
     service: Rc<Service>,
+    online: Arc<OnlineConfig>,
     admin: tokio::task::JoinHandle<()>,
 }
 
 impl RunningProxy {
-    /// Serves until SIGTERM or Ctrl-C, then drains; a second signal cuts that short. Fails if a listener has
+    /// Serves until SIGTERM, then drains. Ctrl-C or a second SIGTERM returns at once. Fails if a listener has
     /// died, so that the service manager restarts the process.
     pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<()> {
-        tokio::select! {
-            () = signals.termination() => {}
-            () = self.proxy.worker_died() => bail!("a worker thread has died; see the log"),
-            _ = &mut self.admin => bail!("the admin listener has died; see the log"),
+        loop {
+            let request = tokio::select! {
+                request = signals.next() => request,
+                () = self.proxy.worker_died() => bail!("a worker thread has died; see the log"),
+                _ = &mut self.admin => bail!("the admin listener has died; see the log"),
+            };
+            match request {
+                SignalRequest::Reload => self.online.reload(),
+                SignalRequest::Drain => break,
+                SignalRequest::Stop => return Ok(()),
+            }
         }
         tracing::info!(
             "shutting down when open transactions have finished; signal again to roll them back"
@@ -148,7 +157,10 @@ impl RunningProxy {
 /// Registers with the metadata service and opens the channel to the other proxies. `clients` is this proxy's
 /// client address.
 async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnAccounts, Peers)> {
-    let first = config.meta.endpoints.first();
+    // A node's name may not resolve while it is down, as in Kubernetes; any other shows the route as well.
+    let mut nodes = config.meta.endpoints.iter();
+    let routable = nodes.find(|node| !reachable(clients, node).ip().is_unspecified());
+    let first = routable.or(config.meta.endpoints.first());
     let clients = first.map_or(clients, |node| reachable(clients, node));
     let (own, port) = match first {
         Some(node) => {
@@ -198,11 +210,34 @@ async fn free_address(config: &Config) -> Result<SocketAddr> {
     }
 }
 
+/// Returns the proxy's name, or `None` to use its address. Processes on loopback addresses usually
+/// share a host.
+fn name(config: &Config) -> Option<String> {
+    let configured = config.proxy.name.as_ref().or(config.meta.name.as_ref());
+    let is_local = config.proxy.listen.ip().is_loopback();
+    configured
+        .cloned()
+        .or_else(|| host_name().filter(|_| !is_local))
+}
+
+#[allow(unsafe_code)]
+fn host_name() -> Option<String> {
+    let mut bytes = [0u8; 256];
+    // SAFETY: the call writes at most the given length into the buffer.
+    let status = unsafe { libc::gethostname(bytes.as_mut_ptr().cast(), bytes.len()) };
+    let name = std::ffi::CStr::from_bytes_until_nul(&bytes)
+        .ok()?
+        .to_str()
+        .ok()?;
+    (status == 0 && !name.is_empty()).then(|| name.to_string())
+}
+
 /// Assembles and starts the proxy. Must run on the long-lived runtime.
 pub(crate) async fn start(
-    config: Config,
+    mut config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
 ) -> Result<RunningProxy> {
+    config.meta.name = name(&config);
     let clients = free_address(&config).await?;
     let joined = join(&config, clients).await?;
     let service = joined.0.clone();
@@ -222,14 +257,15 @@ async fn serve(
     (service, own, peers): (Rc<Service>, OwnAccounts, Peers),
 ) -> Result<RunningProxy> {
     let (meta, own) = (service.handle(), Rc::new(own));
+    let online = OnlineConfig::start(&config, meta.clone());
     let timing = ShardTiming {
         timeouts: config.pool.timeouts(),
         health: config.pool.health_timing(),
     };
     let just_started = config.shards_just_started;
-    let shards = shards::open(&config.shards, just_started, timing, &service, &own);
+    let known = shards::with_added(&config.shards, config.new_shards.as_ref(), &*meta);
+    let shards = shards::open(&known, just_started, timing, &service, &own);
     let (directory, later) = shards.await?;
-    let directory = Arc::new(directory);
     let tls = client_tls(&config, tls)?;
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);
@@ -240,7 +276,7 @@ async fn serve(
         transactions: config.transactions,
         meta,
         incarnation: service.incarnation_source(),
-        directory,
+        directory: Arc::new(directory),
         users: Users::new(&config.users)?,
         tls,
         peers,
@@ -270,19 +306,18 @@ async fn serve(
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
-    let status = Arc::new(ProxyStatus::new(proxy.shared.clone(), cluster, is_worker));
+    let status = ProxyStatus::new(proxy.shared.clone(), cluster, online.clone(), is_worker);
     let controller = Arc::new(controller);
     shards::add_later(controller.clone(), later);
+    let starter = Arc::new(SqlReshardStarter(controller.clone()));
     // This is the only place that sets it.
-    let _ = proxy
-        .shared
-        .reshards
-        .set(Arc::new(SqlReshardStarter(controller.clone())));
+    let _ = proxy.shared.reshards.set(starter);
     Ok(RunningProxy {
-        admin: tokio::spawn(admin::serve(listener, status, controller, port)),
+        admin: tokio::spawn(admin::serve(listener, Arc::new(status), controller, port)),
         address: proxy.address,
         proxy,
         service,
+        online,
     })
 }
 

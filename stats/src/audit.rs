@@ -25,6 +25,8 @@ pub enum AuditEvent {
     Ddl,
     /// A change of users or privileges.
     Account,
+    /// A query or DML statement that the `audit_dml_*` settings select.
+    Dml,
     /// KILL.
     Kill,
     /// Marks a gap: events were dropped because the file was not writable or the queue was full.
@@ -50,8 +52,20 @@ pub struct AuditEntry {
     pub text: String,
     /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
+    /// The tables and row count of a DML event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dml: Option<DmlDetail>,
     /// Hash of the previous line.
     pub previous: String,
+}
+
+/// What an audited query or DML statement did.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DmlDetail {
+    /// The qualified names of the tables that it uses.
+    pub tables: Vec<String>,
+    /// Number of rows changed or returned.
+    pub rows: u64,
 }
 
 fn hash(text: &str) -> String {
@@ -161,6 +175,7 @@ mod tests {
             session: 1,
             text: "a \",\"hash\":\"b".to_string(),
             error: None,
+            dml: None,
             previous: String::new(),
         };
         let all = ["a", "b", "c", "d"].map(|u| chain.add(event(u)).trim_end().to_string());

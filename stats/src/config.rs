@@ -1,6 +1,7 @@
 //! The `[statistics]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
 
 use crate::digest::DigestId;
+use crate::online_value::OnlineValue;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -59,13 +60,13 @@ pub enum SlowLogFormat {
 #[serde(deny_unknown_fields, default)]
 pub struct SlowLogConfig {
     /// Statements that take at least this long are slow (long_query_time). 0 logs all.
-    pub threshold_ms: u64,
+    pub threshold_ms: OnlineValue,
     /// Threshold overrides by user.
     pub threshold_ms_by_user: BTreeMap<String, u64>,
     /// Threshold overrides by digest; they take precedence over those by user.
     pub threshold_ms_by_digest: BTreeMap<DigestId, u64>,
     /// Maximum slow statements logged per worker and second; the rest are only counted.
-    pub per_second_max: u64,
+    pub per_second_max: OnlineValue,
     /// Number of slow statements held in memory for the dashboard.
     pub entries_max: usize,
     /// Include literal values, which may be personal or secret data.
@@ -82,10 +83,10 @@ pub struct SlowLogConfig {
 impl Default for SlowLogConfig {
     fn default() -> Self {
         Self {
-            threshold_ms: 1_000,
+            threshold_ms: 1_000.into(),
             threshold_ms_by_user: BTreeMap::new(),
             threshold_ms_by_digest: BTreeMap::new(),
-            per_second_max: 50,
+            per_second_max: 50.into(),
             entries_max: 1_000,
             values: false,
             file: None,
@@ -112,7 +113,7 @@ impl SlowLogConfig {
             }
         });
         own.copied()
-            .unwrap_or(self.threshold_ms)
+            .unwrap_or_else(|| self.threshold_ms.get())
             .saturating_mul(1_000)
     }
 }

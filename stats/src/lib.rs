@@ -10,6 +10,7 @@ mod digest_report;
 mod digest_table;
 mod histogram;
 mod load;
+mod online_value;
 mod partitions;
 mod sketch;
 pub mod slow_log;
@@ -25,6 +26,7 @@ pub use histogram::{Buckets, Histogram, SharedHistogram};
 pub use load::{
     LoadHistory, LoadSecond, LoadTotals, SECONDS_MAX, TOTAL_BITS, WorkerTotals, merge_seconds,
 };
+pub use online_value::OnlineValue;
 pub use partitions::{PartitionKey, PartitionLoad, PartitionTable, merge_partitions};
 pub use slow_statement::{ShardTime, SlowRing, SlowStatement};
 pub use timestamp::UtcTimestamp;

@@ -94,7 +94,7 @@ async fn django_auth_installs_and_works() {
     runs_without_refusals("django").await;
 }
 
-/// These tools also try statements on the binlog, and continue when they are refused.
+/// These tools also try statements for a single server, and continue when they are refused.
 #[tokio::test]
 async fn dump_and_archive_tools_copy_rows_with_their_ids() {
     let cluster = drive("tools").await;

@@ -4,6 +4,7 @@ pub mod bare_server;
 pub mod binaries;
 pub mod cluster;
 pub mod configured;
+pub mod meta_node;
 pub mod ports;
 pub mod replica;
 pub mod temp_dir;

@@ -143,6 +143,26 @@ async fn single_shard_results_match_a_single_mysql_server() {
 }
 
 #[tokio::test]
+async fn random_grants_allow_and_deny_as_on_mysql() {
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-grants");
+    let mut servers = Vec::new();
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &[]).await);
+    }
+    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let proxy = ProxyProcess::start("mysql-grants-proxy", &shards, &users());
+    let (ports, by_tier) = ([proxy.port, servers[2].port], crate::harness::tier::by_tier);
+    for seed in 1..=by_tier(1, 3) {
+        let roots = [
+            connect_as(proxy.port, "sha2", PASSWORD).await,
+            connect(ports[1]).await,
+        ];
+        crate::security::random_grants::compare(ports, roots, seed as u64, by_tier(400, 2_000))
+            .await;
+    }
+}
+
+#[tokio::test]
 async fn mysql_connections_are_reused_across_accounts() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-accounts");
     let server = MySql::start(&dir, &[]).await;

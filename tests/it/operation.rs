@@ -2,7 +2,10 @@
 
 pub mod add_shard;
 pub mod admin_api;
+pub mod bootstrap;
+pub mod catalog_format;
 pub mod dashboard;
+pub mod dba_tools;
 pub mod dumps;
 pub mod exporters;
 pub mod getting_started;
@@ -12,7 +15,9 @@ pub mod listings;
 pub mod logs;
 pub mod metadata_service;
 pub mod observability;
+pub mod online_settings;
 pub mod peers;
+pub mod proxy_protocol;
 pub mod safeguards;
 pub mod server_limits;
 pub mod server_options;

@@ -2,10 +2,14 @@
 
 pub mod admin_roles;
 pub mod admin_tls;
+pub mod administrators;
 pub mod attacks;
+pub mod dml_audit;
+pub mod login_options;
 pub mod logins;
 pub mod privilege_fuzzing;
 pub mod privileges;
+pub mod random_grants;
 pub mod shard_accounts;
 pub mod shared_accounts;
 pub mod users;

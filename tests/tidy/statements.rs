@@ -13,7 +13,7 @@ const FIRST_WORDS: &str = "ALTER ANALYZE BEGIN CALL CHECK CHECKSUM COMMIT CREATE
 const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 
 /// Exempt strings that look like statements: the file or directory, and the string's prefix.
-const ALLOWED: [(&str, &str); 17] = [
+const ALLOWED: &[(&str, &str)] = &[
     // Planned and admitted as the client's own statement, or as part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
     (
@@ -25,9 +25,6 @@ const ALLOWED: [(&str, &str); 17] = [
     ("proxy/src/exec/set/read_back.rs", "SELECT "),
     ("proxy/src/statement/set_statement.rs", "SET SESSION {text}"),
     // Statement names in errors, logs and session lists.
-    ("proxy/src/ddl/admin/account.rs", "ALTER USER"),
-    ("proxy/src/ddl/admin/account.rs", "CREATE USER"),
-    ("proxy/src/ddl/admin/account.rs", "DROP USER"),
     ("proxy/src/ddl/table/create.rs", "CREATE TABLE ... SELECT"),
     ("proxy/src", "KILL QUERY did not"),
     ("proxy/src/session/branch.rs", "LOCK TABLES"),
@@ -38,7 +35,6 @@ const ALLOWED: [(&str, &str); 17] = [
         "proxy/src/show/sharding_advice.rs",
         "ALTER TABLE {table} RESHARD",
     ),
-    ("proxy/src/show/grants.rs", "GRANT "),
     // The quickstart is a client: its demo data, time zones, and printed examples.
     ("src/quickstart", ""),
     ("src/quickstart.rs", ""),

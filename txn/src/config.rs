@@ -2,6 +2,7 @@
 
 use crate::TransactionMode;
 use serde::Deserialize;
+use stats::OnlineValue;
 use std::time::Duration;
 
 /// Minimum undo log retention. With less, triggers would be created and dropped constantly.
@@ -20,11 +21,11 @@ pub struct TransactionConfig {
     /// primary (MDEV-32020).
     pub xa_with_replicas: bool,
     /// How long COMMIT waits for the decision after losing the connection to the coordinator shard.
-    pub decision_wait_ms: u64,
+    pub decision_wait_ms: OnlineValue,
     /// Maximum time for which a consistent snapshot may block distributed commits.
     pub snapshot_hold_ms: u64,
     /// How long a statement retries to get a consistent snapshot before it fails.
-    pub snapshot_wait_ms: u64,
+    pub snapshot_wait_ms: OnlineValue,
     /// Interval at which recovery scans the shards for in-doubt branches.
     pub recovery_interval_ms: u64,
     /// Time after which recovery treats a prepared branch as abandoned by its proxy.
@@ -36,13 +37,13 @@ pub struct TransactionConfig {
     pub undo_log_retention_s: u64,
     /// Mode `compensating`: a transaction that has changed more rows than this cannot write to participants
     /// any more.
-    pub undo_rows_max: u64,
+    pub undo_rows_max: OnlineValue,
     /// Mode `compensating`: like `undo_rows_max`, but limits the undo log in bytes, estimated from each
     /// table's average row length.
-    pub undo_bytes_max: u64,
+    pub undo_bytes_max: OnlineValue,
     /// Mode `compensating`: like `undo_rows_max`, but limits the seconds since the transaction first used a
     /// second shard.
-    pub undo_open_s_max: u64,
+    pub undo_open_s_max: OnlineValue,
 }
 
 impl Default for TransactionConfig {
@@ -50,16 +51,16 @@ impl Default for TransactionConfig {
         Self {
             mode: TransactionMode::Auto,
             xa_with_replicas: false,
-            decision_wait_ms: 5_000,
+            decision_wait_ms: 5_000.into(),
             snapshot_hold_ms: 500,
-            snapshot_wait_ms: 10_000,
+            snapshot_wait_ms: 10_000.into(),
             recovery_interval_ms: 1_000,
             recovery_delay_ms: 2_000,
             decision_retention_s: 600,
             undo_log_retention_s: 600,
-            undo_rows_max: 10_000_000,
-            undo_bytes_max: 16 << 30,
-            undo_open_s_max: 3_600,
+            undo_rows_max: 10_000_000.into(),
+            undo_bytes_max: (16 << 30).into(),
+            undo_open_s_max: 3_600.into(),
         }
     }
 }
@@ -97,11 +98,11 @@ impl TransactionConfig {
 
     /// How long a statement retries to get a consistent snapshot.
     pub fn snapshot_wait(&self) -> Duration {
-        Duration::from_millis(self.snapshot_wait_ms)
+        self.snapshot_wait_ms.millis()
     }
 
     /// How long COMMIT waits for the coordinator's decision.
     pub fn decision_wait(&self) -> Duration {
-        Duration::from_millis(self.decision_wait_ms)
+        self.decision_wait_ms.millis()
     }
 }

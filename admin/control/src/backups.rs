@@ -1,7 +1,6 @@
 //! Starts backup jobs, and reads the cluster's backup repository.
 
 use crate::Cluster;
-use crate::alerts::AlertsConfig;
 use admin_types::backup::BackupCommand;
 use admin_types::report::{Finding, Severity};
 use backup::overview::BackupOverview;
@@ -17,6 +16,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long the repository may delay the other alerts, or an inspection.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The default for the maximum age of the last restore point, in seconds.
+pub(crate) const RESTORE_POINT_S: u64 = 120;
 
 /// The open repository, which caches what it has read.
 #[derive(Default)]
@@ -106,8 +108,7 @@ pub(crate) async fn problems(
 
 /// Reports a failing schedule. These findings are warnings, because they have critical alerts of their own.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
-    let restore_point_s = AlertsConfig::default().restore_point_s;
-    let problems = problems(cluster, restore_point_s, meta_client::clock::now_ms()).await;
+    let problems = problems(cluster, RESTORE_POINT_S, meta_client::clock::now_ms()).await;
     let advice = "recent data may not be restorable; compare shardctl backup list";
     let finding = |(_, text)| Finding::new(Severity::Warning, "backups", text, advice);
     problems.into_iter().map(finding).collect()

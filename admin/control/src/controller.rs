@@ -243,10 +243,11 @@ impl Controller {
                 let imported = self.tasks.import(request).await?;
                 Ok((imported.answer, imported.notes))
             }
-            AdminCommand::ImportDatabase { name, shard } => {
+            AdminCommand::ImportDatabase { name, shard, users } => {
                 let request = DatabaseImportParams {
                     name,
                     shard,
+                    users,
                     who: who.to_string(),
                     dry_run,
                 };
@@ -513,9 +514,12 @@ impl Controller {
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::Backup(c) => backups::start(&self.cluster, c, dry_run).await?,
             AdminCommand::Replication(c) => return instances::change(&self.cluster, c).await,
+            AdminCommand::Administrator(c) => Change::Catalog(Command::Administrator(c)),
             AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
-            AdminCommand::User(command) => Change::Catalog(command.into()),
+            AdminCommand::User(command) => {
+                Change::Catalog(command.into_command(&self.cluster.catalog(), now_ms()))
+            }
             _ => return Err(invalid("this command must read from the shards first")),
         };
         Ok((change, notes))

@@ -6,6 +6,7 @@ mod handler;
 mod rows;
 mod table;
 mod target;
+mod users;
 mod view;
 
 pub(crate) use database::{DatabaseImportParams, import_database};

@@ -1,7 +1,7 @@
 //! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
-use crate::{Cluster, drift, instances, probe};
+use crate::{Cluster, certificates, drift, instances, probe};
 use admin_types::report::{Finding, Report, Severity};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
@@ -27,6 +27,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     out.extend(crate::transaction_mode::inspect(cluster).await);
     out.extend(crate::orphans::inspect(cluster).await);
     out.extend(crate::backups::inspect(cluster).await);
+    out.extend(certificates::inspect_proxies(cluster).await);
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
         Err(e) => {
@@ -168,6 +169,14 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
             text,
             "run 3 or 5 nodes",
         ));
+    }
+    out.extend(certificates::inspect_nodes(view));
+    let reports = view.members.iter().filter_map(|m| m.info.as_ref());
+    let versions: BTreeSet<_> = reports.map(|i| (&i.version, i.format)).collect();
+    if versions.len() > 1 {
+        let text = "the nodes run different versions; see shardctl cluster status";
+        let advice = "finish the upgrade";
+        out.push(Finding::new(Severity::Warning, subject, text, advice));
     }
     let newest = view
         .members

@@ -9,6 +9,7 @@ mod advisor;
 mod alert_state;
 pub mod alerts;
 mod backups;
+mod certificates;
 mod cluster;
 mod connection;
 mod controller;

@@ -128,6 +128,31 @@ async fn identify_cluster(
     named.map_err(OpenShardsError::Setup)
 }
 
+/// Returns the configured shards, followed by the catalog's other shards with the account `new_shards`. A
+/// restarted proxy opens them all before it accepts clients, whose first statements would otherwise fail.
+pub fn with_added(
+    configured: &[ShardConfig],
+    new_shards: Option<&ShardConfig>,
+    meta: &dyn MetaService,
+) -> Vec<ShardConfig> {
+    let catalog = meta.watch().borrow().clone();
+    let is_added = |shard: &&catalog::Shard| configured.iter().all(|s| s.name != shard.name);
+    let added = catalog
+        .shards
+        .values()
+        .filter(is_added)
+        .filter_map(|shard| {
+            let (host, port) = shard.primary().address();
+            Some(ShardConfig {
+                name: shard.name.clone(),
+                host: host.to_string(),
+                port,
+                ..new_shards?.clone()
+            })
+        });
+    configured.iter().cloned().chain(added).collect()
+}
+
 /// Opens the configured shards and adds unknown ones to the catalog. Returns the shard directory and the
 /// shards to pass to [`add_later`]. If the servers have `just_started`, their configured addresses override
 /// the catalog's.

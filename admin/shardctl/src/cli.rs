@@ -14,17 +14,25 @@ use std::path::PathBuf;
         change may have been applied).\n`inspect`: 0 ok, 10 warnings, 20 critical."
 )]
 pub(crate) struct Cli {
-    /// Address of a proxy's admin port.
+    /// Address of a proxy's admin port. With several, separated by commas, the first reachable one is used.
     #[arg(
         long,
         global = true,
+        value_delimiter = ',',
         default_value = "127.0.0.1:8080",
         env = "SHARDWRIGHT_ENDPOINT"
     )]
-    pub(crate) endpoint: String,
+    pub(crate) endpoint: Vec<String>,
     /// File containing the admin token; not needed for a quickstart cluster.
     #[arg(long, global = true, env = "SHARDWRIGHT_TOKEN_FILE")]
     pub(crate) token_file: Option<PathBuf>,
+    /// Log in as this administrator instead of with a token. Goes before the subcommand.
+    // Not global: some subcommands have a --user and a --password-file of their own.
+    #[arg(long, value_name = "NAME", env = "SHARDWRIGHT_USER")]
+    pub(crate) user: Option<String>,
+    /// File containing the password of --user [default: $SHARDWRIGHT_PASSWORD, or a prompt].
+    #[arg(long, value_name = "FILE", env = "SHARDWRIGHT_PASSWORD_FILE")]
+    pub(crate) password_file: Option<PathBuf>,
     /// PEM file of the CA that signed the admin port's certificate (admin.tls_cert). Enables TLS; required
     /// for remote hosts.
     #[arg(long, global = true, env = "SHARDWRIGHT_TLS_CA")]
@@ -67,6 +75,11 @@ pub(crate) enum Command {
     Cluster {
         #[command(subcommand)]
         verb: cluster::Verb,
+    },
+    /// Create a CA, TLS certificates and tokens for a cluster. Needs no running cluster.
+    Pki {
+        #[command(subcommand)]
+        verb: pki::Verb,
     },
     /// Add, list and remove shards and external servers; replace their primaries.
     Shard {
@@ -178,6 +191,12 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: user::Verb,
     },
+    /// Manage administrators: personal logins for shardctl and the dashboard.
+    #[command(after_help = admin::EXAMPLES)]
+    Admin {
+        #[command(subcommand)]
+        verb: admin::Verb,
+    },
     /// List and raise the AUTO_INCREMENT sequences of sharded tables.
     Sequence {
         #[command(subcommand)]
@@ -206,7 +225,7 @@ pub(crate) enum Command {
         #[arg(long)]
         markdown: bool,
     },
-    /// Show the shardctl and proxy versions and the catalog version (epoch).
+    /// Show the shardctl and proxy versions and the catalog's version (epoch) and format.
     Version,
     /// Print a shell completion script.
     #[command(

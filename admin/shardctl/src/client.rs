@@ -3,14 +3,16 @@
 use crate::CliError;
 use crate::cli::{ChangeOptions, Cli, Format};
 use crate::output;
+use crate::password::for_login;
 use crate::summary::Summary;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use catalog::ChangeResult;
+use meta_client::MetaError;
 use meta_client::http::{Http, HttpError};
-use meta_client::{ClusterView, MetaError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Timeout for read requests.
@@ -18,12 +20,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for changes. It is longer because a joining metadata node receives the whole state.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Client for one proxy's admin port.
+/// Client for the admin port of one of the given proxies.
 pub(crate) struct Client {
     http: Http,
     has_tls: bool,
-    has_no_token: bool,
-    endpoint: String,
+    has_no_secret: bool,
+    endpoints: Vec<String>,
+    /// Index of the endpoint that responded last.
+    preferred: AtomicUsize,
     /// Output format.
     pub(crate) format: Format,
 }
@@ -40,14 +44,15 @@ fn to_cli_error(e: HttpError, has_tls: bool) -> CliError {
         ),
         HttpError::NoResponse { at, why } => {
             let tls = if has_tls {
-""
-} else {
-". If the port uses TLS, pass --tls-ca"
-};
+                ""
+            } else {
+                ". If the port uses TLS, pass --tls-ca"
+            };
             format!("no response from {at} ({why}); the request may have been executed{tls}")
         }
         HttpError::Refused(MetaError::Unauthorized) => {
-            "the admin token is missing or invalid: pass the proxy's admin.token_file with --token-file"
+            "the admin token is missing or invalid, or the password is wrong: pass the proxy's \
+             admin.token_file with --token-file, or an administrator's name with --user"
                 .to_string()
         }
         HttpError::Refused(e) => e.to_string(),
@@ -55,7 +60,8 @@ fn to_cli_error(e: HttpError, has_tls: bool) -> CliError {
     CliError { text, code }
 }
 
-fn is_loopback(at: &str) -> bool {
+/// True if the host of `HOST:PORT` is this machine.
+pub(crate) fn is_loopback(at: &str) -> bool {
     let host = at.rsplit_once(':').map_or(at, |(host, _)| host);
     let ip: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
     host == "localhost" || ip.is_some_and(|ip| ip.is_loopback())
@@ -87,26 +93,31 @@ impl Client {
         };
         let user = std::env::var("USER").unwrap_or_else(|_| "shardctl".to_string());
         let user: String = user.chars().filter(char::is_ascii_graphic).collect();
+        let login = match &cli.user {
+            Some(name) => Some((name.clone(), for_login(name, cli.password_file.as_deref())?)),
+            None => None,
+        };
         let tls = cli.tls_ca.as_deref().map(tls::client_config).transpose();
         let tls = tls.map_err(|e| e.to_string())?;
         let has_tls = tls.is_some();
+        let endpoints = cli.endpoint.iter().map(|e| address(e.trim(), has_tls));
+        let endpoints: Result<_, _> = endpoints.map(|at| at.map(String::from)).collect();
         Ok(Self {
             http: Http::new(&token, tls)
                 .map_err(|e| e.to_string())?
-                .on_behalf_of(&user),
+                .on_behalf_of(&user)
+                .with_login(login),
             has_tls,
-            has_no_token: token.is_empty(),
-            endpoint: address(&cli.endpoint, has_tls)?.to_string(),
+            has_no_secret: token.is_empty() && cli.user.is_none(),
+            endpoints: endpoints?,
+            preferred: AtomicUsize::new(0),
             format: cli.output,
         })
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
-        self.check_encrypted(&self.endpoint)?;
-        self.http
-            .get(&self.endpoint, path, READ_TIMEOUT)
-            .await
-            .map_err(|e| to_cli_error(e, self.has_tls))
+        let request = async |at: &str| self.http.get(at, path, READ_TIMEOUT).await;
+        self.send(true, request).await
     }
 
     pub(crate) async fn post<B: Serialize, T: DeserializeOwned>(
@@ -124,29 +135,50 @@ impl Client {
         body: &B,
         timeout: Duration,
     ) -> Result<T, CliError> {
-        self.check_encrypted(&self.endpoint)?;
-        self.http
-            .post(&self.endpoint, path, body, timeout)
-            .await
-            .map_err(|e| to_cli_error(e, self.has_tls))
+        let request = async |at: &str| self.http.post(at, path, body, timeout).await;
+        self.send(false, request).await
     }
 
-    /// Bootstraps the metadata service on `node`. The request goes directly to the node, because no proxy
-    /// exists yet.
-    pub(crate) async fn init(&self, node: &str) -> Result<ClusterView, CliError> {
-        self.check_encrypted(node)?;
-        let nothing = serde_json::json!({});
-        let sent = self.http.post(node, "/v1/init", &nothing, CHANGE_TIMEOUT);
-        sent.await.map_err(|e| to_cli_error(e, self.has_tls))
+    /// Tries the endpoints in turn. A change that may have been executed is not sent again.
+    async fn send<T>(
+        &self,
+        is_read: bool,
+        request: impl AsyncFn(&str) -> Result<T, HttpError>,
+    ) -> Result<T, CliError> {
+        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.endpoints.len());
+        let (mut errors, mut code) = (Vec::new(), 1);
+        for n in (first..count).chain(0..first) {
+            self.check_encrypted(&self.endpoints[n])?;
+            let error = match request(&self.endpoints[n]).await {
+                Ok(response) => {
+                    self.preferred.store(n, Ordering::Relaxed);
+                    return Ok(response);
+                }
+                Err(refused @ HttpError::Refused(_)) => {
+                    return Err(to_cli_error(refused, self.has_tls));
+                }
+                Err(error) => error,
+            };
+            let may_retry = is_read || matches!(error, HttpError::NotSent { .. });
+            let error = to_cli_error(error, self.has_tls);
+            errors.push(error.text);
+            code = error.code;
+            if !may_retry {
+                break;
+            }
+        }
+        let text = errors.join("\n");
+        Err(CliError { text, code })
     }
 
-    /// Refuses to send the token unencrypted to a non-loopback address.
+    /// Refuses to send a token or password unencrypted to a non-loopback address.
     fn check_encrypted(&self, at: &str) -> Result<(), CliError> {
-        if self.has_tls || self.has_no_token || is_loopback(at) {
+        if self.has_tls || self.has_no_secret || is_loopback(at) {
             return Ok(());
         }
         let text = format!(
-            "refusing to send the token unencrypted to {at}, which is not a loopback address: pass --tls-ca"
+            "refusing to send the token or password unencrypted to {at}, which is not a loopback address: \
+             pass --tls-ca"
         );
         Err(text.into())
     }

@@ -63,6 +63,7 @@ fn main() -> ExitCode {
             );
             return ExitCode::SUCCESS;
         }
+        Command::Pki { verb } => return finish(subcommands::pki::run(cli.output, verb)),
         Command::Man { dir } => return finish(man_pages(dir)),
         _ => {}
     }
@@ -95,6 +96,13 @@ fn man_pages(dir: &std::path::Path) -> Result<u8, CliError> {
 }
 
 async fn run(cli: &Cli) -> Result<u8, CliError> {
+    // This command talks to the metadata nodes, before any proxy exists.
+    if let Command::Cluster {
+        verb: subcommands::cluster::Verb::Init(args),
+    } = &cli.command
+    {
+        return subcommands::cluster::init::run(cli.output, args).await;
+    }
     let client = Client::new(cli)?;
     match &cli.command {
         Command::Cluster { verb } => subcommands::cluster::run(&client, verb).await,
@@ -114,6 +122,7 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::Job { verb } => subcommands::job::run(&client, verb).await,
         Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,
         Command::User { verb } => subcommands::user::run(&client, verb).await,
+        Command::Admin { verb } => subcommands::admin::run(&client, verb).await,
         Command::Session { verb } => subcommands::session::run(&client, verb).await,
         Command::Txn { verb } => subcommands::txn::run(&client, verb).await,
         Command::Alert { verb } => subcommands::alert::run(&client, verb).await,
@@ -125,6 +134,6 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         }
         Command::Inspect { markdown } => subcommands::inspect::run(&client, *markdown).await,
         Command::Version => subcommands::version::run(&client).await,
-        Command::Completions { .. } | Command::Man { .. } => Ok(0),
+        Command::Completions { .. } | Command::Man { .. } | Command::Pki { .. } => Ok(0),
     }
 }

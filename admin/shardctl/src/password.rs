@@ -1,10 +1,10 @@
-//! Reads a password from a file or the terminal, or generates one. Only its hashes leave this process.
+//! Reads a password from a file or the terminal, or generates one. New passwords are sent only as hashes.
 
 use crate::CliError;
 use catalog::Verifiers;
 use clap::Args;
 use std::io::{BufRead, IsTerminal};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Number of random bytes in a generated password.
 const GENERATED_BYTES: usize = 18;
@@ -17,7 +17,7 @@ pub(crate) struct PasswordSource {
     password_file: Option<PathBuf>,
     /// Generate a strong password and print it once.
     #[arg(long)]
-    generate: bool,
+    pub(crate) generate: bool,
 }
 
 /// A hashed password, ready to send to the cluster.
@@ -39,14 +39,19 @@ impl Password {
 
 /// Obtains the password from the selected source and hashes it.
 pub(crate) fn password(from: &PasswordSource) -> Result<Password, CliError> {
+    let password = plain_text(from)?;
+    let hashes = wire::password::verifiers(&password).map_err(|e| e.to_string())?;
+    Ok(Password {
+        verifiers: Verifiers(hashes.to_vec()),
+        generated: from.generate.then_some(password),
+    })
+}
+
+/// Obtains a new password from the selected source.
+pub(crate) fn plain_text(from: &PasswordSource) -> Result<String, CliError> {
     let password = match &from.password_file {
         _ if from.generate => generate()?,
-        Some(path) if path.as_os_str() == "-" => read_first_line(std::io::stdin().lock())?,
-        Some(path) => {
-            let file = std::fs::File::open(path);
-            let file = file.map_err(|e| format!("{}: {e}", path.display()))?;
-            read_first_line(std::io::BufReader::new(file))?
-        }
+        Some(path) => read_file(path)?,
         None if !std::io::stdin().is_terminal() => {
             let text = "cannot prompt for a password without a terminal: use --password-file or --generate";
             return Err(text.to_string().into());
@@ -56,11 +61,31 @@ pub(crate) fn password(from: &PasswordSource) -> Result<Password, CliError> {
     if password.is_empty() {
         return Err("the password is empty".to_string().into());
     }
-    let hashes = wire::password::verifiers(&password).map_err(|e| e.to_string())?;
-    Ok(Password {
-        verifiers: Verifiers(hashes.to_vec()),
-        generated: from.generate.then_some(password),
-    })
+    Ok(password)
+}
+
+/// Obtains the password with which the administrator `name` logs in.
+pub(crate) fn for_login(name: &str, file: Option<&Path>) -> Result<String, CliError> {
+    match (file, std::env::var("SHARDWRIGHT_PASSWORD")) {
+        (Some(path), _) => read_file(path),
+        (None, Ok(password)) => Ok(password),
+        (None, Err(_)) if std::io::stdin().is_terminal() => {
+            let asked = rpassword::prompt_password(format!("Log in as {name} with password: "));
+            asked.map_err(|e| e.to_string().into())
+        }
+        (None, Err(_)) => Err(CliError::from(format!(
+            "cannot prompt for the password of {name} without a terminal: pass --password-file before the \
+             subcommand, or set SHARDWRIGHT_PASSWORD"
+        ))),
+    }
+}
+
+fn read_file(path: &Path) -> Result<String, CliError> {
+    if path.as_os_str() == "-" {
+        return read_first_line(std::io::stdin().lock());
+    }
+    let file = std::fs::File::open(path).map_err(|e| format!("{}: {e}", path.display()))?;
+    read_first_line(std::io::BufReader::new(file))
 }
 
 fn read_first_line(mut from: impl BufRead) -> Result<String, CliError> {

@@ -1,5 +1,6 @@
 //! One module per top-level subcommand, with its arguments, requests and output.
 
+pub(crate) mod admin;
 pub(crate) mod advise;
 pub(crate) mod alert;
 pub(crate) mod audit;
@@ -10,6 +11,7 @@ pub(crate) mod index;
 pub(crate) mod inspect;
 pub(crate) mod instance;
 pub(crate) mod job;
+pub(crate) mod pki;
 pub(crate) mod proxy;
 pub(crate) mod reshard;
 pub(crate) mod restore;

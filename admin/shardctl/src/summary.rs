@@ -8,6 +8,7 @@ use admin_types::job::JobRequest;
 use admin_types::reshard::ReshardOperation;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
+use catalog::administrator::AdministratorCommand;
 use catalog::reshard::Goal;
 
 /// A verb in the past tense and in the infinitive.
@@ -93,7 +94,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         C::ImportTable {
             database, table, ..
         } => (IMPORT, format!("table {database}.{table}")),
-        C::ImportDatabase { name, shard } => (IMPORT, format!("database {name} from {shard}")),
+        C::ImportDatabase { name, shard, .. } => (IMPORT, format!("database {name} from {shard}")),
         C::RefreshTable { database, table } => {
             (("Refreshed", "refresh"), format!("{database}.{table}"))
         }
@@ -112,11 +113,28 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
         C::ControlJob { job, request } => describe_job(*job, *request),
+        C::Administrator(command) => describe_administrator(command),
         C::Backup(command) => describe_backup(command),
         C::Replication(command) => describe_replication(command),
         C::Traffic(command) => describe_traffic(command),
         C::Silence(command) => describe_silence(command),
         C::User(command) => describe_user(command),
+    }
+}
+
+fn describe_administrator(command: &AdministratorCommand) -> (Verb, String) {
+    use AdministratorCommand as C;
+    match command {
+        C::AddAdministrator { name, role, .. } => {
+            (ADD, format!("administrator {name} ({})", role.name()))
+        }
+        C::SetAdministratorRole { name, role } => {
+            (CHANGE, format!("the role of {name} to {}", role.name()))
+        }
+        C::SetAdministratorPassword { name, .. } => {
+            (CHANGE, format!("the password of administrator {name}"))
+        }
+        C::DropAdministrator { name } => (DROP, format!("administrator {name}")),
     }
 }
 
@@ -242,6 +260,17 @@ fn describe_silence(command: &SilenceCommand) -> (Verb, String) {
 }
 
 fn describe_user(command: &UserCommand) -> (Verb, String) {
+    let grant = |set: catalog::PrivilegeSet, database: &str, table: &Option<String>| {
+        let privileges = if set.has_all(catalog::PrivilegeSet::ALL) {
+            "ALL PRIVILEGES".into()
+        } else {
+            set.to_string()
+        };
+        format!(
+            "{privileges} on {database}.{}",
+            table.as_deref().unwrap_or("*")
+        )
+    };
     match command {
         UserCommand::CreateUser { name, .. } => (CREATE, format!("user {name}")),
         UserCommand::SetPassword { name, .. } => (CHANGE, format!("the password of user {name}")),
@@ -253,18 +282,20 @@ fn describe_user(command: &UserCommand) -> (Verb, String) {
         UserCommand::Grant {
             name,
             database,
+            table,
             privileges,
         } => (
             ("Granted", "grant"),
-            format!("{privileges} on {database} to {name}"),
+            format!("{} to {name}", grant(*privileges, database, table)),
         ),
         UserCommand::Revoke {
             name,
             database,
+            table,
             privileges,
         } => (
             ("Revoked", "revoke"),
-            format!("{privileges} on {database} from {name}"),
+            format!("{} from {name}", grant(*privileges, database, table)),
         ),
     }
 }

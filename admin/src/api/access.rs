@@ -2,14 +2,18 @@
 
 use super::{ApiError, App, api_error};
 use crate::auth_failures;
+use crate::caller::{Caller, Identity};
 use crate::host_check::is_local;
-use crate::role::{AccessRole, Tokens};
+use crate::passwords::LoginRefusal;
+use crate::role::{Tokens, required_for_request};
 use axum::Json;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use catalog::Rejected;
+use catalog::administrator::AccessRole;
 use meta_client::MetaError;
 use meta_client::http::USER_HEADER;
 
@@ -18,7 +22,7 @@ use meta_client::http::USER_HEADER;
 pub enum ApiAccess {
     /// No token is required. Only for a port on loopback (quickstart).
     Open,
-    /// A token is required, and its role limits what the caller may do.
+    /// A token or an administrator's password is required, and its role limits what the caller may do.
     Tokens(Tokens),
     /// All requests are refused, because no token is configured.
     Closed,
@@ -31,52 +35,66 @@ fn invalid(why: String) -> ApiError {
 /// Builds the 403 response for a caller whose role is insufficient.
 pub(super) fn forbidden(role: AccessRole, needed: AccessRole) -> ApiError {
     let (role, needed) = (role.name(), needed.name());
-    let why = format!("this request requires the role {needed}, but the token has the role {role}");
+    let why =
+        format!("this request requires the role {needed}, but the caller has the role {role}");
     (StatusCode::FORBIDDEN, Json(Rejected::Invalid(why).into()))
 }
 
-/// Middleware that authorizes a request and stores the caller's role in its extensions.
+/// Middleware that authorizes a request and stores its [`Caller`] in its extensions.
 pub(super) async fn authorize(
     State(app): State<App>,
     mut request: Request,
     next: Next,
-) -> Response {
-    let headers = request.headers();
-    let authorization = headers
-        .get(header::AUTHORIZATION)
-        .and_then(|v| v.to_str().ok());
-    let sent = authorization.and_then(|a| a.strip_prefix("Bearer "));
-    let mut role = AccessRole::Admin;
-    let refused = match &app.access {
-        ApiAccess::Closed => Some(invalid(
-            "the admin API of this process is disabled: set admin.token_file".to_string(),
-        )),
-        ApiAccess::Tokens(tokens) => match sent.and_then(|t| tokens.role_of(t)) {
-            Some(known) => {
-                role = known;
-                let needed =
-                    AccessRole::required_for_request(request.method(), request.uri().path());
-                (role < needed).then(|| forbidden(role, needed))
-            }
-            None => {
-                if authorization.is_some() {
-                    auth_failures::record_failure("API").await;
-                }
-                Some(api_error(MetaError::Unauthorized))
-            }
-        },
+) -> Result<Response, ApiError> {
+    let identity = authenticate(&app, request.headers()).await?;
+    let caller = identity.resolve(&app.catalog());
+    let caller: Caller = caller.ok_or_else(|| api_error(MetaError::Unauthorized))?;
+    let needed = required_for_request(request.method(), request.uri().path());
+    if caller.role < needed {
+        return Err(forbidden(caller.role, needed));
+    }
+    request.extensions_mut().insert(caller);
+    Ok(next.run(request).await)
+}
+
+async fn authenticate(app: &App, headers: &HeaderMap) -> Result<Identity, ApiError> {
+    let sent = headers.get(header::AUTHORIZATION);
+    let sent = sent.and_then(|v| v.to_str().ok()).unwrap_or_default();
+    let checked = match (&app.access, basic_credentials(sent)) {
+        (ApiAccess::Closed, _) => {
+            let why = "the admin API of this process is disabled: set admin.token_file";
+            return Err(invalid(why.to_string()));
+        }
         // Keep web pages from reaching the port through a browser: the custom header forces a CORS preflight,
         // and the Host header must name the loopback interface.
-        ApiAccess::Open if headers.contains_key(USER_HEADER) && is_local(headers) => None,
-        ApiAccess::Open => Some(invalid(format!(
-            "without a token, requests must be sent to 127.0.0.1 with the header {USER_HEADER}"
-        ))),
-    };
-    match refused {
-        Some(refused) => refused.into_response(),
-        None => {
-            request.extensions_mut().insert(role);
-            next.run(request).await
+        (ApiAccess::Open, _) if !(headers.contains_key(USER_HEADER) && is_local(headers)) => {
+            return Err(invalid(format!(
+                "without a token, requests must be sent to 127.0.0.1 with the header {USER_HEADER}"
+            )));
         }
+        (_, Some((name, password))) => app.passwords.check(&app.catalog(), &name, &password).await,
+        (ApiAccess::Open, None) => Ok(Identity::Anonymous),
+        (ApiAccess::Tokens(tokens), None) => {
+            let role = sent.strip_prefix("Bearer ").and_then(|t| tokens.role_of(t));
+            role.map(Identity::Token).ok_or(LoginRefusal::Invalid)
+        }
+    };
+    if checked.is_err() && !sent.is_empty() {
+        auth_failures::record_failure("API").await;
     }
+    checked.map_err(|refusal| match refusal {
+        LoginRefusal::Invalid => api_error(MetaError::Unauthorized),
+        LoginRefusal::Throttled => {
+            let why = Rejected::Invalid(refusal.to_string());
+            (StatusCode::TOO_MANY_REQUESTS, Json(why.into()))
+        }
+    })
+}
+
+/// Returns the name and password of an Authorization header of the Basic scheme.
+fn basic_credentials(authorization: &str) -> Option<(String, String)> {
+    let decoded = BASE64_STANDARD.decode(authorization.strip_prefix("Basic ")?);
+    let decoded = String::from_utf8(decoded.ok()?).ok()?;
+    let (name, password) = decoded.split_once(':')?;
+    Some((name.to_string(), password.to_string()))
 }

@@ -3,7 +3,7 @@
 
 use super::access::forbidden;
 use super::{ApiResult, App, api_error};
-use crate::role::AccessRole;
+use crate::caller::Caller;
 use admin_types::command::{CommandRequest, CommandResponse};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -24,15 +24,16 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 )]
 async fn execute_command(
     State(app): State<App>,
-    Extension(role): Extension<AccessRole>,
+    Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     Json(request): Json<CommandRequest>,
 ) -> ApiResult<CommandResponse> {
-    let needed = AccessRole::required_for_command(&request.command);
-    if role < needed {
-        return Err(forbidden(role, needed));
+    let needed = caller.role_needed_for(&request.command);
+    if caller.role < needed {
+        return Err(forbidden(caller.role, needed));
     }
-    let who = headers.get(USER_HEADER).and_then(|v| v.to_str().ok());
-    let done = app.controller.execute(who.unwrap_or("api"), request).await;
+    let client = headers.get(USER_HEADER).and_then(|v| v.to_str().ok());
+    let who = caller.audit_name(client.unwrap_or("api"));
+    let done = app.controller.execute(&who, request).await;
     done.map(Json).map_err(api_error)
 }

@@ -4,7 +4,7 @@ use super::{ApiResult, App, api_error};
 use admin_types::setting::SettingView;
 use axum::Json;
 use axum::extract::State;
-use catalog::settings::{SETTINGS, Setting};
+use catalog::settings::{self, Setting};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -22,5 +22,5 @@ async fn list_settings(State(app): State<App>) -> ApiResult<Vec<SettingView>> {
         range: s.range(),
         help: s.help.to_string(),
     };
-    Ok(Json(SETTINGS.iter().map(view).collect()))
+    Ok(Json(settings::all().map(view).collect()))
 }

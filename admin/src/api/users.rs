@@ -4,7 +4,8 @@ use super::{ApiResult, App, api_error};
 use admin_types::user::{GrantView, UserView};
 use axum::Json;
 use axum::extract::State;
-use catalog::{PrivilegeSet, User};
+use catalog::user::EVERYWHERE;
+use catalog::{GrantLevel, PrivilegeSet, User};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -16,14 +17,45 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 async fn list_users(State(app): State<App>) -> ApiResult<Vec<UserView>> {
     // Read the latest state, so that changes made through another proxy are visible.
     let state = app.controller.meta().state().await.map_err(api_error)?;
-    let grant = |(database, privileges): (&String, &PrivilegeSet)| GrantView {
-        database: database.clone(),
-        privileges: *privileges,
-    };
-    let view = |(name, user): (&String, &User)| UserView {
-        name: name.clone(),
-        grants: user.grants.iter().map(grant).collect(),
-        reads: user.reads,
-    };
     Ok(Json(state.catalog.users.iter().map(view).collect()))
+}
+
+fn view((name, user): (&String, &User)) -> UserView {
+    let (policy, now_ms) = (&user.policy, meta_client::clock::now_ms());
+    let status = [
+        (user.is_role, "role"),
+        (policy.is_locked, "locked"),
+        (policy.blocked_until_ms > now_ms, "blocked"),
+        (policy.has_expired_password(now_ms), "password expired"),
+        (policy.requires_tls, "requires TLS"),
+    ];
+    UserView {
+        name: name.clone(),
+        grants: user.grants().iter().map(grant_view).collect(),
+        roles: user.roles.keys().cloned().collect(),
+        status: status
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| text.to_string())
+            .collect(),
+        reads: user.reads,
+    }
+}
+
+fn grant_view((level, privileges): (GrantLevel, PrivilegeSet)) -> GrantView {
+    let object = match &level {
+        GrantLevel::Table(name) => Some(name.table.clone()),
+        GrantLevel::Routine(id) => Some(format!(
+            "{} {}",
+            id.kind.keyword().to_lowercase(),
+            id.name.table
+        )),
+        GrantLevel::Global | GrantLevel::Database(_) => None,
+    };
+    let database = level.database().unwrap_or(EVERYWHERE).to_string();
+    GrantView {
+        database,
+        object,
+        privileges,
+    }
 }

@@ -16,5 +16,6 @@ async fn get_version(State(app): State<App>) -> ApiResult<VersionView> {
     Ok(Json(VersionView {
         version: env!("CARGO_PKG_VERSION").to_string(),
         epoch: app.catalog().epoch,
+        catalog_format: app.catalog().current_format(),
     }))
 }

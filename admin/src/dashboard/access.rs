@@ -1,23 +1,29 @@
 //! Login, authorization and CSRF protection for the dashboard.
 //!
-//! A quickstart admits every local client. Otherwise the user enters an admin token once and receives a
-//! session cookie. A form is accepted only if it carries this process's CSRF secret, which other sites cannot
-//! read, and its Origin header matches this host.
+//! A quickstart admits every local client. Otherwise the user enters a password or a token once and receives
+//! a session cookie. An administrator's role is looked up in the catalog for every request. A form is
+//! accepted only if it carries this process's CSRF secret, which other sites cannot read, and its Origin
+//! header matches this host.
 
 use super::Dashboard;
 use crate::api::ApiAccess;
 use crate::auth_failures;
+use crate::caller::{Caller, Identity};
 use crate::host_check::is_local;
-use crate::role::AccessRole;
+use crate::passwords::LoginRefusal;
+use crate::role::required_for_request;
 use aws_lc_rs::{constant_time, rand};
 use axum::body::{Body, to_bytes};
 use axum::extract::{Form, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
+use catalog::Catalog;
+use catalog::administrator::AccessRole;
+use futures_util::StreamExt;
 use serde::Deserialize;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Lifetime of a login session.
@@ -29,13 +35,24 @@ const FORM_BYTES_MAX: usize = 64 << 10;
 const COOKIE: &str = "shardwright";
 
 tokio::task_local! {
-    /// Role of the user whose request is being handled.
-    static ROLE: AccessRole;
+    /// The user whose request is being handled.
+    static CALLER: Caller;
 }
 
 /// Returns the role of the user whose request is being handled.
 pub(super) fn role() -> AccessRole {
-    ROLE.try_with(|role| *role).unwrap_or(AccessRole::Viewer)
+    CALLER.try_with(|c| c.role).unwrap_or(AccessRole::Viewer)
+}
+
+/// Returns the name of the administrator whose request is being handled, if it is one.
+pub(super) fn person() -> Option<String> {
+    CALLER.try_with(|c| c.person().map(str::to_string)).ok()?
+}
+
+/// Returns the name under which the audit log records the changes of the request that is being handled.
+pub(super) fn audit_name() -> String {
+    let name = CALLER.try_with(|c| c.audit_name("dashboard"));
+    name.unwrap_or_default()
 }
 
 /// Returns 128 random bits in hexadecimal, or `None` if no random source is available.
@@ -52,8 +69,8 @@ fn same_secret(sent: &str, secret: &str) -> bool {
 
 /// The dashboard's login sessions.
 pub(super) struct Logins {
-    /// Expiry time and role, by cookie value.
-    known: Mutex<HashMap<String, (Instant, AccessRole)>>,
+    /// Expiry time and identity, by cookie value.
+    known: Mutex<HashMap<String, (Instant, Identity)>>,
     /// CSRF secret that every form served by this process carries.
     pub(super) form_secret: String,
 }
@@ -67,17 +84,17 @@ impl Logins {
         })
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, (Instant, AccessRole)>> {
+    fn known(&self) -> MutexGuard<'_, HashMap<String, (Instant, Identity)>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn role_of(&self, headers: &HeaderMap) -> Option<AccessRole> {
+    fn identity_of(&self, headers: &HeaderMap) -> Option<Identity> {
         let known = self.known();
-        let (until, role) = cookie(headers).and_then(|c| known.get(c))?;
-        (*until > Instant::now()).then_some(*role)
+        let (until, identity) = cookie(headers).and_then(|c| known.get(c))?;
+        (*until > Instant::now()).then(|| identity.clone())
     }
 
-    fn add(&self, role: AccessRole) -> Option<String> {
+    fn add(&self, identity: Identity) -> Option<String> {
         let id = secret()?;
         let now = Instant::now();
         let mut known = self.known();
@@ -88,7 +105,7 @@ impl Logins {
             let oldest = oldest.0.clone();
             known.remove(&oldest);
         }
-        known.insert(id.clone(), (now + LOGIN_LIFETIME, role));
+        known.insert(id.clone(), (now + LOGIN_LIFETIME, identity));
         Some(id)
     }
 }
@@ -110,6 +127,28 @@ fn is_same_origin(headers: &HeaderMap) -> bool {
     origin.is_some() && origin == host
 }
 
+impl Dashboard {
+    fn current_catalog(&self) -> Arc<Catalog> {
+        self.controller.meta().watch().borrow().clone()
+    }
+
+    /// Returns the user who sent a request, or `None` if nobody is logged in.
+    fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
+        let identity = match &self.access {
+            ApiAccess::Closed => return None,
+            ApiAccess::Open => Identity::Anonymous,
+            ApiAccess::Tokens(_) => self.logins.identity_of(headers)?,
+        };
+        identity.resolve(&self.current_catalog())
+    }
+
+    /// Ends a stream of live updates when the login of its request ends.
+    fn while_logged_in(self, headers: HeaderMap, updates: Body) -> Body {
+        let is_logged_in = move |_: &_| std::future::ready(self.caller(&headers).is_some());
+        Body::from_stream(updates.into_data_stream().take_while(is_logged_in))
+    }
+}
+
 /// Middleware that authorizes a dashboard request and checks forms for CSRF.
 pub(super) async fn check(
     State(dashboard): State<Dashboard>,
@@ -117,38 +156,39 @@ pub(super) async fn check(
     next: Next,
 ) -> Response {
     let headers = request.headers();
-    let role = match &dashboard.access {
+    match &dashboard.access {
         ApiAccess::Closed => return dashboard.closed().into_response(),
         ApiAccess::Open if !is_local(headers) => {
             let why =
                 "the quickstart dashboard is available only on this machine: open http://127.0.0.1";
             return (StatusCode::MISDIRECTED_REQUEST, why).into_response();
         }
-        ApiAccess::Open => AccessRole::Admin,
-        ApiAccess::Tokens(_) => match dashboard.logins.role_of(headers) {
-            Some(role) => role,
-            None => {
-                let is_page =
-                    request.method() == Method::GET && !request.uri().path().starts_with("/live/");
-                return if is_page {
-                    Redirect::to("/login").into_response()
-                } else {
-                    StatusCode::UNAUTHORIZED.into_response()
-                };
-            }
-        },
+        ApiAccess::Open | ApiAccess::Tokens(_) => {}
+    }
+    let is_live = request.uri().path().starts_with("/live/");
+    let Some(caller) = dashboard.caller(headers) else {
+        return if request.method() == Method::GET && !is_live {
+            Redirect::to("/login").into_response()
+        } else {
+            StatusCode::UNAUTHORIZED.into_response()
+        };
     };
-    let needed = AccessRole::required_for_request(request.method(), request.uri().path());
-    if role < needed {
-        let (role, needed) = (role.name(), needed.name());
+    let needed = required_for_request(request.method(), request.uri().path());
+    if caller.role < needed {
+        let (role, needed) = (caller.role.name(), needed.name());
         let why = format!("this action requires the role {needed}; you are logged in as {role}");
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     if request.method() == Method::GET {
-        return ROLE.scope(role, next.run(request)).await;
+        let live = is_live.then(|| headers.clone());
+        let response = CALLER.scope(caller, next.run(request)).await;
+        return match live {
+            Some(headers) => response.map(|body| dashboard.while_logged_in(headers, body)),
+            None => response,
+        };
     }
     match with_form_secret(&dashboard, request).await {
-        Some(request) => ROLE.scope(role, next.run(request)).await,
+        Some(request) => CALLER.scope(caller, next.run(request)).await,
         None => {
             let why = "this form has expired or was sent from another site: reload the page";
             (StatusCode::FORBIDDEN, why).into_response()
@@ -170,20 +210,24 @@ async fn with_form_secret(dashboard: &Dashboard, request: Request) -> Option<Req
     good.then(|| Request::from_parts(head, Body::from(body)))
 }
 
-#[derive(Deserialize)]
+/// The login form: a name and a password, or a token.
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub(super) struct Login {
+    name: String,
+    password: String,
     token: String,
 }
 
 /// Serves the login form.
 pub(super) async fn form(State(dashboard): State<Dashboard>) -> Response {
     match dashboard.access {
-        ApiAccess::Tokens(_) => dashboard.login(false).into_response(),
+        ApiAccess::Tokens(_) => dashboard.login("").into_response(),
         ApiAccess::Open | ApiAccess::Closed => Redirect::to("/").into_response(),
     }
 }
 
-/// Verifies the submitted token and sets a session cookie.
+/// Verifies the submitted password or token and sets a session cookie.
 pub(super) async fn log_in(
     State(dashboard): State<Dashboard>,
     headers: HeaderMap,
@@ -192,12 +236,35 @@ pub(super) async fn log_in(
     let ApiAccess::Tokens(tokens) = &dashboard.access else {
         return Redirect::to("/").into_response();
     };
-    let role = tokens.role_of(login.token.trim());
-    let Some(role) = role.filter(|_| is_same_origin(&headers)) else {
-        auth_failures::record_failure("dashboard").await;
-        return (StatusCode::UNAUTHORIZED, dashboard.login(true)).into_response();
+    let checked = if !is_same_origin(&headers) {
+        Err(LoginRefusal::Invalid)
+    } else if login.name.is_empty() {
+        let role = tokens.role_of(login.token.trim());
+        role.map(Identity::Token).ok_or(LoginRefusal::Invalid)
+    } else {
+        let (catalog, name) = (dashboard.current_catalog(), login.name.trim());
+        dashboard
+            .passwords
+            .check(&catalog, name, &login.password)
+            .await
     };
-    let Some(id) = dashboard.logins.add(role) else {
+    let identity = match checked {
+        Ok(identity) => identity,
+        Err(refusal) => {
+            auth_failures::record_failure("dashboard").await;
+            let (status, error) = match refusal {
+                LoginRefusal::Invalid => {
+                    (StatusCode::UNAUTHORIZED, "Invalid name, password or token.")
+                }
+                LoginRefusal::Throttled => (
+                    StatusCode::TOO_MANY_REQUESTS,
+                    "Too many failed logins. Try again in a minute.",
+                ),
+            };
+            return (status, dashboard.login(error)).into_response();
+        }
+    };
+    let Some(id) = dashboard.logins.add(identity) else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };
     let age = LOGIN_LIFETIME.as_secs();
@@ -239,16 +306,17 @@ mod tests {
     #[test]
     fn logins_are_found_by_cookie_and_bounded_in_number() {
         let logins = Logins::new().unwrap();
-        let first = logins.add(AccessRole::Operator).unwrap();
+        let operator = Identity::Token(AccessRole::Operator);
+        let first = logins.add(operator.clone()).unwrap();
         let sends = |id: &str| headers(&[(header::COOKIE, &format!("a=b; {COOKIE}={id}"))]);
-        assert_eq!(logins.role_of(&sends(&first)), Some(AccessRole::Operator));
+        assert_eq!(logins.identity_of(&sends(&first)), Some(operator));
         for nobody in [sends(""), HeaderMap::new()] {
-            assert_eq!(logins.role_of(&nobody), None);
+            assert_eq!(logins.identity_of(&nobody), None);
         }
-        (0..LOGINS_MAX).for_each(|_| drop(logins.add(AccessRole::Viewer)));
+        (0..LOGINS_MAX).for_each(|_| drop(logins.add(Identity::Anonymous)));
         assert_eq!(logins.known().len(), LOGINS_MAX);
         assert_eq!(
-            logins.role_of(&sends(&first)),
+            logins.identity_of(&sends(&first)),
             None,
             "the oldest session is evicted"
         );

@@ -1,8 +1,8 @@
 //! The Jobs page: unfinished resharding jobs, schema changes and imports.
 
+use super::access::audit_name;
 use super::live::Snapshot;
 use super::page::{Layout, html};
-use super::settings::AUDIT_USER;
 use super::{Dashboard, formatting};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::job::JobRequest;
@@ -153,7 +153,7 @@ pub(super) async fn update(
         dry_run: false,
         expected_epoch: None,
     };
-    let done = dashboard.controller.execute(AUDIT_USER, request).await;
+    let done = dashboard.controller.execute(&audit_name(), request).await;
     let notice = done.map(|_| format!("Updated resharding job {job}."));
     page(dashboard, Some(notice.map_err(|e| e.to_string()))).await
 }

@@ -34,6 +34,8 @@ pub(super) struct Layout {
     pub(super) has_login: bool,
     /// The user's role; the style sheet hides the controls that it may not use.
     pub(super) role: &'static str,
+    /// The name of the administrator; empty for a login with a token.
+    pub(super) person: String,
     /// Warnings about data that the page could not load.
     pub(super) warnings: Vec<String>,
 }
@@ -48,6 +50,7 @@ impl Dashboard {
             secret: self.logins.form_secret.clone(),
             has_login: matches!(self.access, ApiAccess::Tokens(_)),
             role: super::access::role().name(),
+            person: super::access::person().unwrap_or_default(),
             warnings: Vec::new(),
         }
     }
@@ -63,9 +66,9 @@ impl Dashboard {
         (StatusCode::FORBIDDEN, html(&page)).into_response()
     }
 
-    /// Renders the login form.
-    pub(super) fn login(&self, wrong: bool) -> Response {
-        html(&Login { wrong })
+    /// Renders the login form, with the reason why the last attempt failed unless it is empty.
+    pub(super) fn login(&self, error: &'static str) -> Response {
+        html(&Login { error })
     }
 }
 
@@ -96,7 +99,7 @@ struct Message {
 #[derive(Template)]
 #[template(path = "login.html")]
 struct Login {
-    wrong: bool,
+    error: &'static str,
 }
 
 /// Renders a template as an HTML response.

@@ -1,7 +1,7 @@
 //! The Traffic rules page: active rules and the form that creates one.
 
+use super::access::audit_name;
 use super::page::{Layout, html};
-use super::settings::AUDIT_USER;
 use super::{Dashboard, formatting};
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::traffic::{TrafficCommand, TrafficRuleView};
@@ -123,6 +123,6 @@ async fn execute(
         dry_run: false,
         expected_epoch: None,
     };
-    let reply = dashboard.controller.execute(AUDIT_USER, request).await;
+    let reply = dashboard.controller.execute(&audit_name(), request).await;
     reply.map(|_| done.to_string()).map_err(|e| e.to_string())
 }

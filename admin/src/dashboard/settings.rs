@@ -1,16 +1,14 @@
 //! The Settings page: cluster settings with their ranges, and forms to change them.
 
 use super::Dashboard;
+use super::access::audit_name;
 use super::page::{Layout, html};
 use admin_types::command::{AdminCommand, CommandRequest};
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
-use catalog::settings::{SETTINGS, Setting};
+use catalog::settings::{self, Setting};
 use serde::Deserialize;
-
-/// User name that the audit log records for changes made in the dashboard.
-pub(super) const AUDIT_USER: &str = "dashboard";
 
 struct SettingRow {
     name: &'static str,
@@ -40,7 +38,7 @@ async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> R
                 range: s.range(),
                 help: s.help,
             };
-            SETTINGS.iter().map(row).collect()
+            settings::all().map(row).collect()
         }
         Err(e) => {
             layout.warnings.push(format!("settings: {e}"));
@@ -78,7 +76,7 @@ pub(super) async fn change(
         dry_run: false,
         expected_epoch: None,
     };
-    let done = dashboard.controller.execute(AUDIT_USER, request).await;
+    let done = dashboard.controller.execute(&audit_name(), request).await;
     let notice = match done {
         Ok(_) => Ok(format!("Updated {}.", change.name)),
         Err(e) => Err(e.to_string()),

@@ -8,6 +8,7 @@ use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
 use crate::traffic::TrafficCommand;
 use crate::user::UserCommand;
 use catalog::ChangeResult;
+use catalog::administrator::AdministratorCommand;
 use catalog::reshard::Goal;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -98,6 +99,9 @@ pub enum AdminCommand {
         name: String,
         /// Name of the shard or external server.
         shard: String,
+        /// Also import the users and roles that have privileges in the database.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        users: bool,
     },
     /// Reloads a table's definition from its shards into the catalog.
     RefreshTable {
@@ -161,6 +165,9 @@ pub enum AdminCommand {
     /// Changes the instances or the primary of a shard.
     #[serde(untagged)]
     Replication(ReplicationCommand),
+    /// Changes the list of administrators.
+    #[serde(untagged)]
+    Administrator(AdministratorCommand),
     /// Creates or drops a traffic rule.
     #[serde(untagged)]
     Traffic(TrafficCommand),
@@ -188,12 +195,15 @@ impl AdminCommand {
             }
             | AdminCommand::RebuildIndexes { database, table }
             | AdminCommand::RefreshTable { database, table } => vec![database, table],
-            AdminCommand::ImportDatabase { name: database, .. }
-            | AdminCommand::User(
-                UserCommand::Grant { database, .. } | UserCommand::Revoke { database, .. },
-            ) => {
-                vec![database]
-            }
+            AdminCommand::ImportDatabase { name: database, .. } => vec![database],
+            AdminCommand::User(
+                UserCommand::Grant {
+                    database, table, ..
+                }
+                | UserCommand::Revoke {
+                    database, table, ..
+                },
+            ) => [database].into_iter().chain(table).collect(),
             AdminCommand::Traffic(TrafficCommand::PutTrafficRule { database, .. }) => {
                 database.iter_mut().collect()
             }
@@ -208,6 +218,7 @@ impl AdminCommand {
             | AdminCommand::SetReshardLimits { .. }
             | AdminCommand::ControlJob { .. }
             | AdminCommand::Backup(_)
+            | AdminCommand::Administrator(_)
             | AdminCommand::Replication(_)
             | AdminCommand::Traffic(_)
             | AdminCommand::Silence(_)

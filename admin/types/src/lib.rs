@@ -3,6 +3,7 @@
 //! Each module covers one resource. The crate has no HTTP code.
 //! Nodes, proxies, audit records and backups use the types of `meta_client`, `catalog` and `backup`.
 
+pub mod administrator;
 pub mod advice;
 pub mod alert;
 pub mod backup;

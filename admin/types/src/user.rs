@@ -1,27 +1,39 @@
 //! Response types of `GET /v1/users`, and the commands for users and privileges.
 
-use catalog::{Command, PrivilegeSet, ReadPreference, Verifiers};
+use catalog::user::{AccountAction, AccountChange, EVERYWHERE};
+use catalog::{
+    Catalog, Command, GrantLevel, Privilege, PrivilegeSet, ReadPreference, TableName, Verifiers,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// A cluster user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UserView {
-    /// User name.
+    /// User name, with `@host` unless the host is `%`.
     pub name: String,
-    /// The user's privileges by database.
+    /// The privileges that are granted directly.
     pub grants: Vec<GrantView>,
+    /// The granted roles.
+    #[serde(default)]
+    pub roles: Vec<String>,
+    /// What applies of `role`, `locked`, `blocked`, `password expired` and `requires TLS`.
+    #[serde(default)]
+    pub status: Vec<String>,
     /// Where the user's reads run.
     #[serde(default)]
     pub reads: ReadPreference,
 }
 
-/// A user's privileges on one database.
+/// A user's privileges at one level.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GrantView {
     /// Database name, or `*` for all databases.
     pub database: String,
-    /// Comma-separated privileges: read, write, ddl, admin.
+    /// The table, or a routine as in `procedure pay`; `None` for the whole database.
+    #[serde(default)]
+    pub object: Option<String>,
+    /// Comma-separated MySQL privileges.
     pub privileges: PrivilegeSet,
 }
 
@@ -61,7 +73,10 @@ pub enum UserCommand {
         name: String,
         /// Database name, or `*` for all databases.
         database: String,
-        /// Comma-separated privileges: read, write, ddl, admin.
+        /// The table; `None` for the whole database.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        table: Option<String>,
+        /// Comma-separated MySQL privileges, or the shorthands read, write, ddl and admin.
         privileges: PrivilegeSet,
     },
     /// Revokes privileges on a database.
@@ -70,38 +85,80 @@ pub enum UserCommand {
         name: String,
         /// Database name, or `*` for privileges that were granted on all databases.
         database: String,
-        /// Comma-separated privileges: read, write, ddl, admin.
+        /// The table; `None` for the whole database.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        table: Option<String>,
+        /// Comma-separated MySQL privileges, or the shorthands read, write, ddl and admin.
         privileges: PrivilegeSet,
     },
 }
 
-impl From<UserCommand> for Command {
-    fn from(command: UserCommand) -> Command {
-        match command {
-            UserCommand::CreateUser { name, password } => Command::CreateUser { name, password },
-            UserCommand::SetPassword { name, password } => Command::SetPassword { name, password },
-            UserCommand::SetReadPreference { name, reads } => {
-                Command::SetReadPreference { name, reads }
+impl UserCommand {
+    /// Returns the catalog command at the time `now_ms`. A name may be `name@host`.
+    pub fn into_command(self, catalog: &Catalog, now_ms: u64) -> Command {
+        use AccountAction::*;
+        let (name, actions) = match self {
+            Self::SetReadPreference { name, reads } => {
+                return Command::SetReadPreference { name, reads };
             }
-            UserCommand::DropUser { name } => Command::DropUser { name },
-            UserCommand::Grant {
+            Self::CreateUser { name, password } => {
+                (name, vec![CreateUser, SetPassword(password, now_ms)])
+            }
+            Self::SetPassword { name, password } => (name, vec![SetPassword(password, now_ms)]),
+            Self::DropUser { name } => (name, vec![Drop]),
+            Self::Grant {
                 name,
                 database,
+                table,
                 privileges,
-            } => Command::Grant {
+            } => {
+                let (level, privileges) = at_level(database, table, privileges);
+                (name, vec![Grant(level, privileges)])
+            }
+            Self::Revoke {
                 name,
                 database,
+                table,
                 privileges,
-            },
-            UserCommand::Revoke {
-                name,
-                database,
-                privileges,
-            } => Command::Revoke {
-                name,
-                database,
-                privileges,
-            },
-        }
+            } => {
+                let (level, privileges) = at_level(database, table, privileges);
+                (name, vec![Revoke(level, privileges)])
+            }
+        };
+        let account = catalog.user_name(&name);
+        Command::Accounts(
+            actions
+                .into_iter()
+                .map(|action| AccountChange {
+                    account: account.clone(),
+                    action,
+                })
+                .collect(),
+        )
     }
+}
+
+/// Fits the shorthands to a level: they stand for those of their privileges that exist there.
+fn at_level(
+    database: String,
+    table: Option<String>,
+    privileges: PrivilegeSet,
+) -> (GrantLevel, PrivilegeSet) {
+    let level = match table {
+        Some(table) => GrantLevel::Table(TableName::new(&database, table)),
+        None if database == EVERYWHERE => GrantLevel::Global,
+        None => GrantLevel::Database(database),
+    };
+    let possible = level.all_privileges().with(Privilege::GrantOption.into());
+    let is_all = privileges.has_all(PrivilegeSet::ALL);
+    let fitted = match level {
+        GrantLevel::Global if is_all => possible,
+        _ if is_all
+            || privileges.has_any(possible) && PrivilegeSet::OF_DATABASES.has_all(privileges) =>
+        {
+            privileges.only(possible)
+        }
+        _ => privileges,
+    };
+    (level, fitted)
 }

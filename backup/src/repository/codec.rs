@@ -29,7 +29,7 @@ impl EncryptionKey {
             Err(TokenError::Malformed(_)) => String::new(),
             Err(TokenError::Exposed(_)) => {
                 return refused(format!(
-                    "the key file is accessible to other users; run: chmod 600 {shown}"
+                    "the key file is accessible to other users; run: chmod 640 {shown}"
                 ));
             }
             Err(error) => return refused(format!("cannot read the key file {error}")),

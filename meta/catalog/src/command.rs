@@ -2,6 +2,7 @@
 
 mod apply;
 
+use crate::administrator::AdministratorCommand;
 use crate::backup::BackupJob;
 use crate::definition::TableDefinition;
 use crate::foreign_key_rule::{ColumnRename, ForeignKeyRule};
@@ -14,7 +15,7 @@ use crate::reshard::{NewReshard, ReshardStep};
 use crate::routine::{RoutineId, StoredRoutine};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
-use crate::user::{PrivilegeSet, Verifiers};
+use crate::user::{AccountChange, PrivilegeGroups, Verifiers};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -173,6 +174,9 @@ pub enum Command {
         /// The new definitions, at most one per table.
         tables: Vec<DefinitionUpdate>,
     },
+    /// Changes users and roles, all or none. It replaces `CreateUser`, `SetPassword`, `DropUser`, `Grant` and
+    /// `Revoke`, which only older versions propose.
+    Accounts(Vec<AccountChange>),
     /// Creates a cluster user without privileges.
     CreateUser {
         /// User name.
@@ -206,7 +210,7 @@ pub enum Command {
         /// Database name, or `*` for all databases.
         database: String,
         /// The privileges to grant.
-        privileges: PrivilegeSet,
+        privileges: PrivilegeGroups,
     },
     /// Revokes privileges on a database from a user.
     Revoke {
@@ -215,8 +219,10 @@ pub enum Command {
         /// Database name, or `*` for privileges that were granted on all databases.
         database: String,
         /// The privileges to revoke.
-        privileges: PrivilegeSet,
+        privileges: PrivilegeGroups,
     },
+    /// Changes the list of administrators.
+    Administrator(AdministratorCommand),
     /// Adds a traffic rule. Its id is the new catalog's `last_id`.
     PutTrafficRule(TrafficRule),
     /// Drops a traffic rule.
@@ -326,6 +332,7 @@ impl Command {
                 format!("set the address of external server {name} to {host}:{port}")
             }
             Command::Instance(command) => command.audit_text(),
+            Command::Administrator(command) => command.audit_text(),
             Command::EvacuateZone { zone, evacuated } if *evacuated => {
                 format!("evacuated zone {zone}")
             }
@@ -356,6 +363,7 @@ impl Command {
             | Command::SetReadPreference { .. }
             | Command::DropUser { .. }
             | Command::Grant { .. }
+            | Command::Accounts(_)
             | Command::Revoke { .. } => self.user_audit_text()?,
             Command::Index(IndexCommand::Rebuild(table)) => {
                 format!("rebuild the global indexes of {table}")
@@ -388,6 +396,9 @@ impl Command {
 
     fn user_audit_text(&self) -> Option<String> {
         Some(match self {
+            Command::Accounts(changes) => {
+                Vec::from_iter(changes.iter().map(AccountChange::audit_text)).join("; ")
+            }
             Command::CreateUser { name, .. } => format!("created user {name}"),
             Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
             Command::SetReadPreference { name, reads } => {
@@ -398,12 +409,18 @@ impl Command {
                 name,
                 database,
                 privileges,
-            } => format!("granted {privileges} on {database} to user {name}"),
+            } => format!(
+                "granted {} on {database} to user {name}",
+                String::from(*privileges)
+            ),
             Command::Revoke {
                 name,
                 database,
                 privileges,
-            } => format!("revoked {privileges} on {database} from user {name}"),
+            } => format!(
+                "revoked {} on {database} from user {name}",
+                String::from(*privileges)
+            ),
             _ => return None,
         })
     }

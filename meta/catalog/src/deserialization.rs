@@ -1,9 +1,11 @@
 //! Deserializes a catalog. Tables are stored with the id of their table group, which is resolved here.
 
 use crate::Rejected;
+use crate::administrator::Administrator;
 use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::foreign_key_rule::ForeignKeyRule;
+use crate::format::{LATEST_FORMAT, too_old};
 use crate::group::TableGroup;
 use crate::job::{Job, JobId};
 use crate::model::*;
@@ -62,12 +64,20 @@ pub(crate) struct StoredCatalog {
     evacuated_zones: BTreeSet<String>,
     #[serde(default)]
     backups: BackupState,
+    #[serde(default)]
+    administrators: BTreeMap<String, Administrator>,
+    #[serde(default)]
+    format: u32,
 }
 
 impl TryFrom<StoredCatalog> for Catalog {
     type Error = Rejected;
 
     fn try_from(s: StoredCatalog) -> Result<Catalog, Rejected> {
+        if s.format > LATEST_FORMAT {
+            let why = too_old("this version", LATEST_FORMAT, s.format);
+            return Err(Rejected::Invalid(why));
+        }
         let groups = s.groups.into_iter().map(|g| (g.id, Arc::new(g)));
         let mut catalog = Catalog {
             epoch: s.epoch,
@@ -95,6 +105,8 @@ impl TryFrom<StoredCatalog> for Catalog {
             failover_leader: s.failover_leader,
             evacuated_zones: s.evacuated_zones,
             backups: s.backups,
+            administrators: Arc::new(s.administrators),
+            format: s.format,
         };
         catalog.put_routines(s.routines);
         // Share equal definitions, which are common when each tenant has its own database.

@@ -6,6 +6,7 @@
 //! by mistake still has sessions with its number.
 
 use crate::command::Rejected;
+use crate::format::{FIRST_FORMAT, too_old};
 use crate::state::{ChangeResult, State};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -48,6 +49,9 @@ pub struct Incarnation {
     /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resharding_worker: bool,
+    /// The highest catalog format that the proxy supports; 0 stands for the first format.
+    #[serde(default, skip_serializing_if = "crate::format::is_first")]
+    pub format: u32,
 }
 
 /// A proxy's registration request.
@@ -68,6 +72,9 @@ pub struct Registration {
     /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resharding_worker: bool,
+    /// The highest catalog format that the proxy supports; 0 stands for the first format.
+    #[serde(default, skip_serializing_if = "crate::format::is_first")]
+    pub format: u32,
 }
 
 /// A request to end an incarnation.
@@ -105,6 +112,11 @@ impl State {
         r: &Registration,
         at_ms: u64,
     ) -> Result<ChangeResult, Rejected> {
+        let (supported, format) = (r.format.max(FIRST_FORMAT), self.catalog.current_format());
+        if supported < format {
+            let proxy = format!("proxy {}", r.name);
+            return Err(Rejected::Invalid(too_old(&proxy, supported, format)));
+        }
         let is_same_proxy = |i: &Incarnation| (&i.name, &i.address) == (&r.name, &r.address);
         let own = self.incarnations.values().find(|i| is_same_proxy(i));
         let own = own.map_or(r.number, |i| i.number);
@@ -123,6 +135,7 @@ impl State {
             peer: r.peer.clone(),
             number,
             resharding_worker: r.resharding_worker,
+            format: r.format,
         };
         let incarnation = self.last_incarnation;
         self.incarnations.insert(incarnation, new);
@@ -204,6 +217,7 @@ mod tests {
             }),
             number,
             resharding_worker: false,
+            format: 0,
         }
     }
 

@@ -4,6 +4,7 @@
 //! a rejection. This crate uses no clock, randomness or I/O, so that every node of the metadata service
 //! computes the same state.
 
+pub mod administrator;
 pub mod backup;
 mod column_name;
 pub mod column_type;
@@ -11,9 +12,10 @@ pub mod command;
 pub mod day_window;
 pub mod definition;
 mod deserialization;
-pub mod effective_privileges;
+pub mod dml_audit;
 pub mod external_server;
 pub mod foreign_key_rule;
+pub mod format;
 pub mod function;
 pub mod global_index;
 pub mod globals;
@@ -47,7 +49,6 @@ pub use column_name::SameName;
 pub use command::{Command, DefinitionUpdate, Rejected};
 pub use day_window::DayWindow;
 pub use definition::TableDefinition;
-pub use effective_privileges::EffectivePrivileges;
 pub use function::{BoundLiteral, Function, FunctionKind, NoPartition, RangeBound};
 pub use group::{InvalidSharding, Partition, PartitionId, Sharding, TableGroup};
 pub use incarnation::{Fence, Incarnation, PeerPort, Registration};
@@ -67,4 +68,4 @@ pub use shard::{Instance, InstanceId, InstanceState, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
 pub use table_options::TableOptions;
 pub use text::TextRule;
-pub use user::{Privilege, PrivilegeSet, User, Verifiers};
+pub use user::{GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName, Verifiers};

@@ -1,5 +1,6 @@
 //! The catalog's data model: databases, tables and their placement.
 
+use crate::administrator::Administrator;
 use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::deserialization::StoredCatalog;
@@ -257,6 +258,12 @@ pub struct Catalog {
     /// Backup jobs and their destination.
     #[serde(skip_serializing_if = "BackupState::is_unused")]
     pub backups: BackupState,
+    /// The administrators, by login name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub administrators: Arc<BTreeMap<String, Administrator>>,
+    /// The highest [format](crate::format) of any applied command; 0 stands for the first format.
+    #[serde(skip_serializing_if = "crate::format::is_first")]
+    pub format: u32,
 }
 
 fn no_routines(routines: &Arc<Routines>) -> bool {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub type Routines = BTreeMap<RoutineId, Arc<StoredRoutine>>;
 
 /// The namespace of a routine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RoutineKind {
     /// A stored procedure.
     Procedure,
@@ -32,7 +32,7 @@ impl RoutineKind {
 }
 
 /// The identity of a routine.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RoutineId {
     /// The database, and the routine's name in lower case.
     pub name: TableName,

@@ -1,5 +1,11 @@
 //! Cluster-wide settings, with their defaults, valid ranges and descriptions.
 
+mod overrides;
+
+pub(crate) use overrides::is_override;
+pub use overrides::{FROM_FILE, OVERRIDES};
+
+use crate::dml_audit::is_valid_list;
 use crate::{Catalog, Rejected};
 
 /// The type and valid values of a setting.
@@ -14,6 +20,10 @@ pub enum SettingKind {
     },
     /// One of several words.
     Choice(&'static [&'static str]),
+    /// A comma-separated list of user names.
+    Users,
+    /// A comma-separated list of table patterns.
+    Tables,
 }
 
 /// The definition of a cluster setting.
@@ -57,8 +67,8 @@ const fn choice(
     }
 }
 
-/// All settings.
-pub const SETTINGS: &[Setting] = &[
+/// The settings that have no key in the configuration file.
+const SETTINGS: &[Setting] = &[
     integer(
         "lease_ms",
         1_000,
@@ -127,11 +137,38 @@ pub const SETTINGS: &[Setting] = &[
         &["continue", "wait"],
         "What commits do when no replica can acknowledge them: continue unprotected, or wait for one.",
     ),
+    Setting {
+        name: "audit_dml_users",
+        kind: SettingKind::Users,
+        default: "",
+        help: "SQL users whose DML is recorded by the proxies that have an audit.file.",
+    },
+    Setting {
+        name: "audit_dml_tables",
+        kind: SettingKind::Tables,
+        default: "",
+        help: "Tables whose DML is recorded by the proxies that have an audit.file, whoever runs it.",
+    },
+    choice(
+        "audit_dml_statements",
+        &["writes", "all"],
+        "What is recorded for audited users and tables: statements that may change rows, or queries too.",
+    ),
+    choice(
+        "audit_dml_literals",
+        &["off", "on"],
+        "Whether audited DML is recorded with its literals, which may be sensitive.",
+    ),
 ];
+
+/// Returns all settings.
+pub fn all() -> impl Iterator<Item = &'static Setting> {
+    SETTINGS.iter().chain(OVERRIDES)
+}
 
 /// Looks up a setting by name.
 pub fn find(name: &str) -> Option<&'static Setting> {
-    SETTINGS.iter().find(|s| s.name == name)
+    all().find(|s| s.name == name)
 }
 
 impl Setting {
@@ -143,6 +180,8 @@ impl Setting {
                 (fits, "an integer from ")
             }
             SettingKind::Choice(values) => (values.contains(&value), ""),
+            SettingKind::Users => (is_valid_list(value, false), ""),
+            SettingKind::Tables => (is_valid_list(value, true), ""),
         };
         if fits {
             return Ok(());
@@ -157,6 +196,8 @@ impl Setting {
         match self.kind {
             SettingKind::Integer { min, max } => format!("{min} to {max}"),
             SettingKind::Choice(values) => values.join(" or "),
+            SettingKind::Users => "a comma-separated list of user names, or *".to_string(),
+            SettingKind::Tables => "a comma-separated list of db.table or db.*".to_string(),
         }
     }
 }
@@ -182,10 +223,15 @@ impl Catalog {
         value.unwrap_or(0)
     }
 
+    /// Returns the cluster's value for a configuration key, if it overrides the proxies' files.
+    pub fn key_override(&self, key: &str) -> Option<u64> {
+        self.settings.get(key)?.parse().ok()
+    }
+
     /// Changes a setting. `None` restores the default.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Rejected> {
         let setting = find(name).ok_or_else(|| Rejected::Missing(format!("the setting {name}")))?;
-        match value {
+        match value.filter(|value| !(*value == FROM_FILE && is_override(name))) {
             None => drop(self.settings.remove(name)),
             Some(value) => {
                 setting.check(value)?;

@@ -477,6 +477,7 @@ mod tests {
                 peer: None,
                 number: 0,
                 resharding_worker: false,
+                format: 0,
             });
             proposal(&n.to_string(), change)
         };

@@ -1,9 +1,25 @@
-//! Cluster users, their password verifiers, and their privileges by database.
+//! Cluster users and roles, their password verifiers, and their privileges.
 
+mod change;
+mod first_format;
+mod grants;
+mod host;
+mod login_policy;
+mod privilege;
+
+pub use change::{AccountAction, AccountChange, AccountRefusal};
+pub use first_format::PrivilegeGroups;
+pub use grants::{GrantLevel, Grants};
+pub use host::{ANY_HOST, UserName};
+pub use login_policy::{LoginOption, LoginPolicy};
+pub use privilege::{Privilege, PrivilegeSet, UnknownPrivilege};
+
+use crate::Catalog;
 use crate::command::Rejected;
 use crate::read_preference::ReadPreference;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use utoipa::ToSchema;
 
 /// The database name that stands for all databases in a grant.
@@ -60,6 +76,11 @@ impl Verifiers {
 
 /// Validates a user name.
 pub fn check_name(name: &str) -> Result<(), Rejected> {
+    // The audit log names administrators so.
+    if name.starts_with("administrator ") {
+        let why = "user names that begin with the word administrator and a space are reserved";
+        return Err(Rejected::Invalid(why.to_string()));
+    }
     let count = name.chars().count();
     if (1..=NAME_CHARS_MAX).contains(&count) && !name.chars().any(char::is_control) {
         return Ok(());
@@ -69,195 +90,144 @@ pub fn check_name(name: &str) -> Result<(), Rejected> {
     )))
 }
 
-/// A privilege on a database.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Privilege {
-    /// SELECT, and viewing the schema.
-    Read,
-    /// INSERT, UPDATE, DELETE, CALL, locks.
-    Write,
-    /// CREATE, ALTER, DROP and similar statements on tables, indexes, views and routines.
-    Ddl,
-    /// All other privileges, and managing the database itself. When granted on all databases, also server
-    /// administration.
-    Admin,
-}
-
-impl Privilege {
-    /// All privileges.
-    pub const ALL: [Privilege; 4] = [
-        Privilege::Read,
-        Privilege::Write,
-        Privilege::Ddl,
-        Privilege::Admin,
-    ];
-
-    /// Returns the name of the privilege in lower case.
-    pub fn name(self) -> &'static str {
-        match self {
-            Privilege::Read => "read",
-            Privilege::Write => "write",
-            Privilege::Ddl => "ddl",
-            Privilege::Admin => "admin",
-        }
-    }
-
-    fn bit(self) -> u8 {
-        1 << (self as u8)
-    }
-}
-
-/// A set of privileges. Its text form is a list such as `read,write`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
-#[serde(try_from = "String", into = "String")]
-#[schema(value_type = String)]
-pub struct PrivilegeSet(u8);
-
-impl PrivilegeSet {
-    /// Builds a set from a list.
-    pub fn of(list: &[Privilege]) -> Self {
-        Self(list.iter().fold(0, |bits, r| bits | r.bit()))
-    }
-
-    /// Returns true if the set contains the privilege, or `admin`, which implies it.
-    pub fn allow(self, privilege: Privilege) -> bool {
-        self.0 & (privilege.bit() | Privilege::Admin.bit()) != 0
-    }
-
-    /// Returns the union of both sets.
-    pub fn with(self, other: PrivilegeSet) -> Self {
-        Self(self.0 | other.0)
-    }
-
-    /// Returns the privileges that are not in `other`.
-    pub fn without(self, other: PrivilegeSet) -> Self {
-        Self(self.0 & !other.0)
-    }
-
-    /// Returns the intersection with a single privilege.
-    pub fn only(self, privilege: Privilege) -> Self {
-        Self(self.0 & privilege.bit())
-    }
-
-    /// Returns the set with implied privileges made explicit: `admin` implies all others.
-    pub fn expanded(self) -> Self {
-        if self.allow(Privilege::Admin) {
-            Self::of(&Privilege::ALL)
-        } else {
-            self
-        }
-    }
-
-    /// Returns true if the set is empty.
-    pub fn is_empty(self) -> bool {
-        self.0 == 0
-    }
-}
-
-impl std::fmt::Display for PrivilegeSet {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let names = Privilege::ALL.iter().filter(|r| self.0 & r.bit() != 0);
-        let names: Vec<_> = names.map(|r| r.name()).collect();
-        f.write_str(&names.join(","))
-    }
-}
-
-/// A word in a privilege list that names no [`Privilege`].
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a privilege; use read, write, ddl or admin")]
-pub struct UnknownPrivilege(String);
-
-impl std::str::FromStr for PrivilegeSet {
-    type Err = UnknownPrivilege;
-    fn from_str(text: &str) -> Result<Self, UnknownPrivilege> {
-        let mut out = PrivilegeSet::default();
-        for word in text.split(',').map(str::trim) {
-            let privilege = Privilege::ALL.iter().find(|r| r.name() == word);
-            let privilege = privilege.ok_or_else(|| UnknownPrivilege(word.to_string()))?;
-            out.0 |= privilege.bit();
-        }
-        Ok(out)
-    }
-}
-
-impl TryFrom<String> for PrivilegeSet {
-    type Error = UnknownPrivilege;
-    fn try_from(text: String) -> Result<Self, UnknownPrivilege> {
-        text.parse()
-    }
-}
-
-impl From<PrivilegeSet> for String {
-    fn from(privileges: PrivilegeSet) -> String {
-        privileges.to_string()
-    }
-}
-
-/// A cluster user.
+/// A cluster user or role. Roles are named by their keys in [`Catalog::users`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct User {
-    /// Password verifiers.
+    /// Password verifiers. Without any, nobody can log in.
     pub password: Verifiers,
-    /// Privileges by database. Those under `*` apply to all databases.
-    #[serde(default)]
-    pub grants: BTreeMap<String, PrivilegeSet>,
+    /// Privileges in the first catalog format, until the user is changed.
+    #[serde(default, rename = "grants")]
+    groups: BTreeMap<String, PrivilegeGroups>,
+    #[serde(default, skip_serializing_if = "Grants::is_empty")]
+    privileges: Grants,
+    /// The host part, unless it is `%`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    host: Option<String>,
+    /// True for a role.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_role: bool,
+    /// The granted roles, each with true for WITH ADMIN OPTION.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub roles: BTreeMap<String, bool>,
+    /// The roles that are active after login.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub default_roles: BTreeSet<String>,
+    /// The conditions for logging in.
+    #[serde(default, skip_serializing_if = "LoginPolicy::is_default")]
+    pub policy: LoginPolicy,
     /// Where the user's reads run, unless a session or statement chooses otherwise.
     #[serde(default, skip_serializing_if = "ReadPreference::is_primary")]
     pub reads: ReadPreference,
 }
 
 impl User {
-    /// Builds a user without privileges.
-    pub fn new(password: Verifiers) -> Self {
+    fn new(password: Verifiers) -> Self {
         Self {
             password,
-            grants: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            privileges: Grants::default(),
+            host: None,
+            is_role: false,
+            roles: BTreeMap::new(),
+            default_roles: BTreeSet::new(),
+            policy: LoginPolicy::default(),
             reads: ReadPreference::default(),
         }
     }
 
-    /// Grants privileges on a database.
-    pub fn grant(&mut self, database: &str, privileges: PrivilegeSet) {
-        let own = self.grants.entry(database.to_string()).or_default();
-        own.0 |= privileges.0;
+    /// Returns the privileges that are granted directly, without those of roles.
+    pub fn grants(&self) -> Grants {
+        let mut all = self.privileges.clone();
+        all.extend(
+            self.groups
+                .iter()
+                .map(|(database, groups)| groups.grant_on(database)),
+        );
+        all
     }
 
-    /// Revokes privileges on a database. Fails if none of them is granted on it; privileges granted on `*`
-    /// cannot be revoked for a single database.
-    pub fn revoke(&mut self, database: &str, privileges: PrivilegeSet) -> Result<(), Rejected> {
-        let own = self
-            .grants
-            .get_mut(database)
-            .filter(|own| own.0 & privileges.0 != 0);
-        let Some(own) = own else {
-            return Err(Rejected::Missing(format!(
-                "a grant of {privileges} on {database}"
-            )));
-        };
-        own.0 &= !privileges.0;
-        if own.is_empty() {
-            self.grants.remove(database);
+    /// Returns the name of this user, whose key in [`Catalog::users`] is `key`.
+    pub fn name(&self, key: &str) -> UserName {
+        let name = self
+            .host
+            .as_ref()
+            .and_then(|host| key.strip_suffix(&**host)?.strip_suffix('@'));
+        UserName::new(name.unwrap_or(key), self.host.as_deref())
+    }
+}
+
+impl Catalog {
+    /// Looks up a user or role.
+    pub fn user(&self, account: &UserName) -> Option<&User> {
+        let key = account.key();
+        self.users
+            .get(&key)
+            .filter(|user| user.name(&key) == *account)
+    }
+
+    /// Returns the name that `name` or `name@host` stands for, whether or not the user exists.
+    pub fn user_name(&self, key: &str) -> UserName {
+        match (self.users.get(key), key.rsplit_once('@')) {
+            (Some(user), _) => user.name(key),
+            (None, Some((name, host))) => UserName::new(name, Some(host)),
+            (None, None) => UserName::new(key, None),
         }
-        Ok(())
     }
 
-    /// Returns true if the user has the privilege on a database.
-    pub fn has_privilege(&self, privilege: Privilege, database: &str) -> bool {
-        let on = |name: &str| self.grants.get(name).is_some_and(|r| r.allow(privilege));
-        on(database) || on(EVERYWHERE)
+    /// Returns the key of the account for a login: of those with this name, the one whose host part matches
+    /// the client most specifically.
+    pub fn account_for(&self, name: &str, client: IpAddr) -> Option<&str> {
+        let similar = self
+            .users
+            .range(name.to_string()..)
+            .take_while(|(key, _)| key.starts_with(name));
+        let matching = similar.filter_map(|(key, user)| {
+            let account =
+                Some(user.name(key)).filter(|account| account.name == name && !user.is_role)?;
+            Some((host::specificity(&account.host, client)?, key.as_str()))
+        });
+        matching.max().map(|(_, key)| key)
     }
 
-    /// Returns true if the user has any privilege on a database.
-    pub fn has_any_privilege(&self, database: &str) -> bool {
-        Privilege::ALL
-            .iter()
-            .any(|r| self.has_privilege(*r, database))
+    /// Returns `roles` and all roles that they have been granted, directly or not.
+    pub fn with_nested_roles<'a>(
+        &'a self,
+        roles: impl IntoIterator<Item = &'a String>,
+    ) -> BTreeSet<&'a String> {
+        let (mut all, mut pending) = (BTreeSet::new(), Vec::from_iter(roles));
+        while let Some(role) = pending.pop() {
+            if all.insert(role) {
+                pending.extend(
+                    self.users
+                        .get(role)
+                        .into_iter()
+                        .flat_map(|role| role.roles.keys()),
+                );
+            }
+        }
+        all
     }
 
-    /// Returns true for a superuser, who has `admin` on all databases.
-    pub fn is_admin(&self) -> bool {
-        let all = self.grants.get(EVERYWHERE);
-        all.is_some_and(|r| r.allow(Privilege::Admin))
+    /// Returns the privileges of a user with those of the `active` roles that it still has.
+    pub fn privileges_of(&self, user: &User, active: &BTreeSet<String>) -> Grants {
+        let mut all = user.grants();
+        let granted = active.iter().filter(|role| user.roles.contains_key(*role));
+        for role in self
+            .with_nested_roles(granted)
+            .into_iter()
+            .filter_map(|key| self.users.get(key))
+        {
+            all.extend(role.grants().iter());
+        }
+        all
+    }
+
+    /// Returns the privileges with which a user's views and stored programs run: those of a new session.
+    /// Empty for a dropped user.
+    pub fn default_privileges(&self, key: &str) -> Grants {
+        let user = self.users.get(key);
+        user.map(|user| self.privileges_of(user, &user.default_roles))
+            .unwrap_or_default()
     }
 }
 
@@ -265,50 +235,29 @@ impl User {
 mod tests {
     use super::*;
 
-    fn user() -> User {
-        User::new(Verifiers(vec![format!("*{}", "0".repeat(40))]))
-    }
-
-    #[test]
-    fn privileges_accumulate_and_are_revoked() {
-        let mut u = user();
-        assert!(!u.has_any_privilege("shop"));
-        u.grant("shop", PrivilegeSet::of(&[Privilege::Read]));
-        u.grant("shop", "write,ddl".parse().unwrap());
-        assert!(
-            u.has_privilege(Privilege::Ddl, "shop") && !u.has_privilege(Privilege::Admin, "shop")
-        );
-        assert!(!u.has_any_privilege("other"));
-        u.revoke("shop", "read,ddl".parse().unwrap()).unwrap();
-        assert_eq!(u.grants["shop"].to_string(), "write");
-        assert!(
-            u.revoke("shop", PrivilegeSet::of(&[Privilege::Read]))
-                .is_err()
-        );
-        u.revoke("shop", PrivilegeSet::of(&[Privilege::Write]))
-            .unwrap();
-        assert!(u.grants.is_empty());
-    }
-
-    #[test]
-    fn admin_implies_all_privileges_where_it_is_granted() {
-        let mut u = user();
-        u.grant("shop", PrivilegeSet::of(&[Privilege::Admin]));
-        assert!(u.has_privilege(Privilege::Write, "shop") && !u.is_admin());
-        u.grant(EVERYWHERE, PrivilegeSet::of(&[Privilege::Admin]));
-        assert!(u.is_admin() && u.has_privilege(Privilege::Ddl, "other"));
-    }
-
     #[test]
     fn malformed_verifiers_and_privileges_are_refused() {
-        assert!(user().password.check().is_ok());
+        let good = Verifiers(vec![format!("*{}", "0".repeat(40))]);
+        assert!(good.check().is_ok());
         for bad in [vec![], vec!["secret"], vec!["*12"], vec!["$6$x"]] {
             let list = bad.into_iter().map(String::from).collect();
             assert!(Verifiers(list).check().is_err());
         }
-        assert!("read, write".parse::<PrivilegeSet>().is_ok());
-        assert!("drop".parse::<PrivilegeSet>().is_err() && "".parse::<PrivilegeSet>().is_err());
-        let shown = format!("{:?}", user());
+        let set: PrivilegeSet = "read, create view".parse().unwrap();
+        assert_eq!(set.to_string(), "SELECT, CREATE VIEW, SHOW VIEW");
+        assert!("fly".parse::<PrivilegeSet>().is_err() && "".parse::<PrivilegeSet>().is_err());
+        let shown = format!("{:?}", User::new(good));
         assert!(!shown.contains("000"), "{shown}");
+    }
+
+    #[test]
+    fn a_user_of_the_first_format_stays_readable_by_older_versions() {
+        let stored = r#"{"password":["*0"],"grants":{"*":"read","shop":"write,admin"}}"#;
+        let user: User = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&user).unwrap(), stored);
+        assert_eq!(
+            user.grants().on_database("shop"),
+            PrivilegeSet::OF_DATABASES
+        );
     }
 }

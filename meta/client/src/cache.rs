@@ -2,12 +2,15 @@
 //! down.
 
 use catalog::Catalog;
+use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-/// The file signature. The digit is the format version.
-const MAGIC: &[u8; 8] = b"SWCACHE2";
+/// The file signature. Its number grows with the catalog format, so that older versions refuse the file.
+fn magic(catalog_format: u32) -> Vec<u8> {
+    format!("SWCACHE{}", catalog_format + 1).into_bytes()
+}
 
 /// An error reading or writing the cached catalog.
 #[derive(Debug, thiserror::Error)]
@@ -24,8 +27,8 @@ pub enum CacheError {
 pub fn read(path: &Path) -> Result<Catalog, CacheError> {
     let bytes = std::fs::read(path)?;
     let damaged = |why: &str| CacheError::Damaged(why.to_string());
-    let rest = bytes
-        .strip_prefix(MAGIC)
+    let rest = (FIRST_FORMAT..=LATEST_FORMAT)
+        .find_map(|format| bytes.strip_prefix(&magic(format)[..]))
         .ok_or_else(|| damaged("unknown file type or format version"))?;
     let (crc, json) = rest
         .split_at_checked(4)
@@ -41,7 +44,7 @@ pub fn write(path: &Path, catalog: &Catalog) -> Result<(), CacheError> {
     let json = serde_json::to_vec(catalog).map_err(std::io::Error::other)?;
     let tmp = path.with_extension("new");
     let mut file = File::create(&tmp)?;
-    file.write_all(MAGIC)?;
+    file.write_all(&magic(catalog.current_format()))?;
     file.write_all(&crc32fast::hash(&json).to_le_bytes())?;
     file.write_all(&json)?;
     file.sync_all()?;

@@ -1,6 +1,9 @@
 //! The HTTP client for metadata nodes: JSON over HTTP/1.1, with a bearer token in every request.
 
 use crate::MetaError;
+use catalog::format::FIRST_FORMAT;
+use catalog::{ChangeResult, Proposal, Rejected};
+use reqwest::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -16,6 +19,8 @@ pub struct Http {
     token: Arc<str>,
     scheme: &'static str,
     user: Option<Arc<str>>,
+    /// The name and password that are sent instead of the token.
+    login: Option<Arc<(String, String)>>,
 }
 
 /// The header that names the requesting user, for the audit log.
@@ -27,6 +32,23 @@ pub fn has_bearer_token(authorization: Option<&str>, token: &str) -> bool {
         .and_then(|v| v.strip_prefix("Bearer "))
         .unwrap_or_default();
     aws_lc_rs::constant_time::verify_slices_are_equal(sent.as_bytes(), token.as_bytes()).is_ok()
+}
+
+/// Returns the path for proposals of a catalog format. Each later format has its own, so that a node never
+/// receives a proposal that it would misread.
+pub fn submit_path(format: u32) -> String {
+    match format {
+        ..=FIRST_FORMAT => "/v1/submit".to_string(),
+        _ => format!("/v1/submit/{format}"),
+    }
+}
+
+/// Refuses a change of the catalog format `format`. `older` describes the nodes and proxies that lack it.
+pub fn needs_upgrade(format: u32, older: &str) -> ChangeResult {
+    ChangeResult::Rejected(Rejected::Invalid(format!(
+        "this change needs catalog format {format} on all metadata nodes and proxies, but {older}; upgrade, \
+         start or remove them, then try again"
+    )))
 }
 
 /// The reason why a request failed.
@@ -104,6 +126,7 @@ impl Http {
             token: token.into(),
             scheme,
             user: None,
+            login: None,
         })
     }
 
@@ -111,6 +134,14 @@ impl Http {
     pub fn on_behalf_of(self, user: &str) -> Self {
         Self {
             user: Some(user.into()),
+            ..self
+        }
+    }
+
+    /// Returns a client that logs in to an admin port with a name and a password, if they are given.
+    pub fn with_login(self, login: Option<(String, String)>) -> Self {
+        Self {
+            login: login.map(Arc::new),
             ..self
         }
     }
@@ -154,12 +185,42 @@ impl Http {
         self.send(at, request, timeout).await
     }
 
+    /// Submits a proposal to a metadata node. A `forwarded` proposal is not forwarded again.
+    pub async fn submit(
+        &self,
+        at: &str,
+        proposal: &Proposal,
+        forwarded: bool,
+        timeout: Duration,
+    ) -> Result<ChangeResult, HttpError> {
+        let format = proposal.change.format();
+        let query = if forwarded { "?forwarded=1" } else { "" };
+        let url = self.url(at, &(submit_path(format) + query));
+        let request = self.client.post(url).json(proposal);
+        let (status, body) = self.exchange(at, request, timeout).await?;
+        if status == StatusCode::NOT_FOUND && format > FIRST_FORMAT {
+            let older = format!("the metadata node at {at} runs an older version");
+            return Ok(needs_upgrade(format, &older));
+        }
+        Self::parse(at, status, body.as_ref())
+    }
+
     async fn send<R: DeserializeOwned>(
         &self,
         at: &str,
         request: reqwest::RequestBuilder,
         timeout: Duration,
     ) -> Result<R, HttpError> {
+        let (status, body) = self.exchange(at, request, timeout).await?;
+        Self::parse(at, status, body.as_ref())
+    }
+
+    async fn exchange(
+        &self,
+        at: &str,
+        request: reqwest::RequestBuilder,
+        timeout: Duration,
+    ) -> Result<(StatusCode, impl AsRef<[u8]> + use<>), HttpError> {
         let to_error = |e: reqwest::Error| {
             let (at, why) = (at.to_string(), cause(&e));
             if e.is_connect() {
@@ -168,20 +229,31 @@ impl Http {
                 HttpError::NoResponse { at, why }
             }
         };
-        let mut request = request.timeout(timeout).bearer_auth(&self.token);
+        let mut request = match self.login.as_deref() {
+            Some((name, password)) => request.basic_auth(name, Some(password)),
+            None => request.bearer_auth(&self.token),
+        };
+        request = request.timeout(timeout);
         if let Some(user) = &self.user {
             request = request.header(USER_HEADER, &**user);
         }
         let response = request.send().await.map_err(to_error)?;
         let status = response.status();
-        let bytes = response.bytes().await.map_err(to_error)?;
+        Ok((status, response.bytes().await.map_err(to_error)?))
+    }
+
+    fn parse<R: DeserializeOwned>(
+        at: &str,
+        status: StatusCode,
+        bytes: &[u8],
+    ) -> Result<R, HttpError> {
         if status.is_success() {
-            return serde_json::from_slice(&bytes).map_err(|e| HttpError::NoResponse {
+            return serde_json::from_slice(bytes).map_err(|e| HttpError::NoResponse {
                 at: at.to_string(),
                 why: format!("cannot parse the response: {e}"),
             });
         }
-        let refused = serde_json::from_slice::<MetaError>(&bytes);
+        let refused = serde_json::from_slice::<MetaError>(bytes);
         Err(match refused {
             Ok(e) => e.into(),
             Err(_) => HttpError::NoResponse {

@@ -13,7 +13,7 @@ pub mod request;
 pub mod token;
 
 pub use precondition::Precondition;
-pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, ProxyView};
+pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, NodeInfo, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
 
 use catalog::{Catalog, Change, ChangeResult, Command, Rejected, State, TableId};

@@ -25,6 +25,9 @@ pub struct Renew {
     pub incarnation: u64,
     /// The catalog epoch that all of the proxy's workers have reached.
     pub epoch: u64,
+    /// The highest catalog format that the proxy supports; 0 stands for the first format.
+    #[serde(default)]
+    pub format: u32,
 }
 
 /// The response to [`Renew`].
@@ -67,6 +70,17 @@ impl std::fmt::Display for MemberRole {
     }
 }
 
+/// What a node reports about itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NodeInfo {
+    /// Software version; unknown for versions that support only the first catalog format.
+    pub version: Option<String>,
+    /// The highest catalog format that the node supports.
+    pub format: u32,
+    /// When the node's TLS certificate expires, in Unix milliseconds.
+    pub certificate_expires_ms: Option<u64>,
+}
+
 /// A node of the service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberView {
@@ -78,6 +92,9 @@ pub struct MemberView {
     pub role: MemberRole,
     /// Index of the last log entry that the node is known to have. Followers know only their own.
     pub log_index: Option<u64>,
+    /// The node's last report, if the responding node has received one.
+    #[serde(default)]
+    pub info: Option<NodeInfo>,
 }
 
 /// The state of the Raft cluster as one node sees it.
@@ -95,6 +112,9 @@ pub struct ClusterView {
     pub epoch: u64,
     /// All nodes.
     pub members: Vec<MemberView>,
+    /// The report of the responding node; absent if it supports only the first catalog format.
+    #[serde(default)]
+    pub info: Option<NodeInfo>,
 }
 
 /// A change of the Raft membership.

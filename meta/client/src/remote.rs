@@ -6,6 +6,7 @@ use crate::http::{Http, HttpError};
 use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, Heartbeats, MemberChange, MetaError, MetaService, ProxyView};
+use catalog::format::LATEST_FORMAT;
 use catalog::{Catalog, Change, ChangeResult, Fence, PeerPort, Registration, State};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
@@ -128,7 +129,7 @@ impl RemoteMeta {
     }
 
     async fn first_catalog(&self) -> Result<(), MetaError> {
-        let path = format!("/v1/catalog?epoch={NO_EPOCH}&wait_ms=0");
+        let path = format!("/v1/catalog?epoch={NO_EPOCH}&wait_ms=0&format={LATEST_FORMAT}");
         let got: Result<CatalogUpdateResponse, _> = self.get(&path, STARTUP_TIMEOUT).await;
         let cached = self.0.config.cache.as_deref().map(cache::read);
         match (got.map(|n| n.catalog), cached) {
@@ -137,7 +138,7 @@ impl RemoteMeta {
                 self.publish(newer);
             }
             (Ok(Some(c)), _) => self.publish(c),
-            (Err(MetaError::Unauthorized), _) => return Err(MetaError::Unauthorized),
+            (Err(e @ (MetaError::Unauthorized | MetaError::Rejected(_))), _) => return Err(e),
             (Err(error), Some(Ok(c))) => {
                 tracing::warn!(
                     epoch = c.epoch, %error,
@@ -320,15 +321,15 @@ impl RemoteMeta {
     ) -> Result<ChangeResult, MetaError> {
         let p = proposal(who, change, epoch)?;
         let (http, p) = (&self.0.http, &p);
-        let post =
-            |at: String| async move { http.post(&at, "/v1/submit", p, ATTEMPT_TIMEOUT).await };
+        let post = |at: String| async move { http.submit(&at, p, false, ATTEMPT_TIMEOUT).await };
         accepted(self.call(CALL_TIMEOUT, post).await?)
     }
 
     async fn watch_catalog(self) {
         let mut epoch = self.0.catalog.borrow().epoch;
         loop {
-            let path = format!("/v1/catalog?epoch={epoch}&wait_ms={LONG_POLL_MS}");
+            let path =
+                format!("/v1/catalog?epoch={epoch}&wait_ms={LONG_POLL_MS}&format={LATEST_FORMAT}");
             let time = ATTEMPT_TIMEOUT;
             let at =
                 self.0.preferred.load(Ordering::Relaxed) % self.0.config.endpoints.len().max(1);
@@ -392,6 +393,7 @@ impl RemoteMeta {
             let r = Renew {
                 incarnation: self.incarnation(),
                 epoch: self.0.reached.load(Ordering::Acquire),
+                format: LATEST_FORMAT,
             };
             let (sent, http, r) = (Instant::now(), &self.0.http, &r);
             let post =
@@ -450,6 +452,7 @@ impl RemoteMeta {
             peer: c.peer.clone(),
             number: self.registered().number,
             resharding_worker: c.resharding_worker,
+            format: LATEST_FORMAT,
         });
         let new = match self.send(&c.name, register, None).await {
             Ok(ChangeResult::Registered {

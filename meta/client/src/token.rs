@@ -21,15 +21,16 @@ pub enum TokenError {
          openssl rand -hex 32"
     )]
     Malformed(PathBuf),
-    /// Other users can access the file.
-    #[error("{0}: the token file is accessible to other users; run: chmod 600 {0}")]
+    /// The group can write the file, or other users can access it.
+    #[error("{0}: the token file is accessible to other users; run: chmod 640 {0}")]
     Exposed(PathBuf),
     /// No random token can be generated.
     #[error(transparent)]
     Generate(#[from] crate::MetaError),
 }
 
-/// Reads a token file. Fails if the token is malformed or other users can access the file.
+/// Reads a token file. Fails if the token is malformed, or if anyone but the owner and the group can read the
+/// file. Containers that do not run as root get their secrets through the group.
 pub fn read(path: &Path) -> Result<String, TokenError> {
     let failed = |e| TokenError::Io(path.into(), e);
     let text = std::fs::read_to_string(path).map_err(failed)?;
@@ -41,16 +42,21 @@ pub fn read(path: &Path) -> Result<String, TokenError> {
         .map_err(failed)?
         .permissions()
         .mode();
-    if mode & 0o077 != 0 {
+    if mode & 0o027 != 0 {
         return Err(TokenError::Exposed(path.into()));
     }
     Ok(token.to_string())
 }
 
+/// Returns a new random token.
+pub fn generate() -> Result<String, TokenError> {
+    Ok(crate::request::random_hex(TOKEN_BYTES)?)
+}
+
 /// Reads a token file, first creating it with a random token if it does not exist.
 pub fn read_or_create(path: &Path) -> Result<String, TokenError> {
     if !path.exists() {
-        let token = crate::request::random_hex(TOKEN_BYTES)?;
+        let token = generate()?;
         let mut options = std::fs::OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(path);
         file.and_then(|mut f| writeln!(f, "{token}"))

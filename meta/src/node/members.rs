@@ -41,6 +41,7 @@ impl MetaNode {
                         );
                         return Err(invalid(why));
                     }
+                    self.check_new_node(*id, address).await?;
                     let node = BasicNode::new(address);
                     let added = raft.add_learner(*id, node, true).await;
                     added

@@ -2,7 +2,8 @@
 
 use super::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
-use crate::encoding::{seal, unseal};
+use crate::encoding::{seal, seal_as, unseal};
+use catalog::format::FIRST_FORMAT;
 use openraft::StorageIOError;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
@@ -26,7 +27,7 @@ fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageE
 }
 
 /// Runs a blocking storage call on the blocking thread pool.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     call: impl FnOnce(&dyn Disk) -> DiskResult<T> + Send + 'static,
 ) -> DiskResult<T> {
@@ -36,11 +37,24 @@ pub(super) async fn blocking<T: Send + 'static>(
         .unwrap_or_else(|e| Err(DiskError::new(Path::new("metadata"), e)))
 }
 
-pub(super) fn encode<T: Serialize>(name: &str, value: &T) -> DiskResult<Vec<u8>> {
+pub(crate) fn encode<T: Serialize>(name: &str, value: &T) -> DiskResult<Vec<u8>> {
     seal(value).map_err(|e| DiskError::new(Path::new(name), e))
 }
 
-pub(super) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> DiskResult<T> {
+/// Like [`encode`], for a value that needs the given catalog format.
+pub(super) fn encode_as<T: Serialize>(name: &str, value: &T, format: u32) -> DiskResult<Vec<u8>> {
+    seal_as(value, format).map_err(|e| DiskError::new(Path::new(name), e))
+}
+
+fn encode_entry(entry: &LogEntry) -> DiskResult<Vec<u8>> {
+    let format = match &entry.payload {
+        openraft::EntryPayload::Normal(proposal) => proposal.change.format(),
+        _ => FIRST_FORMAT,
+    };
+    encode_as("log entry", entry, format)
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> DiskResult<T> {
     unseal(bytes).map_err(|e| DiskError::new(Path::new(name), e))
 }
 
@@ -166,7 +180,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let rows: DiskResult<Vec<_>> = entries
             .into_iter()
-            .map(|e| Ok((e.log_id.index, encode("log entry", &e)?)))
+            .map(|e| Ok((e.log_id.index, encode_entry(&e)?)))
             .collect();
         let rows = rows.map_err(|e| failed(ErrorSubject::Logs, ErrorVerb::Write, e))?;
         // The callback reports the entries as durable, so it must come after the sync.

@@ -1,6 +1,6 @@
 //! The Raft state machine: applies committed entries, notifies catalog watchers, and writes snapshots.
 
-use super::log_store::{blocking, decode, encode};
+use super::log_store::{blocking, decode, encode_as};
 use super::{LogEntry, LogId, StorageError, TypeConfig};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
 use catalog::{Catalog, Change, ChangeResult, Command, State};
@@ -25,6 +25,12 @@ type Membership = StoredMembership<u64, BasicNode>;
 struct StoredSnapshot {
     meta: SnapshotMeta<u64, BasicNode>,
     state: State,
+}
+
+impl StoredSnapshot {
+    fn encode(&self) -> DiskResult<Vec<u8>> {
+        encode_as(SNAPSHOT, self, self.state.catalog.current_format())
+    }
 }
 
 /// The applied state and its position in the log.
@@ -190,7 +196,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
         let build = async {
             let stored = self.stored();
             let meta = stored.meta.clone();
-            let bytes = tokio::task::spawn_blocking(move || encode(SNAPSHOT, &stored)).await;
+            let bytes = tokio::task::spawn_blocking(move || stored.encode()).await;
             let bytes = bytes.map_err(|e| DiskError::new(SNAPSHOT.as_ref(), e))??;
             self.save(bytes.clone()).await?;
             Ok(Snapshot {
@@ -237,7 +243,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             // Decode and persist the whole snapshot before using any of it.
             let mut stored: StoredSnapshot = decode("a snapshot from the leader", &bytes)?;
             stored.meta = meta.clone();
-            self.save(encode(SNAPSHOT, &stored)?).await?;
+            self.save(stored.encode()?).await?;
             let mut applied = lock(&self.inner.applied);
             *applied = Applied {
                 last: meta.last_log_id,

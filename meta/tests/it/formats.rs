@@ -236,13 +236,14 @@ fn check(state: &State) {
     );
     let users: Vec<_> = c.users.keys().map(String::as_str).collect();
     assert_eq!(users, ["ada", "bob"]);
-    assert!(c.users["ada"].is_admin());
+    assert!(c.users["ada"].grants().is_superuser());
+    let bob = c.users["bob"].grants();
     assert!(
-        c.users["bob"].has_privilege(Privilege::Read, "shop")
-            && !c.users["bob"].has_privilege(Privilege::Write, "shop")
+        bob.on_database("shop").has(Privilege::Select)
+            && !bob.on_database("shop").has(Privilege::Insert)
     );
     assert!(
-        !c.users["bob"].has_any_privilege("old"),
+        !bob.may_use("old"),
         "the grant was dropped with its database"
     );
     let running: Vec<_> = state
@@ -326,7 +327,10 @@ fn proposals_serialize_as_in_the_fixture() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_refuses_files_of_another_format_version() {
-    for format in [FIXTURE_FORMAT - 1, FIXTURE_FORMAT + 1] {
+    for format in [
+        FIXTURE_FORMAT - 1,
+        FIXTURE_FORMAT + catalog::format::LATEST_FORMAT,
+    ] {
         let data_dir = TempDir::new("other-format");
         restore(&data_dir.0, format, None);
         let started = MetaNode::embedded(&data_dir.0).await;

@@ -9,7 +9,7 @@ area! {
         "{what} administers a single server and is not supported through the proxy; connect to the shard \
          directly (SHOW SHARDS lists the addresses)";
 
-    /// SHOW MASTER STATUS, SHOW ENGINE ... STATUS and similar statements describe a single server. The most
+    /// SHOW BINLOG EVENTS, SHOW ENGINE ... STATUS and similar statements describe a single server. The most
     /// common ones accept a shard name: `SHOW ENGINE INNODB STATUS FROM SHARD s1`.
     ServerState { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "SHOW {what} reports the state of a single server; name a shard (SHOW ENGINE INNODB STATUS FROM \
@@ -17,9 +17,8 @@ area! {
 
     /// CREATE USER, GRANT or a similar statement uses an account feature that Shardwright does not implement.
     /// `docs/reference/shardctl.md` describes users and privileges.
-    AccountOption { what: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Account management statements do not support {what}; users have a password and the database-level \
-         privileges read, write, ddl and admin (see docs/reference/shardctl.md)";
+    AccountOption { what: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Account management statements do not support {what}; see docs/guides/accounts.md";
 
     /// SET GLOBAL runs on every shard, outside the client's session, so its values cannot depend on session
     /// state.

@@ -7,6 +7,28 @@ area! {
     AccessDenied { user: String, using_password: &'static str } = ER_ACCESS_DENIED_ERROR, Denied, No:
         "Access denied for user '{user}'@'%' (using password: {using_password})";
 
+    /// The account has REQUIRE SSL, and the client did not use TLS.
+    AccountRequiresTls { account: String } = ER_ACCESS_DENIED_ERROR, Denied, No:
+        "Access denied for user {account}: this account must connect with TLS";
+
+    /// With MySQL shards: the account is locked. ALTER USER ... ACCOUNT UNLOCK unlocks it.
+    AccountLockedOnMysql { account: String } = ER_ACCOUNT_HAS_BEEN_LOCKED, Denied, No:
+        "Access denied for user {account}. Account is locked";
+
+    /// With MariaDB shards: the account is locked. ALTER USER ... ACCOUNT UNLOCK unlocks it.
+    AccountLockedOnMariadb { account: String } = ER_ACCOUNT_LOCKED, Denied, No:
+        "Access denied for user {account}, this account is locked";
+
+    /// FAILED_LOGIN_ATTEMPTS was reached. The block ends after PASSWORD_LOCK_TIME, or with ACCOUNT UNLOCK.
+    AccountBlocked { account: String, attempts: u32 }
+        = ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK, Denied, No:
+        "Access denied for user {account}. Account is blocked due to {attempts} consecutive failed logins";
+
+    /// The password has expired, and the client cannot open a session that may only change it.
+    PasswordExpired = ER_MUST_CHANGE_PASSWORD_LOGIN, Denied, No:
+        "Your password has expired. To log in you must change it using a client that supports expired \
+         passwords";
+
     /// An administrator dropped the user while this session was connected.
     UserDropped { user: String } = ER_ACCESS_DENIED_ERROR, Denied, No:
         "Access denied for user '{user}'@'%': the user has been dropped";

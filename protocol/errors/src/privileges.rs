@@ -3,20 +3,33 @@
 area! {
     "Users and privileges": PrivilegeError
 
-    /// The user has no privileges on the database.
-    DatabaseAccessDenied { user: String, database: String } = ER_DBACCESS_DENIED_ERROR, Denied, No:
-        "Access denied for user '{user}'@'%' to database '{database}'";
+    /// The user lacks a privilege on the database.
+    DatabaseAccessDenied { account: String, database: String } = ER_DBACCESS_DENIED_ERROR, Denied, No:
+        "Access denied for user {account} to database '{database}'";
 
-    /// The user lacks the privilege that the statement requires. Privileges are granted per database.
-    CommandDenied { privilege: &'static str, user: String, database: String }
+    /// The user lacks the privilege that the statement requires on a table. An administrator can GRANT it.
+    CommandDenied { privilege: &'static str, account: String, table: String }
         = ER_TABLEACCESS_DENIED_ERROR, Denied, No:
-        "{privilege} command denied to user '{user}'@'%' for database '{database}'; an administrator can \
-         grant the privilege with: shardctl user grant {user} {database} {privilege}";
+        "{privilege} command denied to user {account} for table '{table}'";
 
-    /// Cluster-wide operations require the `admin` privilege on all databases.
-    NotAdmin { what: String } = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
-        "Access denied; you need (at least one of) the admin privilege(s) on all databases for this \
-         operation: {what}";
+    /// The user lacks the privilege that the statement requires on a procedure or function.
+    RoutineDenied { privilege: &'static str, account: String, routine: String }
+        = ER_PROCACCESS_DENIED_ERROR, Denied, No:
+        "{privilege} command denied to user {account} for routine '{routine}'";
+
+    /// The operation requires a global privilege. `ALL PRIVILEGES` stands for a superuser.
+    GlobalPrivilegeDenied { privilege: &'static str, what: String }
+        = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
+        "Access denied; you need (at least one of) the {privilege} privilege(s) on *.* for this operation: \
+         {what}";
+
+    /// To grant or revoke global privileges, a user needs them and GRANT OPTION.
+    GlobalGrantDenied { account: String } = ER_ACCESS_DENIED_ERROR, Denied, No:
+        "Access denied for user {account}: it needs GRANT OPTION and these privileges on *.*";
+
+    /// Until the password is changed, the session may only run SET, SET PASSWORD and ALTER USER.
+    MustChangePassword = ER_MUST_CHANGE_PASSWORD, Denied, No:
+        "Your password has expired; change it with SET PASSWORD before executing this statement";
 
     /// This table of the `shardwright` database shows the activity of other users or the state of the
     /// cluster.
@@ -25,43 +38,70 @@ area! {
          users can read only their own rows in sessions and slow_log; an administrator can grant it with: \
          GRANT SELECT ON shardwright.* TO '{user}'";
 
-    /// The user is not allowed to run SHOW GRANTS for another user.
-    ShowGrantsDenied { user: String, other: String } = ER_DBACCESS_DENIED_ERROR, Denied, No:
-        "Access denied for user '{user}'@'%' to the grants of '{other}'";
+    /// SHOW GRANTS for another user requires SELECT on the database `mysql`, or CREATE USER.
+    ShowGrantsDenied { account: String, other: String } = ER_DBACCESS_DENIED_ERROR, Denied, No:
+        "Access denied for user {account} to the grants of {other}";
 
     /// SHOW GRANTS names a user that does not exist, or REVOKE names a grant that the user does not have.
-    NoSuchGrant { user: String } = ER_NONEXISTING_GRANT, Mistake, No:
-        "There is no such grant defined for user '{user}' on host '%'";
+    NoSuchGrant { account: String } = ER_NONEXISTING_GRANT, Mistake, No:
+        "There is no such grant defined for user {account}";
 
-    /// CREATE USER, ALTER USER or DROP USER failed for the users in the message. It succeeded for any other
-    /// users in the statement.
-    UserOperationFailed { operation: &'static str, users: String } = ER_CANNOT_USER, Mistake, No:
-        "Operation {operation} failed for {users}";
+    /// REVOKE names a table on which the user has no grant.
+    NoSuchTableGrant { account: String, table: String } = ER_NONEXISTING_TABLE_GRANT, Mistake, No:
+        "There is no such grant defined for user {account} on table '{table}'";
+
+    /// REVOKE names a routine on which the user has no grant.
+    NoSuchRoutineGrant { account: String, routine: String } = ER_NONEXISTING_PROC_GRANT, Mistake, No:
+        "There is no such grant defined for user {account} on routine '{routine}'";
+
+    /// GRANT names a procedure or function that does not exist.
+    GrantOnMissingRoutine { routine: String } = ER_SP_DOES_NOT_EXIST, Mistake, No:
+        "Cannot grant privileges on the {routine}: it does not exist";
+
+    /// GRANT or REVOKE on a database names a privilege that exists only on `*.*`.
+    GlobalPrivilegeOnDatabase = ER_WRONG_USAGE, Mistake, No:
+        "Incorrect usage of DB GRANT and GLOBAL PRIVILEGES";
+
+    /// GRANT or REVOKE on a table or routine names a privilege that does not exist at that level.
+    IllegalGrant = ER_ILLEGAL_GRANT_FOR_TABLE, Mistake, No:
+        "Illegal GRANT/REVOKE command; a privilege does not exist at this level";
+
+    /// With MariaDB shards: the role does not exist, or the user does not have it.
+    InvalidRole { role: String } = ER_INVALID_ROLE, Mistake, No:
+        "Invalid role specification `{role}`: it does not exist or is not granted";
+
+    /// With MySQL shards: the role does not exist, or the user does not have it.
+    RoleNotGranted { role: String, account: String } = ER_ROLE_NOT_GRANTED, Mistake, No:
+        "`{role}` does not exist or is not granted to {account}";
+
+    /// An account management statement failed for the user in the message, and has changed nothing.
+    UserOperationFailed { operation: &'static str, account: String, why: String }
+        = ER_CANNOT_USER, Mistake, No:
+        "Operation {operation} failed for {account}: {why}";
 
     /// A user defined in the configuration file is a superuser on that proxy and cannot be changed with SQL.
     ConfigFileUser { user: String } = ER_CANNOT_USER, Mistake, No:
         "User '{user}' is defined in this proxy's configuration file; change it there";
 
-    /// The host part of an account name must be `%` or `localhost`.
-    UserHost { user: String, host: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Host-specific accounts are not supported; use '{user}'@'%' instead of '{user}'@'{host}', and \
-         restrict client addresses with a firewall";
+    /// This warning reports a host part that is a host name. The proxy does not resolve client addresses.
+    HostName { account: String } = ER_WARN_HOSTNAME_WONT_WORK, Mistake, No:
+        "No client can log in as {account}: use an IP address, a pattern, a network or localhost";
 
-    /// This note reports that `user@localhost` was treated as `user@%`.
-    AnyHost { user: String } = ER_UNKNOWN_ERROR, Mistake, No:
-        "Host-specific accounts are not supported: '{user}' can log in from any host";
+    /// This warning reports a user that was created without IDENTIFIED BY.
+    NoPassword { account: String } = ER_UNKNOWN_ERROR, Mistake, No:
+        "No client can log in as {account} until ALTER USER gives it a password";
 
     /// CREATE USER IF NOT EXISTS reports this note for a user that already exists.
-    UserExists { user: String } = ER_USER_CREATE_EXISTS, Mistake, No:
-        "Can't create user '{user}'@'%'; it already exists";
+    UserExists { account: String } = ER_USER_CREATE_EXISTS, Mistake, No:
+        "Can't create user {account}; it already exists";
 
     /// DROP USER IF EXISTS reports this note for a user that does not exist.
-    UserMissing { user: String } = ER_USER_DROP_EXISTS, Mistake, No:
-        "Can't drop user '{user}'@'%'; it doesn't exist";
+    UserMissing { account: String } = ER_USER_DROP_EXISTS, Mistake, No:
+        "Can't change user {account}; it doesn't exist";
 
-    /// GRANT or REVOKE names a user that does not exist.
-    NoSuchUser { user: String } = ER_PASSWORD_NO_MATCH, Mistake, No:
-        "Can't find any matching row in the user table: '{user}'@'%'";
+    /// GRANT names a user that does not exist.
+    NoSuchUser { account: String } = ER_PASSWORD_NO_MATCH, Mistake, No:
+        "Can't find any matching row in the user table: {account}";
 
     /// KILL names a session of another user.
     NotOwner { id: u64 } = ER_KILL_DENIED_ERROR, Denied, No: "You are not owner of thread {id}";

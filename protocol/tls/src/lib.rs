@@ -2,7 +2,11 @@
 //!
 //! Layer 1. Opens no sockets; listeners and connectors get their configuration from here.
 
+mod certificate;
 mod reload;
+
+pub use certificate::CertificateFields;
+pub use reload::certificate_expiry;
 
 use reload::ReloadingCert;
 use rustls::ServerConfig;
@@ -35,6 +39,7 @@ pub enum TlsError {
 /// change.
 pub fn from_files(cert: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
     let renewed = Arc::new(ReloadingCert::open(cert, key)?);
+    reload::track(&renewed);
     let config = ServerConfig::builder().with_no_client_auth();
     Ok(Arc::new(config.with_cert_resolver(renewed)))
 }

@@ -1,12 +1,13 @@
 //! Reloads a certificate when its files change, so that renewal needs no restart.
 
-use crate::TlsError;
+use crate::{CertificateFields, TlsError};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 /// Minimum interval between checks of the files. Checks happen when a client connects.
@@ -29,6 +30,33 @@ struct State {
     /// Versions of the files at the last load attempt, whether or not it succeeded.
     read: FileVersions,
     polled_at: Instant,
+}
+
+/// The certificates that the listeners of this process serve.
+static SERVED: Mutex<Vec<Weak<ReloadingCert>>> = Mutex::new(Vec::new());
+
+/// Includes a certificate in [`certificate_expiry`] for as long as it is in use.
+pub(crate) fn track(cert: &Arc<ReloadingCert>) {
+    let mut served = SERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    served.retain(|cert| cert.strong_count() > 0);
+    served.push(Arc::downgrade(cert));
+}
+
+/// Returns, for each certificate file that this process serves, when the first certificate of its chain
+/// expires, in Unix milliseconds.
+pub fn certificate_expiry() -> BTreeMap<String, u64> {
+    let served = SERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    let expiry = served.iter().filter_map(|file| {
+        let file = file.upgrade()?;
+        let chain = file.current(Instant::now());
+        let fields = chain
+            .cert
+            .iter()
+            .filter_map(|c| CertificateFields::from_der(c));
+        let expires_ms = fields.map(|f| f.expires_ms).min()?;
+        Some((file.cert.display().to_string(), expires_ms))
+    });
+    expiry.collect()
 }
 
 fn read(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {

@@ -38,6 +38,8 @@ pub const CLIENT_PLUGIN_AUTH: u64 = 1 << 19;
 pub const CLIENT_CONNECT_ATTRS: u64 = 1 << 20;
 /// The auth response has a length-encoded length.
 pub const CLIENT_PLUGIN_AUTH_LENENC: u64 = 1 << 21;
+/// The client can open a session that may only change its expired password.
+pub const CLIENT_CAN_HANDLE_EXPIRED_PASSWORDS: u64 = 1 << 22;
 /// OK packets carry session state changes.
 pub const CLIENT_SESSION_TRACK: u64 = 1 << 23;
 /// Result sets end with an OK packet and have no EOF after the columns.

@@ -7,10 +7,9 @@
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::{Catalog, EffectivePrivileges};
+use catalog::{Catalog, Grants, Privilege};
 use router::analyze::scope::is_system_schema;
 use shard::account::Definer;
-use std::time::Duration;
 
 impl ClientState {
     /// Selects the shard account for the user's privileges in the worker's catalog. Waits for the account to
@@ -21,15 +20,28 @@ impl ClientState {
         if self.account_epoch == Some(catalog.epoch) {
             return;
         }
-        let accounts = &worker.shared.directory.accounts;
-        let account = accounts.account_of(&self.privileges(&catalog));
+        let (directory, grants) = (
+            &worker.shared.directory,
+            self.privileges(&catalog).unwrap_or_default(),
+        );
+        let accounts = &directory.accounts;
+        let account = accounts.account_of(&grants);
         if self.class.account != account {
-            let patience = Duration::from_millis(worker.shared.pool.wait_ms);
+            let patience = worker.shared.pool.wait_ms.millis();
+            self.access.account_hold = accounts.hold(account);
             accounts.wait_created(account, patience).await;
+            if grants.has_routine_grants() {
+                // An account that existed may have lost them when the routine was dropped.
+                accounts.wait_definers_synced(catalog.epoch, patience).await;
+            }
             self.class.account = account;
         }
-        self.update_access(&catalog);
-        let user = catalog.users.get(&self.user.name);
+        self.access.is_checked_by_shards = directory
+            .all()
+            .values()
+            .all(|shard| shard.login.accounts.is_some());
+        self.update_access(&catalog, &grants);
+        let user = catalog.users.get(&self.user.key);
         let user = user.filter(|_| self.user.is_catalog_user());
         self.reads.of_user = user.map(|u| u.reads).unwrap_or_default();
         self.account_epoch = Some(catalog.epoch);
@@ -37,50 +49,54 @@ impl ClientState {
 
     /// Checks whether shard connections may still use the current database. The session keeps a database that
     /// was dropped or that its user lost access to, but its shard account could not select it.
-    fn update_access(&mut self, catalog: &Catalog) {
-        let user = catalog.users.get(&self.user.name);
-        let may =
-            |name| !self.user.is_catalog_user() || user.is_some_and(|u| u.has_any_privilege(name));
+    fn update_access(&mut self, catalog: &Catalog, grants: &Grants) {
         let name = self.database.name().unwrap_or_default();
         let has_any_privilege =
-            is_system_schema(name) || catalog.databases.contains_key(name) && may(name);
+            is_system_schema(name) || catalog.databases.contains_key(name) && grants.may_use(name);
         self.database.update_access(has_any_privilege);
-    }
-
-    /// Returns the user's effective privileges.
-    pub(crate) fn privileges(&self, catalog: &Catalog) -> EffectivePrivileges {
-        if !self.user.is_catalog_user() {
-            return EffectivePrivileges::everything();
-        }
-        let user = catalog.users.get(&self.user.name);
-        user.map(EffectivePrivileges::of).unwrap_or_default()
     }
 
     /// Returns the default definer of objects that the user creates.
     pub(crate) fn definer(&self) -> Definer {
         Definer {
-            user: self.user.name.clone(),
+            user: self.user.key.clone(),
             from_config: !self.user.is_catalog_user(),
         }
     }
 
-    /// Resolves an explicit DEFINER clause. Only administrators may name another user.
+    /// Resolves an explicit DEFINER clause. Naming another user requires SUPER.
     pub(crate) fn definer_named(&self, worker: &Worker, named: &str) -> Result<Definer, ExecError> {
-        if named == self.user.name {
+        if named == self.user.name || named == self.user.key {
             return Ok(self.definer());
         }
         let catalog = worker.catalog();
-        if !self.catalog_user(&catalog)?.is_none_or(|u| u.is_admin()) {
+        if !self.has_global(&catalog, Privilege::Super) {
             let what = format!("a DEFINER other than the current user ({named})");
-            return Err(errors::PrivilegeError::NotAdmin { what }.into());
+            return Err(errors::PrivilegeError::GlobalPrivilegeDenied {
+                privilege: "SUPER",
+                what,
+            }
+            .into());
         }
         let from_config = worker.shared.users.is_config_user(named);
-        let user = named.to_string();
-        if from_config || catalog.users.contains_key(named) {
-            Ok(Definer { user, from_config })
-        } else {
+        let mut users = catalog
+            .users
+            .iter()
+            .filter(|(key, user)| user.name(key).name == named);
+        let key = match (
+            catalog.users.contains_key(named),
+            users.next(),
+            users.next(),
+        ) {
+            (exists, ..) if exists || from_config => named,
+            // The host part of a definer is not kept.
+            (_, Some((key, _)), None) => key.as_str(),
             // Dumps contain definers that are unknown here; the restoring user becomes the definer.
-            Ok(self.definer())
-        }
+            _ => return Ok(self.definer()),
+        };
+        Ok(Definer {
+            user: key.to_string(),
+            from_config,
+        })
     }
 }

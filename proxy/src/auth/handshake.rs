@@ -1,5 +1,6 @@
 //! The connection phase: greeting, TLS and authentication, which COM_CHANGE_USER also uses.
 
+use super::login_policy;
 use super::privileges::{database_access_denied, may_use};
 use crate::metrics::count;
 use crate::process_state::Shared;
@@ -37,6 +38,7 @@ const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_PLUGIN_AUTH
     | CLIENT_CONNECT_ATTRS
     | CLIENT_PLUGIN_AUTH_LENENC
+    | CLIENT_CAN_HANDLE_EXPIRED_PASSWORDS
     | CLIENT_SESSION_TRACK
     | CLIENT_DEPRECATE_EOF;
 
@@ -126,8 +128,16 @@ pub(crate) async fn log_in(
     if shared.config.require_tls && !over_tls {
         return Err(Some(LoginError::InsecureTransport.into()));
     }
-    let user = authenticate(io, shared, &response, &nonce, &greeting.plugin, over_tls).await?;
-    let max = shared.config.connections_per_user_max;
+    let user = authenticate(
+        io,
+        shared,
+        (&response, &entered.info.host),
+        &nonce,
+        &greeting.plugin,
+        over_tls,
+    )
+    .await?;
+    let max = user.connections_max(shared.config.connections_per_user_max.size());
     let registry = &shared.registry;
     if !registry.try_assign_user(&entered.info, &user.name, max) {
         let user = user.name.clone();
@@ -178,11 +188,10 @@ async fn start_tls(io: &mut ClientIo, shared: &Shared) -> Result<(), LoginFailur
 fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(), LoginFailure> {
     let catalog = shared.catalog();
     let database = &*sql::name_case::stored_name(database, catalog.lower_case_names);
-    if user.is_catalog_user() {
-        let known = catalog.users.get(&user.name);
-        if !known.is_some_and(|u| may_use(&catalog, u, database)) {
-            return Err(Some(database_access_denied(&user.name, database)));
-        }
+    if user.is_catalog_user()
+        && !may_use(&catalog, &catalog.default_privileges(&user.key), database)
+    {
+        return Err(Some(database_access_denied(user, database)));
     }
     if router::scope::database_exists(&catalog, database) {
         return Ok(());
@@ -206,13 +215,15 @@ fn denied(user: &str, with_password: bool) -> LoginFailure {
 pub(crate) async fn authenticate(
     io: &mut ClientIo,
     shared: &Shared,
-    response: &HandshakeResponse,
+    (response, peer): (&HandshakeResponse, &str),
     nonce: &[u8; 20],
     greeted_with: &str,
     over_tls: bool,
 ) -> Result<Arc<LoginUser>, LoginFailure> {
     // An unknown user goes through the same steps as a known user with a wrong password.
-    let known = shared.users.find(&response.user, &shared.catalog());
+    let known = shared
+        .users
+        .find_for_login(&response.user, peer, &shared.catalog());
     let user = known.clone().unwrap_or_default();
     let requested = response.plugin.as_deref().unwrap_or(greeted_with);
     // With caching_sha2_password and no TLS, the `mariadb` client sends its password in plaintext.
@@ -251,13 +262,21 @@ pub(crate) async fn authenticate(
             Verdict::Rejected
         };
     }
-    match (known, verdict) {
-        (Some(user), Verdict::Accepted) => Ok(user),
-        _ => {
-            count(&shared.metrics.logins_refused);
-            Err(denied(&response.user, !auth_data.is_empty()))
-        }
-    }
+    let is_accepted = known.is_some() && verdict == Verdict::Accepted;
+    let refusal = match login_policy::check_lockout(shared, &user, !is_accepted).await {
+        Ok(()) if !is_accepted => denied(&response.user, !auth_data.is_empty()),
+        allowed => match allowed.and(login_policy::check(
+            shared,
+            &user,
+            io.capabilities,
+            over_tls,
+        )) {
+            Ok(()) => return Ok(user),
+            Err(error) => Some(error.into()),
+        },
+    };
+    count(&shared.metrics.logins_refused);
+    Err(refusal)
 }
 
 /// Reads the password for full authentication: in plaintext over TLS, otherwise RSA-encrypted. Plaintext

@@ -2,31 +2,27 @@
 
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
+use crate::users::LoginUser;
 use catalog::user::VIRTUAL_DATABASE;
-use catalog::{Catalog, Privilege};
+use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
 use errors::{ClientError, LoginError, PrivilegeError};
 use peers::SessionScope;
-use router::{RequiredPrivilege, RequiredPrivileges};
+use router::RequiredPrivileges;
+use std::rc::Rc;
 
 impl ClientState {
-    /// Returns the session's user from the catalog, or `None` for a user from the configuration file, who is
-    /// a superuser. Fails if the user was dropped.
-    pub(crate) fn catalog_user(
-        &self,
-        catalog: &Catalog,
-    ) -> Result<Option<catalog::User>, ExecError> {
-        if !self.user.is_catalog_user() {
-            return Ok(None);
-        }
-        match catalog.users.get(&self.user.name) {
-            Some(user) => Ok(Some(user.clone())),
-            None => Err(self.dropped()),
-        }
-    }
-
-    fn dropped(&self) -> ExecError {
-        let user = self.user.name.clone();
-        LoginError::UserDropped { user }.into()
+    /// Returns the privileges of the user and the active roles. A user from the configuration file has all.
+    /// Fails if the user was dropped.
+    pub(crate) fn privileges(&self, catalog: &Catalog) -> Result<Rc<Grants>, ExecError> {
+        let dropped = || {
+            LoginError::UserDropped {
+                user: self.user.name.clone(),
+            }
+            .into()
+        };
+        self.access
+            .privileges(&self.user, catalog)
+            .ok_or_else(dropped)
     }
 
     /// Fails if the user lacks one of the required privileges.
@@ -38,72 +34,58 @@ impl ClientState {
         if !self.user.is_catalog_user() {
             return Ok(());
         }
-        let name = &self.user.name;
-        let user = catalog.users.get(name).ok_or_else(|| self.dropped())?;
-        let Some(missing) = needed.missing(user) else {
-            return Ok(());
+        let grants = self.privileges(catalog)?;
+        if self.access.must_change_password.get() && !needed.allows_expired_password {
+            return Err(PrivilegeError::MustChangePassword.into());
+        }
+        let missing = if self.access.is_checked_by_shards {
+            needed.missing(&grants)
+        } else {
+            needed.possibly_missing(&grants)
         };
-        Err(match missing {
-            RequiredPrivilege::Enter(database)
-            | RequiredPrivilege::In(Privilege::Admin, database) => {
-                database_access_denied(name, database).into()
-            }
-            RequiredPrivilege::In(privilege, database) => {
-                let (user, database) = (name.clone(), database.to_string());
-                let privilege = privilege.name();
-                PrivilegeError::CommandDenied {
-                    privilege,
-                    user,
-                    database,
-                }
-                .into()
-            }
-            RequiredPrivilege::Server(what) => {
-                let what = what.to_string();
-                PrivilegeError::NotAdmin { what }.into()
-            }
-        })
+        missing.map_or(Ok(()), |need| Err(need.error(&self.user.account()).into()))
     }
 
-    /// Returns true if the user may read the database.
-    pub(crate) fn may_read(&self, catalog: &Catalog, database: &str) -> bool {
-        let may = |user: &catalog::User| user.has_privilege(Privilege::Read, database);
-        !self.user.is_catalog_user() || catalog.users.get(&self.user.name).is_some_and(may)
+    /// Returns true if the user has a global privilege.
+    pub(crate) fn has_global(&self, catalog: &Catalog, privilege: Privilege) -> bool {
+        self.privileges(catalog)
+            .is_ok_and(|grants| grants.global().has(privilege))
     }
 
-    /// Fails if the user has no privilege on the database.
+    /// Fails if the user has no privilege in the database.
     pub(crate) fn authorize_database(
         &self,
         catalog: &Catalog,
         database: &str,
     ) -> Result<(), ExecError> {
-        match self.catalog_user(catalog)? {
-            Some(user) if !may_use(catalog, &user, database) => {
-                Err(database_access_denied(&self.user.name, database).into())
-            }
-            _ => Ok(()),
+        if self.can_see_database(catalog, database)? {
+            return Ok(());
         }
+        Err(database_access_denied(&self.user, database).into())
     }
 
-    /// Returns whose sessions the user may list and kill, on any proxy.
+    /// Returns whose sessions the user may kill, on any proxy.
     pub(crate) fn kill_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
-        let user = self.catalog_user(catalog)?;
-        Ok(if user.is_none_or(|u| u.is_admin()) {
+        Ok(self.scope(self.privileges(catalog)?.global().has(Privilege::Super)))
+    }
+
+    /// Returns whose sessions and statements the user may view, on any proxy. PROCESS, or SELECT on the
+    /// virtual database, extends this to all users.
+    pub(crate) fn view_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
+        let (grants, database) = (
+            self.privileges(catalog)?,
+            GrantLevel::Database(VIRTUAL_DATABASE.into()),
+        );
+        Ok(self.scope(
+            grants.global().has(Privilege::Process) || grants.at(&database).has(Privilege::Select),
+        ))
+    }
+
+    fn scope(&self, is_all: bool) -> SessionScope {
+        if is_all {
             SessionScope::All
         } else {
             SessionScope::User(self.user.name.clone())
-        })
-    }
-
-    /// Returns whose sessions and statements the user may view, on any proxy. The read privilege on the
-    /// virtual database extends this to all users.
-    pub(crate) fn view_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
-        let user = self.catalog_user(catalog)?;
-        let granted = user.as_ref().and_then(|u| u.grants.get(VIRTUAL_DATABASE));
-        if granted.is_some_and(|privileges| privileges.allow(Privilege::Read)) {
-            Ok(SessionScope::All)
-        } else {
-            self.kill_scope(catalog)
         }
     }
 
@@ -113,22 +95,32 @@ impl ClientState {
         catalog: &Catalog,
         database: &str,
     ) -> Result<bool, ExecError> {
-        let user = self.catalog_user(catalog)?;
-        Ok(user.is_none_or(|u| may_use(catalog, &u, database)))
+        Ok(may_use(catalog, &*self.privileges(catalog)?, database))
+    }
+
+    /// Returns true if the table is visible to the user.
+    pub(crate) fn can_see_table(
+        &self,
+        catalog: &Catalog,
+        table: &TableName,
+    ) -> Result<bool, ExecError> {
+        Ok(self
+            .privileges(catalog)?
+            .on(&GrantLevel::Table(table.clone()))
+            .has_any(PrivilegeSet::OF_TABLES))
     }
 }
 
-/// Returns true if the user may select the database with USE.
-pub(crate) fn may_use(catalog: &Catalog, user: &catalog::User, database: &str) -> bool {
-    if router::scope::is_system_schema(database) {
-        return user.is_admin() || database.eq_ignore_ascii_case("information_schema");
-    }
+/// Returns true if `grants` allow selecting the database with USE.
+pub(crate) fn may_use(catalog: &Catalog, grants: &Grants, database: &str) -> bool {
     // Every user may use the virtual database, and sees their own rows there.
-    user.has_any_privilege(database) || router::virtual_tables::is_own(catalog, database)
+    grants.may_use(database)
+        || database.eq_ignore_ascii_case("information_schema")
+        || router::virtual_tables::is_own(catalog, database)
 }
 
-/// Builds the error for a database on which the user has no privilege.
-pub(crate) fn database_access_denied(user: &str, database: &str) -> ClientError {
-    let (user, database) = (user.to_string(), database.to_string());
-    PrivilegeError::DatabaseAccessDenied { user, database }.into()
+/// Builds the error for a database in which the user has no privilege.
+pub(crate) fn database_access_denied(user: &LoginUser, database: &str) -> ClientError {
+    let (account, database) = (user.account().to_string(), database.to_string());
+    PrivilegeError::DatabaseAccessDenied { account, database }.into()
 }

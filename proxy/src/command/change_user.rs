@@ -4,6 +4,7 @@ use super::malformed::malformed;
 use crate::auth::handshake::{authenticate, nonce};
 use crate::process_state::Shared;
 use crate::registry::SessionInfo;
+use crate::session::access::SessionAccess;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
 use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
@@ -48,6 +49,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     s.reset().await;
     s.io.user = user.clone();
     let client = &mut s.client;
+    client.access = SessionAccess::at_login(&user, &s.worker.catalog());
     client.user = user;
     // Before anything can fail: the session must not keep the previous user's shard account.
     client.account_epoch = None;
@@ -73,7 +75,9 @@ async fn log_in(
 ) -> Result<Arc<LoginUser>, Option<ClientError>> {
     // The greeting's nonce is no longer available, so send a new one in an auth switch request.
     let over_tls = matches!(io.stream, NetStream::Tls(_));
-    let user = shared.users.find(&response.user, &shared.catalog());
+    let user = shared
+        .users
+        .find_for_login(&response.user, &info.host, &shared.catalog());
     let user = user.unwrap_or_default();
     let plugin = user.plugin(response.plugin.as_deref().unwrap_or(NATIVE));
     let nonce = nonce().map_err(|_| Some(LoginError::NoRandomNumbers.into()))?;
@@ -90,8 +94,16 @@ async fn log_in(
         plugin: Some(plugin.to_string()),
         ..response.clone()
     };
-    let user = authenticate(io, shared, &response, &nonce, plugin, over_tls).await?;
-    let max = shared.config.connections_per_user_max;
+    let user = authenticate(
+        io,
+        shared,
+        (&response, &info.host),
+        &nonce,
+        plugin,
+        over_tls,
+    )
+    .await?;
+    let max = user.connections_max(shared.config.connections_per_user_max.size());
     if !shared.registry.try_assign_user(info, &user.name, max) {
         let user = user.name.clone();
         return Err(Some(

@@ -1,5 +1,6 @@
 //! The session's command loop, which runs until the client disconnects or is killed.
 
+use super::drain::{Linger, is_cleanup};
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::client_io::ReadEnd;
@@ -35,7 +36,7 @@ impl Session {
         if self.client.account_epoch != Some(self.worker.epoch()) {
             self.client.refresh_account(&self.worker).await;
             let catalog = self.worker.catalog();
-            if let Err(ExecError::Error(dropped)) = self.client.catalog_user(&catalog) {
+            if let Err(ExecError::Error(dropped)) = self.client.privileges(&catalog) {
                 // Close the session: otherwise only the client could end its transaction.
                 return self.close_with_error(dropped).await;
             }
@@ -68,6 +69,7 @@ impl Session {
         let mut checks = branches.idle_checks();
         let own_limit = self.client.settings.wait_timeout;
         info.set_idle_limit(own_limit);
+        let (mut linger, mut is_closing) = (Linger::default(), false);
         // The worker's housekeeping finds idle sessions, so no timer is needed here.
         let first = poll_fn(|cx| {
             if let Some(checks) = &mut checks {
@@ -81,17 +83,19 @@ impl Session {
             }
             info.register(cx.waker());
             // Decided here, between two commands, so that draining never interrupts a statement.
-            if registry.is_draining()
+            is_closing = registry.is_draining()
                 && !branches.in_transaction()
-                && !branches.iter().any(|b| b.pins.locked_tables)
-            {
-                info.kill(Kill::Connection);
-                return Poll::Ready(Err(ReadEnd::Gone));
-            }
+                && !branches.iter().any(|b| b.pins.locked_tables);
             for conn in branches.iter_mut().filter_map(|b| b.conn().ok()) {
                 conn.follow_eviction(cx);
             }
-            io.poll_payload(cx, 0, max, &mut command)
+            let read = io.poll_payload(cx, 0, max, &mut command);
+            let idle_ms = || info.idle_ms(registry.now_ms()).unwrap_or(0);
+            if is_closing && read.is_pending() && linger.is_over(idle_ms(), cx) {
+                info.kill(Kill::Connection);
+                return Poll::Ready(Err(ReadEnd::Gone));
+            }
+            read
         });
         let first = match own_limit {
             None => first.await,
@@ -104,6 +108,10 @@ impl Session {
                 }),
         };
         match first {
+            Ok(()) if is_closing && !is_cleanup(&command) => {
+                self.io.begin_response();
+                self.close_with_error(SessionError::Shutdown.into()).await
+            }
             Ok(()) => Ok(command),
             Err(ReadEnd::Gone) => self.report_disconnect().await,
             Err(ReadEnd::Bad(e)) => {

@@ -57,6 +57,17 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
         return Err(JobError::Permanent(why));
     };
     let mut s = open(worker, entry.info.clone(), user, job.database.clone()).await;
+    // The job's session may have activated any of the user's roles.
+    let roles = s
+        .worker
+        .catalog()
+        .users
+        .get(name)
+        .map(|user| user.roles.keys().cloned().collect());
+    s.client.access.set_roles(roles.unwrap_or_default());
+    s.client.access.must_change_password.set(false);
+    s.client.account_epoch = None;
+    s.client.refresh_account(&s.worker).await;
     let done = resume(&mut s, job).await;
     if let Err(error) = &done {
         if matches!(error, JobError::Permanent(_)) && s.client.ddl.lease.is_some() {

@@ -164,7 +164,7 @@ fn check_indirect_access(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
     let mut calls = stored_calls(run.text, &run.lexed.tokens, s.worker.flavor.get());
     let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
-    if is_indirect && !s.client.privileges(run.catalog).ddl_implies_row_access() {
+    if is_indirect && !s.client.privileges(run.catalog)?.ddl_implies_row_access() {
         Err(DdlError::SelectNeedsPrivileges.into())
     } else {
         Ok(())
@@ -207,7 +207,16 @@ async fn run_special(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecRes
         Ddl::DropTable {
             temporary: true, ..
         } => Some(on_database_shard(s, run).await),
-        Ddl::Routine(name) => Some(routine::run(s, name, run).await),
+        Ddl::Routine(name) => {
+            let done = routine::run(s, name, run).await;
+            if done.as_ref().is_ok_and(|done| done.error.is_none()) {
+                Box::pin(super::admin::account::revoke_on_dropped_routine(
+                    s, name, run,
+                ))
+                .await;
+            }
+            Some(done)
+        }
         Ddl::Maintain(tables) => Some(maintenance::run(s, tables, run).await),
         _ => None,
     }

@@ -34,6 +34,10 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         s.put_ok(OkPacket::default(), run.more);
         return Ok(Outcome::nothing());
     }
+    if enables_profiling(list, run) {
+        let why = "profiling is not supported and stays off; use EXPLAIN SHARD or shardwright.slow_log";
+        return Ok(s.skip_with_warning(why, run.more));
+    }
     let mut conditions = Conditions::Unchanged;
     match next {
         Some((isolation, read_only)) => next_transaction(s, isolation, read_only)?,
@@ -69,6 +73,14 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         conditions,
         ..Outcome::nothing()
     })
+}
+
+/// Returns true for `SET profiling = 1`, which GUI clients send unasked and do not expect to fail.
+fn enables_profiling(list: &[Assignment], run: Run<'_>) -> bool {
+    let [only] = list else { return false };
+    let value = run.text.get(only.value.clone()).unwrap_or_default();
+    matches!(&only.target, SetTarget::Session(name) if name == "profiling")
+        && (value == b"1" || value.eq_ignore_ascii_case(b"ON"))
 }
 
 /// Returns true for an assignment such as `@name = 5`.

@@ -4,6 +4,7 @@
 pub(crate) mod account_tables;
 pub(crate) mod kill;
 pub(crate) mod schema_tables;
+pub(crate) mod server_tables;
 pub(crate) mod table_sizes;
 pub(crate) mod table_substitution;
 pub(crate) mod virtual_tables;

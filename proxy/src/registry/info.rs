@@ -91,7 +91,7 @@ impl SessionInfo {
     }
 
     /// Returns the milliseconds since the last command ended, or `None` while one is running.
-    pub(super) fn idle_ms(&self, now_ms: u64) -> Option<u64> {
+    pub(crate) fn idle_ms(&self, now_ms: u64) -> Option<u64> {
         let since = self.since_ms.load(Ordering::Relaxed);
         (!self.running.load(Ordering::Relaxed)).then(|| now_ms.saturating_sub(since))
     }

@@ -175,8 +175,10 @@ impl Shared {
             prepared,
             prepared_oldest_ms,
             blocked: self.recovery.blocked(),
+            certificate_expiry: tls::certificate_expiry(),
             counts: counts
                 .map(|(name, _, n)| (name.to_string(), n))
+                .chain([("draining".to_string(), self.registry.is_draining().into())])
                 .chain(rules)
                 .chain(failing)
                 .chain(unordered)

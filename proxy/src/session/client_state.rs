@@ -97,6 +97,8 @@ impl ReadChoice {
 pub(crate) struct ClientState {
     /// The session's entry in the registry.
     pub info: Arc<SessionInfo>,
+    /// The active roles and the privileges.
+    pub access: super::access::SessionAccess,
     /// The authenticated user.
     pub user: Arc<LoginUser>,
     /// The capabilities and account that the session's shard connections must have.
@@ -141,6 +143,17 @@ impl ClientState {
     pub(crate) fn set_plan(&mut self, plan: &CachedPlan) {
         if let Some(running) = &mut self.running {
             running.set_plan(plan);
+        }
+        self.note_audited(plan);
+    }
+
+    /// Marks the running statement for the audit log if `plan` is audited. The first such plan is recorded:
+    /// later ones are steps of it.
+    pub(crate) fn note_audited(&mut self, plan: &CachedPlan) {
+        if let (Some(audited), Some(running)) = (&plan.audited, &mut self.running)
+            && audited.applies_to(&self.user.name)
+        {
+            running.audited.get_or_insert_with(|| audited.clone());
         }
     }
 

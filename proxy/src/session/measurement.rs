@@ -2,12 +2,13 @@
 
 use super::Session;
 use super::exec_error::{ExecError, ExecResult};
+use crate::audited_dml::AuditedDml;
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use errors::ErrorClass;
 use shard::ShardCall;
 use smallvec::SmallVec;
 use stats::Measurement;
-use stats::audit::AuditEvent;
+use stats::audit::{AuditEvent, DmlDetail};
 use std::time::Instant;
 
 /// ER_QUERY_INTERRUPTED, recorded for a statement whose client disconnected before the response.
@@ -46,6 +47,8 @@ impl Session {
             digest: None,
             counted: (None, None),
             event: None,
+            audited: None,
+            added_warnings: 0,
             trace: traces.and_then(|t| t.context(text, self.client.trace)),
             planned: None,
             partitions: Default::default(),
@@ -115,6 +118,20 @@ impl Session {
         calls.clear();
     }
 
+    fn audit_dml(&self, audited: &AuditedDml, m: &Measurement<'_>) {
+        let what = || {
+            let text = if audited.includes_literals {
+                self.client.info.redacted_statement()
+            } else {
+                audited.digest.text.to_string()
+            };
+            let (tables, rows) = (audited.tables.clone(), m.rows_changed + m.rows_sent);
+            ((text, m.error), Some(DmlDetail { tables, rows }))
+        };
+        let (statistics, who) = (&self.worker.shared.statistics, (m.user, &*self.client.info));
+        statistics.audit_with(AuditEvent::Dml, who, what);
+    }
+
     /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
     fn note_measured(&self, m: &Measurement<'_>, running: RunningStatement, calls: &[ShardCall]) {
         let (recorder, statistics) = (&self.worker.recorder, &self.worker.shared.statistics);
@@ -125,6 +142,8 @@ impl Session {
             let what = || (digest_text_of(running.digest.as_deref()), m.error);
             let who = (m.user, &*self.client.info);
             statistics.audit(event, who, what);
+        } else if let Some(audited) = &running.audited {
+            self.audit_dml(audited, m);
         }
         if recorder.add(&running, m) {
             let is_kept = running.is_logged;

@@ -1,10 +1,12 @@
 //! The common end of every statement.
 
 use super::Session;
+use super::diagnostics::Diagnostics;
 use super::exec_error::{ExecError, err_packet};
 use super::outcome::{Outcome, Path};
 use crate::metrics::count;
 use errors::ErrorClass;
+use wire::reply::OkPacket;
 
 /// What to do after a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +78,21 @@ impl Session {
                 self.io.put_err(&err);
                 Ok(Next::Command)
             }
+        }
+    }
+
+    /// Responds with OK and a warning to a statement that has no effect on a cluster.
+    pub(crate) fn skip_with_warning(&mut self, why: &str, more: u16) -> Outcome {
+        let mut diagnostics = Diagnostics::default();
+        diagnostics.warn("1105", why.to_string());
+        let ok = OkPacket {
+            warnings: 1,
+            ..Default::default()
+        };
+        self.put_ok(ok, more);
+        Outcome {
+            conditions: diagnostics.into(),
+            ..Outcome::nothing()
         }
     }
 

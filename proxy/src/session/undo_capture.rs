@@ -111,9 +111,13 @@ impl Branches {
         let config = &worker.shared.transactions;
         let open_s = self.transaction.gid().map_or(0, |gid| age(gid).as_secs());
         let limits = [
-            (self.changed, config.undo_rows_max, "undo_rows_max"),
-            (self.undo_bytes, config.undo_bytes_max, "undo_bytes_max"),
-            (open_s, config.undo_open_s_max, "undo_open_s_max"),
+            (self.changed, config.undo_rows_max.get(), "undo_rows_max"),
+            (
+                self.undo_bytes,
+                config.undo_bytes_max.get(),
+                "undo_bytes_max",
+            ),
+            (open_s, config.undo_open_s_max.get(), "undo_open_s_max"),
         ];
         let reached = limits.into_iter().find(|(now, max, _)| now >= max);
         reached.map(|(.., name)| name)

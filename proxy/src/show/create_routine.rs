@@ -9,15 +9,16 @@ use crate::session::cancellation::spawn_kill;
 use crate::session::diagnostics::fetch;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use catalog::{Privilege, ShardId};
+use catalog::{Privilege, PrivilegeSet, ShardId};
 use shard::ConnClass;
 use shard::account::AccountId;
 
-/// Returns true if the user has the `ddl` privilege on the routine's database.
+/// Returns true if the user may define routines in the database, or read all databases.
 fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, ExecError> {
-    let user = s.client.catalog_user(run.catalog)?;
-    // Users from the configuration file are superusers.
-    Ok(user.is_none_or(|u| database.is_some_and(|d| u.has_privilege(Privilege::Ddl, d))))
+    let grants = s.client.privileges(run.catalog)?;
+    let defines = PrivilegeSet::of(&[Privilege::CreateRoutine, Privilege::AlterRoutine]);
+    Ok(grants.global().has(Privilege::Select)
+        || database.is_some_and(|d| grants.on_database(d).has_any(defines)))
 }
 
 /// Runs the statement on the shard and relays the response.

@@ -15,12 +15,9 @@ use sql::cursor::Cursor;
 /// Runs the statement on `shard` with an added visibility filter.
 pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
     let mode = s.client.settings.mode;
-    let user = s
-        .client
-        .catalog_user(run.catalog)?
-        .filter(|u| !u.is_admin());
+    let grants = s.client.privileges(run.catalog)?;
     let all = run.catalog.databases.keys().map(String::as_str);
-    let visible = user.map(|user| all.filter(|d| user.has_any_privilege(d)).collect());
+    let visible = (!grants.is_superuser()).then(|| all.filter(|d| grants.may_use(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
     let condition = filter_clause::of(c, "Database")?;

@@ -20,7 +20,7 @@ pub(crate) fn run(s: &mut Session, database: Option<&str>, run: Run<'_>) -> Exec
     for table in catalog.visible_tables() {
         let name = &table.name;
         let is_listed = database.is_none_or(|d| d == name.database);
-        if !is_listed || !s.client.can_see_database(catalog, &name.database)? {
+        if !is_listed || !s.client.can_see_table(catalog, name)? {
             continue;
         }
         for key in table.indexed_keys() {

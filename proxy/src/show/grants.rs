@@ -1,67 +1,65 @@
 //! SHOW GRANTS, built from the users in the catalog.
 
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, Privilege, PrivilegeSet};
+use catalog::{Catalog, Privilege};
 use errors::PrivilegeError;
-use sql::ident::quote_name;
+use router::accounts::{account_name, chosen_roles, show_grants};
+use sql::account::{NamedUser, RoleChoice};
 use wire::resultset::ResultSet;
 
-/// Lists the grants of the current user, or of the user `of`, which requires a superuser.
+/// Lists the grants of the account `of`, with the privileges of the roles `using`.
 pub(crate) fn rows(
     s: &Session,
     catalog: &Catalog,
-    of: Option<&str>,
+    of: &NamedUser,
+    using: &[NamedUser],
 ) -> Result<ResultSet, ExecError> {
-    let own = s.client.user.name.as_str();
-    let name = of.unwrap_or(own);
-    let current_user = s.client.catalog_user(catalog)?;
-    if name != own && current_user.is_some_and(|u| !u.is_admin()) {
-        let (user, other) = (own.to_string(), name.to_string());
-        return Err(PrivilegeError::ShowGrantsDenied { user, other }.into());
+    let (own, mariadb) = (s.client.user.account(), s.worker.flavor.get().mariadb);
+    let (account, grants) = (account_name(of, &own), s.client.privileges(catalog)?);
+    let key = account.key();
+    let own_roles = catalog
+        .user(&own)
+        .filter(|_| s.client.user.is_catalog_user())
+        .map(|user| user.roles.keys());
+    let is_own = account == own
+        || catalog
+            .with_nested_roles(own_roles.into_iter().flatten())
+            .contains(&key);
+    if !is_own
+        && !grants.on_database("mysql").has(Privilege::Select)
+        && !grants.global().has(Privilege::CreateUser)
+    {
+        let (account, other) = (own.to_string(), account.to_string());
+        return Err(PrivilegeError::ShowGrantsDenied { account, other }.into());
     }
-    let title = format!("Grants for {name}@%");
-    let mut set = ResultSet::with_text_columns(&[title.as_str()]);
-    let account = format!("{}@`%`", quote_name(name));
-    let is_config_user = name == own && !s.client.user.is_catalog_user();
-    if is_config_user || s.worker.shared.users.is_config_user(name) {
-        set.row([format!("GRANT ALL PRIVILEGES ON *.* TO {account}")]);
-        return Ok(set);
-    }
-    let Some(user) = catalog.users.get(name) else {
-        let user = name.to_string();
-        return Err(PrivilegeError::NoSuchGrant { user }.into());
+    let user = catalog.user(&account);
+    let rows = match user {
+        _ if s.worker.shared.users.is_config_user(&key) => {
+            show_grants::of_superuser(&account, mariadb)
+        }
+        Some(user) => {
+            let mut active = chosen_roles(
+                (&account, Some(user)),
+                &RoleChoice::Listed(using.to_vec()),
+                mariadb,
+            )?;
+            if of.name.is_none() && using.is_empty() {
+                active.clone_from(s.client.access.roles());
+            }
+            show_grants::of_user(catalog, (&key, user), &active, mariadb)
+        }
+        None => {
+            return Err(PrivilegeError::NoSuchGrant {
+                account: account.to_string(),
+            }
+            .into());
+        }
     };
-    set.row([format!("GRANT USAGE ON *.* TO {account}")]);
-    for (database, granted) in &user.grants {
-        let on = match database.as_str() {
-            catalog::user::EVERYWHERE => "*".to_string(),
-            name => quote_name(name),
-        };
-        set.row([format!(
-            "GRANT {} ON {on}.* TO {account}",
-            privileges(*granted)
-        )]);
-    }
+    let title = match user {
+        Some(user) if user.is_role && mariadb => format!("Grants for {key}"),
+        _ => format!("Grants for {}@{}", account.name, account.host),
+    };
+    let mut set = ResultSet::with_text_columns(&[title.as_str()]);
+    rows.into_iter().for_each(|row| set.row([row]));
     Ok(set)
-}
-
-/// Translates a privilege set to the server's privilege names, which tools parse.
-fn privileges(granted: PrivilegeSet) -> String {
-    if granted.allow(Privilege::Admin) {
-        return "ALL PRIVILEGES".to_string();
-    }
-    let names = [
-        (Privilege::Read, "SELECT, SHOW VIEW"),
-        (
-            Privilege::Write,
-            "INSERT, UPDATE, DELETE, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES",
-        ),
-        (
-            Privilege::Ddl,
-            "CREATE, ALTER, DROP, INDEX, REFERENCES, CREATE VIEW, TRIGGER, EVENT, CREATE ROUTINE, \
-             ALTER ROUTINE",
-        ),
-    ];
-    let allowed = names.iter().filter(|(r, _)| granted.allow(*r));
-    allowed.map(|(_, n)| *n).collect::<Vec<_>>().join(", ")
 }

@@ -19,7 +19,7 @@ pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, ExecErro
     ];
     let mut set = ResultSet::with_text_columns(&names);
     for t in catalog.visible_tables() {
-        if !s.client.can_see_database(catalog, &t.name.database)? {
+        if !s.client.can_see_table(catalog, &t.name)? {
             continue;
         }
         let (kind, key, shards) = placement_text(catalog, &t.placement);

@@ -199,6 +199,7 @@ async fn revalidate(
     let open = super::parameter_conversion::plan_after_cutover(s, text, lexed.clone()).await;
     (s.client.database, s.client.settings.mode) = now;
     let (catalog, plan) = open?;
+    s.client.note_audited(&plan);
     s.client.authorize(&catalog, &plan.privileges)?;
     check_safe_update(&s.worker, &plan.changes)?;
     let run = Run {

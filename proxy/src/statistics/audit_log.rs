@@ -1,4 +1,4 @@
-//! The audit log file: logins, refused logins, DDL and account changes.
+//! The audit log file: logins, refused logins, DDL, account changes and selected DML.
 
 use stats::audit::{AuditChain, AuditEntry, AuditEvent};
 use std::fs::{File, OpenOptions};
@@ -92,6 +92,7 @@ impl Output {
                     session: 0,
                     text: format!("{dropped} events"),
                     error: None,
+                    dml: None,
                     ..entry.clone()
                 };
                 self.write(gap, dropped);
@@ -147,6 +148,7 @@ mod tests {
             session: 1,
             text: String::new(),
             error: None,
+            dml: None,
             previous: String::new(),
         };
         let mut chain = AuditChain::default();

@@ -1,6 +1,7 @@
 //! Records the statistics of one worker's statements as they finish.
 
 use super::Statistics;
+use crate::audited_dml::AuditedDml;
 use crate::cached_plan::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
@@ -45,6 +46,10 @@ pub(crate) struct RunningStatement {
     pub counted: (Option<Rc<str>>, Option<Rc<str>>),
     /// The statement's audit event, if any.
     pub event: Option<AuditEvent>,
+    /// Set if the statement, or one that it executes, is audited DML.
+    pub audited: Option<Rc<AuditedDml>>,
+    /// Number of warnings that the proxy adds to those of the shard.
+    pub added_warnings: u16,
     /// The trace that the statement belongs to.
     pub trace: Option<TraceContext>,
     /// When planning finished, for a traced statement.
@@ -187,6 +192,6 @@ impl Recorder {
         let (second, n) = self.slow.get();
         let n = if second == now_s { n } else { 0 };
         self.slow.set((now_s, n + 1));
-        n < self.shared.slow.per_second_max
+        n < self.shared.slow.per_second_max.get()
     }
 }

@@ -9,7 +9,6 @@ use shard::{
 };
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 impl Worker {
     /// Opens a connection with the proxy's own account, which can access the system tables on the shard.
@@ -146,7 +145,7 @@ impl Worker {
         for p in pools.values() {
             p.pool.close_idle();
         }
-        let idle = Duration::from_secs(self.shared.pool.idle_s);
+        let idle = self.shared.pool.idle_s.secs();
         self.pipelines.close_idle(idle);
         self.cuts.close_idle(idle);
     }

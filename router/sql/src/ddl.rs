@@ -204,6 +204,22 @@ fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     None
 }
 
+/// Returns the keyword that gives the kind of object of a [`Ddl::Routine`], such as `PROCEDURE`.
+pub fn routine_kind(mut c: Cursor<'_>) -> Option<&'static str> {
+    c.next();
+    c.eat_all(&["OR", "REPLACE"]);
+    skip_options(&mut c);
+    c.eat("TEMPORARY");
+    c.eat_one(&[
+        "PROCEDURE",
+        "FUNCTION",
+        "TRIGGER",
+        "EVENT",
+        "SEQUENCE",
+        "PACKAGE",
+    ])
+}
+
 /// Skips the options between CREATE and the object type, since a definer can be named like an object type.
 fn skip_options(c: &mut Cursor<'_>) {
     loop {

@@ -1,5 +1,6 @@
 //! Parser for SHOW and DESCRIBE, including Shardwright's own SHOW statements.
 
+use crate::account::{NamedUser, named_user, role_list};
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;
 use crate::shard_by::{ClauseError, expect_some, require};
@@ -46,8 +47,10 @@ pub enum Show {
     Databases,
     /// `SHOW GRANTS [FOR user]`.
     Grants {
-        /// The user named after FOR; `None` for the session's user.
-        of: Option<String>,
+        /// The user named after FOR, or else the session's user.
+        of: NamedUser,
+        /// The roles named after USING.
+        using: Vec<NamedUser>,
     },
     /// SHOW STATUS.
     Status {
@@ -64,6 +67,8 @@ pub enum Show {
     AnyShard,
     /// The state of a single server. Refused, because one shard's result would be misleading.
     ServerState(&'static str),
+    /// Replication state or profiles, which the cluster as a whole does not have. The result is empty.
+    Empty(EmptyListing),
     /// The state of the server named by a trailing `FROM SHARD name`.
     FromShard {
         /// The keywords after SHOW.
@@ -71,6 +76,23 @@ pub enum Show {
         /// The shard.
         shard: String,
     },
+}
+
+/// A listing that tools request from any server, and that is empty for a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EmptyListing {
+    /// SHOW MASTER STATUS
+    BinlogStatus,
+    /// SHOW BINARY LOGS
+    Binlogs,
+    /// SHOW REPLICA STATUS
+    ReplicaStatus,
+    /// SHOW REPLICAS
+    Replicas,
+    /// SHOW PROFILES
+    Profiles,
+    /// SHOW PROFILE
+    Profile,
 }
 
 /// The requested diagnostics.
@@ -121,7 +143,7 @@ fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
         return Some(expect_some(c, show, "a database name"));
     }
     if c.eat("GRANTS") {
-        return Some(grants_of(c).map(|of| Show::Grants { of }));
+        return Some(grants(c));
     }
     match diagnostics(c) {
         Some(kind) => Some(kind.map(Show::Diagnostics)),
@@ -140,6 +162,9 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
     }
     if let Some(from_shard) = from_shard(*c) {
         return Some(from_shard);
+    }
+    if let Some(listing) = empty_listing(*c) {
+        return Some(Show::Empty(listing));
     }
     if let Some(status) = status(*c) {
         return Some(status);
@@ -176,9 +201,9 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
             None
         }));
     }
-    const SERVER_STATE: [&str; 10] = [
+    const SERVER_STATE: [&str; 9] = [
         "MASTER", "SLAVE", "REPLICA", "BINARY", "BINLOG", "RELAYLOG", "EXPLAIN", "ANALYZE",
-        "PROFILE", "PROFILES",
+        "PROFILES",
     ];
     if let Some(what) = c.eat_one(&SERVER_STATE) {
         return Some(Show::ServerState(what));
@@ -187,6 +212,32 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
         return Some(Show::ServerState("ENGINE"));
     }
     Some(Show::AnyShard)
+}
+
+fn empty_listing(c: Cursor<'_>) -> Option<EmptyListing> {
+    use EmptyListing::*;
+    if c.is_word("PROFILE") {
+        return Some(Profile);
+    }
+    let all: [(&[&str], EmptyListing); 13] = [
+        (&["MASTER", "STATUS"], BinlogStatus),
+        (&["BINLOG", "STATUS"], BinlogStatus),
+        (&["BINARY", "LOG", "STATUS"], BinlogStatus),
+        (&["MASTER", "LOGS"], Binlogs),
+        (&["BINARY", "LOGS"], Binlogs),
+        (&["SLAVE", "STATUS"], ReplicaStatus),
+        (&["REPLICA", "STATUS"], ReplicaStatus),
+        (&["ALL", "SLAVES", "STATUS"], ReplicaStatus),
+        (&["ALL", "REPLICAS", "STATUS"], ReplicaStatus),
+        (&["SLAVE", "HOSTS"], Replicas),
+        (&["REPLICA", "HOSTS"], Replicas),
+        (&["REPLICAS"], Replicas),
+        (&["PROFILES"], Profiles),
+    ];
+    all.into_iter().find_map(|(words, listing)| {
+        let mut at = c;
+        (at.eat_all(words) && at.at_end()).then_some(listing)
+    })
 }
 
 /// The SHOW statements that accept `FROM SHARD name`.
@@ -272,17 +323,22 @@ fn shardwright_show(c: &mut Cursor<'_>) -> Option<Show> {
         .map(|(_, show)| show)
 }
 
-/// Parses the optional FOR clause of SHOW GRANTS; `None` means the session's user.
-fn grants_of(c: &mut Cursor<'_>) -> Result<Option<String>, ClauseError> {
-    if !c.eat("FOR") {
-        return Ok(None);
-    }
-    if c.eat("CURRENT_ROLE") {
+/// Parses the optional FOR and USING clauses of SHOW GRANTS.
+fn grants(c: &mut Cursor<'_>) -> Result<Show, ClauseError> {
+    let (mut of, mut using) = (Ok(NamedUser::default()), Ok(Vec::new()));
+    if c.eat_all(&["FOR", "CURRENT_ROLE"]) {
         c.eat_empty_parentheses();
-        return Ok(None);
+    } else if c.eat("FOR") {
+        of = named_user(c);
     }
-    let user = crate::account::named_user(c).ok();
-    expect_some(c, user.map(|user| user.name), "a user name")
+    if c.eat("USING") {
+        using = role_list(c);
+    }
+    let show = of
+        .ok()
+        .zip(using.ok())
+        .map(|(of, using)| Show::Grants { of, using });
+    expect_some(c, show, "a user name")
 }
 
 fn create(c: &mut Cursor<'_>) -> Option<Show> {
@@ -337,20 +393,27 @@ mod tests {
             p("show full processlist"),
             Some(Show::ProcessList { full: true })
         );
-        let of = Some("app".to_string());
+        let of = NamedUser {
+            name: Some("app".into()),
+            host: Some("h".into()),
+        };
         assert_eq!(
-            p("show grants for app@'%'"),
-            Some(Show::Grants { of: of.clone() })
+            p("show grants for app@'h'"),
+            Some(Show::Grants { of, using: vec![] })
         );
-        assert_eq!(p("show grants for 'app'"), Some(Show::Grants { of }));
-        let own = Some(Show::Grants { of: None });
+        let own = Some(Show::Grants {
+            of: NamedUser::default(),
+            using: vec![],
+        });
         assert_eq!(p("show grants"), own);
         assert_eq!(p("show grants for current_user()"), own);
         assert_eq!(p("show schemas like 'a%'"), Some(Show::Databases));
         let global = |global, condition| Some(Show::Status { global, condition });
         assert_eq!(p("SHOW GLOBAL STATUS LIKE 'a'"), global(true, 3));
         assert_eq!(p("SHOW STATUS"), global(false, 2));
-        assert_eq!(p("SHOW MASTER STATUS"), Some(Show::ServerState("MASTER")));
+        assert_eq!(p("SHOW BINLOG EVENTS"), Some(Show::ServerState("BINLOG")));
+        let empty = Some(Show::Empty(EmptyListing::BinlogStatus));
+        assert_eq!(p("SHOW MASTER STATUS"), empty);
         assert_eq!(
             p("show engine innodb status from shard s1"),
             Some(Show::FromShard {

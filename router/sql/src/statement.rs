@@ -187,7 +187,7 @@ pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
     true
 }
 
-/// True for a FLUSH that involves no locks, logs or the like.
+/// True for a FLUSH that takes no locks, and that the cluster can skip.
 fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     if !c.eat("FLUSH") {
         return false;
@@ -195,6 +195,9 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
     c.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
     if c.eat_one(&["TABLES", "TABLE"]).is_some() {
         return c.at_end() || object_list(&mut c).is_some() && c.at_end();
+    }
+    if c.eat_all(&["BINARY", "LOGS"]) {
+        return c.at_end();
     }
     let kinds = ["PRIVILEGES", "STATUS", "HOSTS", "USER_RESOURCES"];
     while c.eat_one(&kinds).is_some() || c.eat_all(&["QUERY", "CACHE"]) {

@@ -1,4 +1,4 @@
-//! Table options and function kinds that access files or other servers, and so require the admin privilege.
+//! Table options and function kinds that access files or other servers, and so require a superuser.
 
 use super::{FILES, PrivilegeCollector};
 use crate::plan::PlanContext;
@@ -20,7 +20,7 @@ const EXTERNAL_ENGINES: [&str; 6] = [
 ];
 
 impl PrivilegeCollector<'_> {
-    /// Requires the admin privilege for table options that access files or other servers.
+    /// Requires a superuser for table options that access files or other servers.
     pub(super) fn table_options(&mut self) {
         let is = |i: usize, words: &[&str]| {
             let t = self.tokens.get(i);

@@ -1,7 +1,7 @@
 //! Tests which statements each privilege allows.
 
 use super::*;
-use catalog::{Catalog, PrivilegeSet, Verifiers};
+use catalog::{Catalog, Grants, TableDefinition, TableName};
 use sql::{Flavor, LexMode, Lexed};
 
 fn catalog() -> Catalog {
@@ -16,7 +16,7 @@ fn catalog() -> Catalog {
             id: catalog::TableId(id as u64 + 1),
             name: catalog::TableName::new(name, format!("{name}_t")),
             placement: catalog::Placement::Single(shard),
-            definition: Default::default(),
+            definition: TableDefinition::of_names(["id", "a", "b", "v"]).into(),
             auto_increment: None,
             options: Default::default(),
         };
@@ -26,10 +26,15 @@ fn catalog() -> Catalog {
 }
 
 fn may(grants: &[(&str, &str)], sql: &str) -> bool {
-    let mut user = User::new(Verifiers(vec![]));
-    for (database, privileges) in grants {
-        user.grant(database, privileges.parse::<PrivilegeSet>().unwrap());
-    }
+    let grant = |(on, privileges): &(&str, &str)| {
+        let level = match on.split_once('.') {
+            _ if *on == "*" => GrantLevel::Global,
+            Some((database, table)) => GrantLevel::Table(TableName::new(database, table)),
+            None => GrantLevel::Database(on.to_string()),
+        };
+        (level, privileges.parse().unwrap())
+    };
+    let user = Grants::from_iter(grants.iter().map(grant));
     let (text, mode) = (sql.as_bytes(), LexMode::default());
     let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
     let catalog = catalog();
@@ -41,7 +46,7 @@ fn may(grants: &[(&str, &str)], sql: &str) -> bool {
         flavor: Flavor::default(),
     };
     let planned = crate::PlannedStatement::of(ctx, text, &lexed);
-    planned.privileges.missing(&user).is_none()
+    planned.privileges.possibly_missing(&user).is_none()
 }
 
 #[test]
@@ -80,7 +85,6 @@ fn read_privilege_allows_only_reads() {
         "select * from BANK.bank_t",
         "select * from shop_t where a in (select b from bank.bank_t)",
         "select * from stray.t",
-        "select * from shop_t for update",
         "insert into shop_t values (1)",
         "insert into unknown values (1)",
         "update shop_t set a = 1",
@@ -96,8 +100,8 @@ fn read_privilege_allows_only_reads() {
         "show create table bank.bank_t",
         "select * from mysql.user",
         "use mysql",
-        "select * from information_schema.processlist",
-        "select * from information_schema.innodb_trx",
+        "do (select count(*) from information_schema.processlist)",
+        "do (select count(*) from information_schema.innodb_trx)",
         // A server folds these letters to I and K.
         "select * from information_schema.processl\u{130}st",
         "select * from information_schema.innodb_loc\u{212a}s",
@@ -177,6 +181,18 @@ fn write_does_not_imply_read() {
         assert!(!may(&write, sql), "{sql}");
     }
     // Tables that are only read require only the read privilege.
+    assert!(may(
+        &[("shop.shop_t", "insert")],
+        "insert into shop_t (a) values (1)"
+    ));
+    assert!(!may(
+        &[("shop.shop_t", "insert")],
+        "insert into shop_t select * from shop_t"
+    ));
+    assert!(!may(
+        &[("shop.shop_t", "insert, update")],
+        "replace into shop_t values (1)"
+    ));
     let both = [("shop", "read,write"), ("bank", "read")];
     for sql in [
         "update shop_t s join bank.bank_t b on b.a = s.a set s.a = b.b, s.c = 1",
@@ -226,7 +242,8 @@ fn ddl_privilege() {
         &ddl,
         "create table n (server int, connection int, data int) engine=aria"
     ));
-    assert!(!may(&ddl, "drop database shop"));
+    assert!(!may(&[("shop", "create, alter")], "drop database shop"));
+    assert!(!may(&ddl, "create procedure p() set role all"));
     assert!(may(&[("shop", "admin")], "drop database shop"));
     assert!(may(&[("*", "admin")], "create database other"));
     assert!(may(&[("*", "admin")], "select * from mysql.user"));
@@ -263,7 +280,10 @@ fn statement_lexed_with_stale_name_case_is_refused() {
     };
     let plan =
         |flavor| crate::PlannedStatement::of(ctx, text, &Lexed::new(text, mode, flavor).unwrap());
-    assert_eq!(plan(ctx.flavor).privileges.only_reading(), Some("bank"));
+    assert_eq!(
+        plan(ctx.flavor).privileges.only_reading(),
+        Some(vec![&TableName::new("bank", "bank_t")])
+    );
     let stale = plan(Flavor::default());
     assert!(matches!(&stale.plan, crate::Plan::Refuse(why) if why.code().number == 1615));
     assert!(!stale.is_cacheable);

@@ -405,10 +405,7 @@ fn check_confined(
         return Err(RoutineObstacle::DynamicSql("any table".to_string()));
     }
     let may_access = |database: &str| match &definition.privileges {
-        DefinerPrivileges::OfUser(name) => {
-            let user = catalog.users.get(name);
-            user.is_some_and(|user| user.has_any_privilege(database))
-        }
+        DefinerPrivileges::OfUser(name) => catalog.default_privileges(name).may_use(database),
         _ => true,
     };
     let shard = catalog.default_shard(ctx.database);

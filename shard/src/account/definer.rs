@@ -3,11 +3,12 @@
 //! Each cluster user who has defined such an object gets a locked account with that user's privileges. It has
 //! the user's name, so that SHOW CREATE and information_schema show the expected definer.
 
-use super::{ManagementConn, lock_name, pattern, privileges};
+use super::privileges::target;
+use super::{AccountId, ManagementConn, lock_name, server_grants};
 use crate::error::ShardError;
-use catalog::{Catalog, EffectivePrivileges, PrivilegeSet};
-use sql::ident::quote_string;
-use std::collections::BTreeMap;
+use catalog::routine::{RoutineId, RoutineKind};
+use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
+use sql::ident::{quote_name, quote_string};
 
 /// Host part of definer accounts; matches no client and no account of the server itself. The underscore makes
 /// it a pattern: servers with skip_name_resolve honour patterns but ignore host names.
@@ -22,7 +23,7 @@ const LOCK_S: u32 = 5;
 /// The definer of a view, routine, trigger or event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Definer {
-    /// The user's name.
+    /// The user's key in the catalog, or its name in a configuration file.
     pub user: String,
     /// True if the user comes from a configuration file.
     pub from_config: bool,
@@ -41,20 +42,22 @@ impl Definer {
         Some(Definer { user, from_config })
     }
 
-    /// Returns the user's privileges on each of `databases`, omitting those with none. The map is empty for a
-    /// dropped user.
+    /// Returns the server privileges of the account, given the cluster's `databases`. A dropped user has none.
     pub fn privileges<'d>(
         &self,
         catalog: &Catalog,
         databases: impl IntoIterator<Item = &'d String>,
-    ) -> BTreeMap<String, PrivilegeSet> {
-        let set = match catalog.users.get(&self.user) {
-            _ if self.from_config => EffectivePrivileges::everything(),
-            Some(user) => EffectivePrivileges::of(user),
-            None => return BTreeMap::new(),
+    ) -> Grants {
+        let grants = if self.from_config {
+            Grants::everything()
+        } else {
+            catalog.default_privileges(&self.user)
         };
-        let all = databases.into_iter().map(|d| (d.clone(), set.on(d)));
-        all.filter(|(_, allowed)| !allowed.is_empty()).collect()
+        server_grants(
+            AccountId::ROWS,
+            &grants,
+            &databases.into_iter().cloned().collect(),
+        )
     }
 
     /// Returns `user@host`, the inverse of [`Definer::read`].
@@ -79,24 +82,6 @@ impl std::fmt::Display for Definer {
     }
 }
 
-/// Every database-level privilege that a definer account may have been granted.
-const ALL: [&str; 14] = [
-    "SELECT",
-    "INSERT",
-    "UPDATE",
-    "DELETE",
-    "EXECUTE",
-    "LOCK TABLES",
-    "CREATE TEMPORARY TABLES",
-    "SHOW VIEW",
-    "REFERENCES",
-    "TRIGGER",
-    "EVENT",
-    "CREATE",
-    "ALTER",
-    "DROP",
-];
-
 impl ManagementConn {
     /// Acquires the definer lock until the connection closes. Returns false if another connection holds it.
     pub async fn lock_definers(&mut self) -> Result<bool, ShardError> {
@@ -120,57 +105,82 @@ impl ManagementConn {
         Ok(out)
     }
 
-    /// Creates a definer account if needed, and grants or revokes until it has exactly `allowed` per
-    /// database.
+    /// Creates a definer account if needed, and revokes and grants until it has exactly the server privileges
+    /// `wanted`.
     pub async fn put_definer(
         &mut self,
         definer: &Definer,
-        allowed: &BTreeMap<String, PrivilegeSet>,
+        wanted: &Grants,
     ) -> Result<(), ShardError> {
         let account = definer.to_string();
         let sql = format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK");
         self.conn.run_write(&sql).await?;
-        let sql = format!(
-            "SELECT Db FROM mysql.db WHERE Host = '{}' AND User = {}",
+        for (on, level) in self.granted_levels(definer).await? {
+            let all = level
+                .all_privileges()
+                .without(Privilege::DeleteHistory.into());
+            let same = wanted.iter().find(|(level, _)| target(level) == on);
+            let gone = all.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
+            self.revoke(&format!("REVOKE {gone} ON {on} FROM {account}"))
+                .await?;
+        }
+        for (level, set) in wanted.iter() {
+            self.grant_to(&account, &level, set).await?;
+        }
+        Ok(())
+    }
+
+    /// Lists the levels at which a definer account has privileges, each with its SQL.
+    async fn granted_levels(
+        &mut self,
+        definer: &Definer,
+    ) -> Result<Vec<(String, GrantLevel)>, ShardError> {
+        let own = format!(
+            "WHERE Host = '{}' AND User = {}",
             definer.host(),
             quote_string(&definer.user, false)
         );
-        let had = self.column(&sql).await?;
-        for (database, allowed) in allowed {
-            let on = pattern(database);
-            let wanted = privileges::of_rows(*allowed);
-            if !wanted.is_empty() {
-                let sql = format!("GRANT {} ON {on}.* TO {account}", wanted.join(", "));
-                self.conn.run_write(&sql).await?;
-            }
-            let gone: Vec<_> = ALL
-                .iter()
-                .filter(|p| !wanted.contains(p))
-                .copied()
-                .collect();
-            if had
-                .iter()
-                .any(|stored| format!("`{}`", stored.replace('`', "``")) == on)
-            {
-                let sql = format!("REVOKE {} ON {on}.* FROM {account}", gone.join(", "));
-                self.revoke(&sql).await?;
+        let mut out = Vec::new();
+        for columns in [
+            "Db, '', '' FROM mysql.db",
+            "Db, Table_name, 'TABLE' FROM mysql.tables_priv",
+            "Db, Routine_name, Routine_type FROM mysql.procs_priv",
+        ] {
+            let rows = self
+                .conn
+                .run(&format!("SELECT {columns} {own}"))
+                .await?
+                .text_rows();
+            for row in rows.map_err(|e| self.conn.broken(e))? {
+                let [database, name, kind] =
+                    [0, 1, 2].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
+                let routine = |kind| GrantLevel::Routine(RoutineId::new(kind, database, name));
+                let level = match kind {
+                    "" => GrantLevel::Database(database.to_string()),
+                    "TABLE" => GrantLevel::Table(TableName::new(database, name)),
+                    "FUNCTION" => routine(RoutineKind::Function),
+                    _ => routine(RoutineKind::Procedure),
+                };
+                // A database is stored as the pattern that was granted.
+                out.push((
+                    if kind.is_empty() {
+                        format!("{}.*", quote_name(database))
+                    } else {
+                        target(&level)
+                    },
+                    level,
+                ));
             }
         }
-        let named: Vec<_> = allowed.keys().map(|d| pattern(d)).collect();
-        for stored in had {
-            let on = format!("`{}`", stored.replace('`', "``"));
-            if !named.contains(&on) {
-                let sql = format!("REVOKE ALL PRIVILEGES ON {on}.* FROM {account}");
-                self.revoke(&sql).await?;
-            }
-        }
-        Ok(())
+        Ok(out)
     }
 
     /// Runs a REVOKE; a grant that is already gone is not an error.
     async fn revoke(&mut self, sql: &str) -> Result<(), ShardError> {
         match self.conn.run_write(sql).await {
-            Err(ShardError::Server { err, .. }) if [1133, 1141, 1147].contains(&err.code) => Ok(()),
+            Err(ShardError::Server { err, .. }) if [1133, 1141, 1147, 1403].contains(&err.code) => {
+                Ok(())
+            }
             other => other.map(drop),
         }
     }

@@ -1,7 +1,7 @@
 //! Names of proxy accounts on a shard. A name encodes the incarnation and the privileges on all databases, so
 //! that granting and fencing need only the server's account list.
 
-use catalog::{EffectivePrivileges, Privilege, PrivilegeSet};
+use catalog::{Grants, PrivilegeSet};
 
 /// Prefix of every proxy account name.
 pub(super) const PREFIX: &str = "shardwright_";
@@ -9,12 +9,10 @@ pub(super) const PREFIX: &str = "shardwright_";
 const DDL_FLAG: char = 's';
 /// Name flag of an account that creates objects with a definer.
 const DEFINER_FLAG: char = 'v';
-/// Name flags for privileges that apply to all databases.
-const PRIVILEGE_FLAGS: [(char, Privilege); 3] = [
-    ('r', Privilege::Read),
-    ('w', Privilege::Write),
-    ('d', Privilege::Ddl),
-];
+/// Name flag that precedes the privileges on all databases, a bit mask in upper-case hexadecimal.
+const EVERYWHERE_FLAG: char = 'g';
+/// The flags that earlier versions have instead; their proxies run beside this one during an upgrade.
+const GROUP_FLAGS: [(char, &str); 3] = [('r', "read"), ('w', "write"), ('d', "ddl")];
 
 /// Identifies an account of a process: the internal one, or one shared by users with equal privileges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -81,11 +79,11 @@ impl AccountName {
     }
 
     /// Returns the name of an account for a privilege set.
-    pub fn of_set(incarnation: u64, id: AccountId, set: &EffectivePrivileges) -> Self {
+    pub fn of_set(incarnation: u64, id: AccountId, set: &Grants) -> Self {
         Self {
             incarnation,
             id,
-            everywhere: set.everywhere(),
+            everywhere: set.global(),
         }
     }
 
@@ -97,11 +95,18 @@ impl AccountName {
         };
         let letters = set.trim_start_matches(|c: char| c.is_ascii_digit());
         let n: u32 = set.strip_suffix(letters)?.parse().ok()?;
-        let allowed: Vec<Privilege> = PRIVILEGE_FLAGS
-            .iter()
-            .filter(|(letter, _)| letters.contains(*letter))
-            .map(|(_, privilege)| *privilege)
-            .collect();
+        let everywhere = match letters.split_once(EVERYWHERE_FLAG) {
+            Some((_, mask)) => PrivilegeSet::from_bits(u64::from_str_radix(mask, 16).ok()?),
+            None if letters.ends_with("rwd") => PrivilegeSet::OF_DATABASES,
+            None => {
+                let groups = GROUP_FLAGS
+                    .iter()
+                    .filter(|(flag, _)| letters.contains(*flag));
+                groups
+                    .filter_map(|(_, group)| group.parse().ok())
+                    .fold(PrivilegeSet::default(), PrivilegeSet::with)
+            }
+        };
         let rows = AccountId(n << 2);
         Some(Self {
             incarnation: incarnation.parse().ok()?,
@@ -110,7 +115,7 @@ impl AccountName {
                 Some(DEFINER_FLAG) => rows.definitions(),
                 _ => rows,
             },
-            everywhere: PrivilegeSet::of(&allowed),
+            everywhere,
         })
     }
 }
@@ -127,20 +132,23 @@ impl std::fmt::Display for AccountName {
             id if id.is_ddl() => write!(f, "{DDL_FLAG}")?,
             _ => {}
         }
-        let mut letters = PRIVILEGE_FLAGS.iter();
-        letters.try_for_each(|(letter, privilege)| {
-            if self.everywhere.allow(*privilege) {
-                write!(f, "{letter}")
-            } else {
-                Ok(())
-            }
-        })
+        if self.everywhere.is_empty() {
+            return Ok(());
+        }
+        // Earlier versions grant on a new database by these flags, which a superuser's account needs at once.
+        let groups = if self.everywhere == PrivilegeSet::OF_DATABASES {
+            "rwd".to_string()
+        } else {
+            format!("{EVERYWHERE_FLAG}{:X}", self.everywhere.bits())
+        };
+        f.write_str(&groups)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use catalog::Privilege;
 
     #[test]
     fn account_names_round_trip() {
@@ -154,14 +162,14 @@ mod tests {
             (AccountName::own(17), "shardwright_17"),
             (of(rows, &[]), "shardwright_17_5"),
             (
-                of(rows, &[Privilege::Read, Privilege::Ddl]),
-                "shardwright_17_5rd",
+                of(rows, &[Privilege::Select, Privilege::Delete]),
+                "shardwright_17_5g9",
             ),
             (of(rows.ddl(), &[]), "shardwright_17_5s"),
-            (of(rows.ddl(), &[Privilege::Write]), "shardwright_17_5sw"),
+            (of(rows.ddl(), &[Privilege::Insert]), "shardwright_17_5sg2"),
             (
-                of(rows.definitions(), &[Privilege::Ddl]),
-                "shardwright_17_5vd",
+                of(rows.definitions(), &[Privilege::Create]),
+                "shardwright_17_5vg10",
             ),
         ] {
             assert_eq!(name.to_string(), text);

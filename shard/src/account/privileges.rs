@@ -1,86 +1,210 @@
-//! Maps the proxy's privileges to server privileges.
+//! The server privileges of shard accounts, and the statements that grant them.
 
-use super::AccountId;
-use catalog::{Privilege, PrivilegeSet};
+use super::{AccountId, ManagementConn, pattern};
+use crate::error::ShardError;
+use catalog::Privilege::*;
+use catalog::{GrantLevel, Grants, PrivilegeSet};
+use sql::ident::quote_name;
+use std::collections::BTreeSet;
 
-/// For the internal account, which reads server state and otherwise hidden definitions, but never rows.
-const OWN: [&str; 1] = ["SHOW VIEW"];
-/// For read access. A server also requires SELECT for the WHERE of an UPDATE; otherwise a write-only user
-/// could infer data from changes, errors and warnings.
-const READS: [&str; 2] = ["SELECT", "SHOW VIEW"];
-/// For read or write access: cross-shard queries gather rows into temporary tables.
-const ROWS: [&str; 2] = ["LOCK TABLES", "CREATE TEMPORARY TABLES"];
-/// For write access. Includes EXECUTE because a stored function may modify rows.
-const WRITES: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "EXECUTE"];
-/// For DDL users: without these a server hides triggers, events and columns. No other user gets them.
-const SCHEMA_VISIBILITY: [&str; 4] = ["SHOW VIEW", "REFERENCES", "TRIGGER", "EVENT"];
+/// What an account gets of its users' privileges. Schema changes must go through the proxy.
+const PASSED_ON: PrivilegeSet = PrivilegeSet::DML.with(PrivilegeSet::of(&[
+    Execute, ShowView, References, Trigger, Event,
+]));
+/// For every database in which the users have a privilege: cross-shard queries gather rows into temporary
+/// tables and lock them.
+const GATHER: PrivilegeSet = PrivilegeSet::of(&[LockTables, CreateTemporaryTables]);
 /// For the DDL account. RENAME requires INSERT on any table, and schema changes that existing rows could
 /// violate are validated on a copy of the rows.
-const DDL: [&str; 10] = [
-    "SELECT",
-    "LOCK TABLES",
-    "CREATE",
-    "ALTER",
-    "DROP",
-    "INDEX",
-    "INSERT",
-    "CREATE VIEW",
-    "CREATE ROUTINE",
-    "ALTER ROUTINE",
-];
+const DDL: PrivilegeSet =
+    PrivilegeSet::DDL.with(PrivilegeSet::of(&[Select, Insert, ShowView, References]));
+/// ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST.
+const NO_TABLE: u16 = 1146;
+const NO_ROUTINE: u16 = 1305;
 
-/// Returns the server privileges of a DML account on a database where its users have `allowed`.
-pub(super) fn of_rows(allowed: PrivilegeSet) -> Vec<&'static str> {
-    in_database(AccountId::ROWS, allowed)
-}
-
-/// Returns the server privileges of account `id` on a database where its users have `allowed`.
-pub(super) fn in_database(id: AccountId, allowed: PrivilegeSet) -> Vec<&'static str> {
-    if id == AccountId::OWN {
-        return OWN.to_vec();
+/// Returns the server privileges of account `id`, whose users have `grants`. Global privileges are granted on
+/// each of `databases`, so that they never reach the server's own.
+pub fn server_grants(id: AccountId, grants: &Grants, databases: &BTreeSet<String>) -> Grants {
+    let is_reserved = |name: &str| {
+        let name = name.to_lowercase();
+        name.starts_with("shardwright")
+            || ["mysql", "sys", "information_schema", "performance_schema"].contains(&&*name)
+    };
+    let mut named = grants.named_databases();
+    named.retain(|name| !is_reserved(name));
+    let mut out = Grants::default();
+    for database in databases.union(&named) {
+        let within = grants.within(database);
+        let mut set = passed_on(grants.on_database(database));
+        match id {
+            // The internal account reads otherwise hidden definitions, but never rows.
+            AccountId::OWN => set = ShowView.into(),
+            _ if within.is_empty() => {}
+            _ if id.is_ddl() && within.has_any(PrivilegeSet::DDL) => {
+                set = set.with(GATHER).with(DDL)
+            }
+            _ => set = set.with(GATHER),
+        }
+        out.set(&GrantLevel::Database(database.clone()), set);
     }
-    let ddl = allowed.allow(Privilege::Ddl);
-    let lists: [(bool, &[&'static str]); 5] = [
-        (allowed.allow(Privilege::Read), &READS),
-        (
-            allowed.allow(Privilege::Read) || allowed.allow(Privilege::Write),
-            &ROWS,
-        ),
-        (allowed.allow(Privilege::Write), &WRITES),
-        (ddl, &SCHEMA_VISIBILITY),
-        (ddl && id.is_ddl(), &DDL),
-    ];
-    let mut out: Vec<&'static str> = Vec::new();
-    for privilege in lists
-        .iter()
-        .filter(|(has, _)| *has)
-        .flat_map(|(_, list)| *list)
-    {
-        if !out.contains(privilege) {
-            out.push(privilege);
+    for (level, granted) in grants.iter() {
+        if level
+            .database()
+            .is_some_and(|d| named.contains(d) || databases.contains(d))
+        {
+            out.extend([(
+                level.clone(),
+                passed_on(granted)
+                    .only(level.all_privileges())
+                    .without(out.on(&level)),
+            )]);
         }
     }
     out
 }
 
+fn passed_on(granted: PrivilegeSet) -> PrivilegeSet {
+    // Without any privilege, a server hides a table.
+    let visible = granted
+        .has_any(PrivilegeSet::DDL.only(PrivilegeSet::OF_TABLES))
+        .then_some(References.into());
+    granted.only(PASSED_ON).with(visible.unwrap_or_default())
+}
+
+/// A role that gives the proxy's own statements access to all rows of one database, such as those of its index
+/// tables. Accounts hold it but leave it inactive.
+#[derive(Debug, Clone, Copy)]
+pub struct InternalRole<'a> {
+    /// The database.
+    pub database: &'a str,
+    /// True if the role may also change rows.
+    pub writes: bool,
+}
+
+impl InternalRole<'_> {
+    /// Returns the role's name, which fits MySQL's limit of 32 characters.
+    pub fn name(self) -> String {
+        let hash = wire::auth::sha2_verifier(self.database.as_bytes());
+        let hex: String = hash.iter().take(9).map(|b| format!("{b:02x}")).collect();
+        format!("shardwright_{}{hex}", if self.writes { 'w' } else { 'r' })
+    }
+
+    /// Returns the role's privileges on its database.
+    pub fn privileges(self) -> PrivilegeSet {
+        if self.writes {
+            PrivilegeSet::DML
+        } else {
+            Select.into()
+        }
+    }
+
+    /// Returns true if users with `grants` may run statements that need the role, and lack its privileges.
+    pub fn is_needed_by(self, grants: &Grants) -> bool {
+        let uses = if self.writes {
+            PrivilegeSet::DML.without(Select.into())
+        } else {
+            Select.into()
+        };
+        !grants.on_database(self.database).has_all(self.privileges())
+            && grants.within(self.database).has_any(uses)
+    }
+}
+
+/// Formats a level for GRANT and REVOKE.
+pub(super) fn target(level: &GrantLevel) -> String {
+    match level {
+        GrantLevel::Global => "*.*".to_string(),
+        GrantLevel::Database(database) => format!("{}.*", pattern(database)),
+        GrantLevel::Table(name) => {
+            format!("{}.{}", quote_name(&name.database), quote_name(&name.table))
+        }
+        GrantLevel::Routine(id) => format!("{} {}", id.kind.keyword(), id.name.quoted()),
+    }
+}
+
+impl ManagementConn {
+    /// Grants privileges to `grantee`, given as SQL. Databases and tables need not exist on this server; a
+    /// missing routine is skipped.
+    pub(super) async fn grant_to(
+        &mut self,
+        grantee: &str,
+        level: &GrantLevel,
+        set: PrivilegeSet,
+    ) -> Result<(), ShardError> {
+        let on = target(level);
+        match self
+            .conn
+            .run_write(&format!("GRANT {set} ON {on} TO {grantee}"))
+            .await
+        {
+            Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => Ok(()),
+            // A server accepts a missing table only together with CREATE.
+            Err(ShardError::Server { err, .. }) if err.code == NO_TABLE => {
+                self.conn
+                    .run_write(&format!("GRANT CREATE, {set} ON {on} TO {grantee}"))
+                    .await?;
+                self.conn
+                    .run_write(&format!("REVOKE CREATE ON {on} FROM {grantee}"))
+                    .await
+                    .map(drop)
+            }
+            other => other.map(drop),
+        }
+    }
+
+    /// Gives `grantee` the internal roles of a database that users with `grants` need.
+    pub(super) async fn grant_roles(
+        &mut self,
+        grantee: &str,
+        database: &str,
+        grants: &Grants,
+    ) -> Result<(), ShardError> {
+        let roles = [false, true].map(|writes| InternalRole { database, writes });
+        for role in roles.into_iter().filter(|role| role.is_needed_by(grants)) {
+            let name = role.name();
+            self.conn
+                .run_write(&format!("CREATE ROLE IF NOT EXISTS {name}"))
+                .await?;
+            self.grant_to(
+                &name,
+                &GrantLevel::Database(database.to_string()),
+                role.privileges(),
+            )
+            .await?;
+            self.grant_if_supported(&name, grantee).await?;
+        }
+        Ok(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use catalog::TableName;
 
     #[test]
     fn accounts_get_least_privileges() {
+        let (shop, table) = (
+            GrantLevel::Database("shop".into()),
+            GrantLevel::Table(TableName::new("shop", "t")),
+        );
+        let of = |id, level: &GrantLevel, text: &str| {
+            let grants = Grants::from_iter([(level.clone(), text.parse().unwrap())]);
+            server_grants(id, &grants, &["shop".to_string()].into())
+        };
         let rows = AccountId::of_set(0);
-        let of = |id, text: &str| in_database(id, text.parse().unwrap());
-        assert!(!of(rows, "read").contains(&"INSERT"));
-        assert!(!of(rows, "write").contains(&"SELECT") && of(rows, "write").contains(&"UPDATE"));
-        assert!(!of(rows, "ddl").contains(&"SELECT") && !of(rows, "admin").contains(&"DROP"));
-        assert!(of(rows.ddl(), "ddl").contains(&"DROP"));
-        assert!(!of(rows.ddl(), "read,write").contains(&"CREATE"));
-        assert!(in_database(rows, PrivilegeSet::default()).is_empty());
-        let mut all = of(rows.ddl(), "admin");
-        all.sort_unstable();
-        let count = all.len();
-        all.dedup();
-        assert_eq!(all.len(), count, "duplicate privilege: {all:?}");
+        assert_eq!(
+            of(rows, &shop, "insert").on(&shop),
+            GATHER.with(Insert.into())
+        );
+        assert!(
+            !of(rows, &shop, "admin").on(&shop).has(Drop)
+                && of(rows.ddl(), &table, "alter").on(&shop).has(Drop)
+        );
+        assert!(!of(rows.ddl(), &shop, "read,write").on(&shop).has(Create));
+        let narrow = of(rows, &table, "select");
+        assert!(narrow.on(&table).has(Select) && !narrow.on(&shop).has(Select));
+        assert!(of(rows, &GrantLevel::Global, "admin").global().is_empty());
+        assert!(of(rows, &GrantLevel::Database("mysql".into()), "admin").is_empty());
     }
 }

@@ -5,7 +5,7 @@
 //! registry wakes the task that creates accounts on the shards, which reports its progress here.
 
 use super::AccountId;
-use catalog::EffectivePrivileges;
+use catalog::Grants;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -23,7 +23,7 @@ pub struct AccountRegistry {
 
 #[derive(Debug, Default)]
 struct Inner {
-    ids: HashMap<EffectivePrivileges, AccountId>,
+    ids: HashMap<Grants, AccountId>,
     /// Privilege sets by number; numbers are never reused.
     sets: BTreeMap<usize, Entry>,
     next: usize,
@@ -31,7 +31,7 @@ struct Inner {
 
 #[derive(Debug)]
 struct Entry {
-    set: Arc<EffectivePrivileges>,
+    set: Arc<Grants>,
     /// When this privilege set was last in use.
     used: Instant,
 }
@@ -41,8 +41,9 @@ impl AccountRegistry {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the account for a privilege set. It may not exist on the shards yet.
-    pub fn account_of(&self, set: &EffectivePrivileges) -> AccountId {
+    /// Returns the account for a user's privileges. It may not exist on the shards yet.
+    pub fn account_of(&self, grants: &Grants) -> AccountId {
+        let set = &grants.for_shards();
         let mut known = self.known();
         if let Some(id) = known.ids.get(set) {
             return *id;
@@ -57,8 +58,16 @@ impl AccountRegistry {
         id
     }
 
+    /// Returns a handle that keeps an account from being retired.
+    pub fn hold(&self, id: AccountId) -> Option<Arc<Grants>> {
+        let known = self.known();
+        let mut sets = known.sets.iter();
+        sets.find(|(n, _)| AccountId::of_set(**n) == id)
+            .map(|(_, entry)| entry.set.clone())
+    }
+
     /// Returns all known privilege sets, each with its DML account.
-    pub fn all(&self) -> Vec<(AccountId, Arc<EffectivePrivileges>)> {
+    pub fn all(&self) -> Vec<(AccountId, Arc<Grants>)> {
         let known = self.known();
         let sets = known.sets.iter();
         sets.map(|(n, entry)| (AccountId::of_set(*n), entry.set.clone()))
@@ -72,11 +81,11 @@ impl AccountRegistry {
 
     /// Removes privilege sets that have been unused for `after`; `is_used` reports current use. A set that is
     /// requested again later gets a new account.
-    pub fn retire(&self, after: Duration, is_used: impl Fn(&EffectivePrivileges) -> bool) {
+    pub fn retire(&self, after: Duration, is_used: impl Fn(&Grants) -> bool) {
         let mut known = self.known();
         let Inner { ids, sets, .. } = &mut *known;
         sets.retain(|_, entry| {
-            if is_used(&entry.set) {
+            if is_used(&entry.set) || Arc::strong_count(&entry.set) > 1 {
                 entry.used = Instant::now();
             }
             let stays = entry.used.elapsed() < after;
@@ -186,9 +195,9 @@ mod tests {
     #[tokio::test]
     async fn equal_sets_share_an_account_and_wait_for_its_creation() {
         let book = AccountRegistry::default();
-        let all = book.account_of(&EffectivePrivileges::everything());
-        let none = book.account_of(&EffectivePrivileges::default());
-        assert_eq!(book.account_of(&EffectivePrivileges::everything()), all);
+        let all = book.account_of(&Grants::everything());
+        let none = book.account_of(&Grants::default());
+        assert_eq!(book.account_of(&Grants::everything()), all);
         assert_ne!(all, none);
         assert_ne!(all, AccountId::OWN);
         let soon = Duration::from_millis(10);
@@ -215,14 +224,11 @@ mod tests {
     #[test]
     fn unused_sets_are_retired_and_ids_not_reused() {
         let book = AccountRegistry::default();
-        let (all, none) = (
-            EffectivePrivileges::everything(),
-            EffectivePrivileges::default(),
-        );
+        let (all, none) = (Grants::everything(), Grants::default());
         let (old_all, old_none) = (book.account_of(&all), book.account_of(&none));
         book.retire(Duration::from_secs(60), |_| false);
         assert_eq!(book.all().len(), 2);
-        book.retire(Duration::ZERO, |set| *set == all);
+        book.retire(Duration::ZERO, |set| *set == all.for_shards());
         assert_eq!(book.all().len(), 0, "a zero retention expires every set");
         assert!(book.account_of(&none) != old_none && book.account_of(&all) != old_all);
         assert_eq!(book.count(), 4);

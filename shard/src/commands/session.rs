@@ -2,7 +2,7 @@
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
-use crate::settings::Settings;
+use crate::settings::{ACTIVE_ROLE, Settings};
 use sql::Flavor;
 use sql::ident::quote_name;
 use std::rc::Rc;
@@ -32,6 +32,43 @@ impl ServerConn {
         self.plan_use_after_role();
     }
 
+    /// Returns true if the server shows this account a procedure or function.
+    pub async fn has_routine(
+        &mut self,
+        id: &catalog::routine::RoutineId,
+    ) -> Result<bool, ShardError> {
+        let hex = |text: &str| String::from_iter(text.bytes().map(|b| format!("{b:02x}")));
+        let sql = format!(
+            "SELECT CAST(COUNT(*) AS BINARY) FROM information_schema.ROUTINES WHERE ROUTINE_TYPE = '{}' \
+             AND HEX(ROUTINE_SCHEMA) = UPPER('{}') AND HEX(LOWER(ROUTINE_NAME)) = UPPER('{}') LIMIT 1",
+            id.kind.keyword(),
+            hex(&id.name.database),
+            hex(&id.name.table)
+        );
+        Ok(self
+            .run_internal(&sql)
+            .await?
+            .number()
+            .is_some_and(|count| count > 0))
+    }
+
+    /// Returns the server's error if this account, or a view's definer, may not read the view.
+    pub async fn check_view(
+        &mut self,
+        view: &catalog::TableName,
+    ) -> Result<Option<wire::reply::ErrPacket>, ShardError> {
+        match self
+            .prepare(format!("SELECT * FROM {}", view.quoted()).as_bytes())
+            .await?
+        {
+            Ok(prepared) => {
+                self.queue_close(prepared.id);
+                self.flush().await.map(|()| None)
+            }
+            Err(err) => Ok(Some(err)),
+        }
+    }
+
     fn plan_use(&mut self, section: Section, database: Rc<str>, settings: &Settings) {
         let sql = format!("USE {}", quote_name(&database));
         self.plan(section, &sql, Effect::Database(database));
@@ -46,10 +83,34 @@ impl ServerConn {
         !flavor.mariadb && flavor.version < 80_400
     }
 
-    /// Restores the privileges for the next request, if the planned start of the transaction loses them.
+    /// Gives the next request the role of its settings, and restores the privileges that a change of role loses.
+    /// It follows the planned start of the transaction, which may deactivate all roles.
     pub(super) fn plan_use_after_role(&mut self) {
-        let mut begin = self.planned_effects(Section::Transaction).iter();
-        if !begin.any(|effect| matches!(effect, Effect::PrivilegesLost)) {
+        let begin = self.planned_effects(Section::Transaction);
+        let is_lost = begin
+            .iter()
+            .any(|effect| matches!(effect, Effect::PrivilegesLost));
+        let is_reset = is_lost || begin.iter().any(|effect| matches!(effect, Effect::Role(_)));
+        let planned =
+            self.planned_effects(Section::Session)
+                .iter()
+                .find_map(|effect| match effect {
+                    Effect::Settings(planned) => Some(planned),
+                    _ => None,
+                });
+        let role = planned
+            .unwrap_or(&self.settings)
+            .get(ACTIVE_ROLE)
+            .filter(|_| self.has_roles);
+        let changes_role = role != self.role.as_deref().filter(|_| !is_reset);
+        if changes_role {
+            let (sql, role) = (
+                format!("SET ROLE {}", role.unwrap_or("NONE")),
+                role.map(Rc::from),
+            );
+            self.plan(Section::Request, &sql, Effect::Role(role));
+        }
+        if !(is_lost || changes_role && self.loses_privileges_with_role()) {
             return;
         }
         let (mut database, mut settings) = (self.database.clone(), self.settings.clone());

@@ -70,7 +70,7 @@ impl ServerConn {
             let effect = if self.has_roles && self.loses_privileges_with_role() {
                 Effect::PrivilegesLost
             } else {
-                Effect::Done
+                Effect::Role(None)
             };
             self.plan(section, &format!("SET {}", trailing.join(", ")), effect);
         }

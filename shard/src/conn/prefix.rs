@@ -235,7 +235,8 @@ impl ServerConn {
         match effect {
             Effect::Settings(settings) => self.settings = settings,
             Effect::Database(database) => (self.database, self.needs_use) = (Some(database), false),
-            Effect::PrivilegesLost => self.needs_use = true,
+            Effect::PrivilegesLost => (self.role, self.needs_use) = (None, true),
+            Effect::Role(role) => self.role = role,
             Effect::Clock(is_set) => self.clock_is_set = is_set,
             Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),
             Effect::UndoLogged(gid) => self.begun = TransactionKind::UndoLogged(gid),

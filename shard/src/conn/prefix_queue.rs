@@ -17,6 +17,8 @@ pub(crate) enum Effect {
     Database(Rc<str>),
     /// The server has forgotten the privileges on the current database, until the next USE.
     PrivilegesLost,
+    /// The active role changes.
+    Role(Option<Rc<str>>),
     /// The timestamp is fixed (true) or runs normally again (false).
     Clock(bool),
     /// The transaction is the XA branch with this xid.

@@ -65,7 +65,8 @@ def dump_and_restore():
 
 def dump_and_load_in_parallel():
     dump = WORK / "mydumper"
-    run("mydumper", *LOGIN, "--lock-all-tables", "--rows", "300", "--database", "tools", "--outputdir", dump)
+    options = ("--lock-all-tables", "--triggers", "--routines", "--events")
+    run("mydumper", *LOGIN, *options, "--rows", "300", "--database", "tools", "--outputdir", dump)
     # See docs/guides/backup.md: in this mode, loading a parent and its child at once can deadlock.
     threads = "1" if os.environ.get("SHARDWRIGHT_TRANSACTION_MODE") == "compensating" else "4"
     run("myloader", *LOGIN, "--threads", threads, "--database", "loaded", "--directory", dump)

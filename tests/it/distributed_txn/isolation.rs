@@ -411,7 +411,7 @@ async fn connection_state_does_not_leak_between_sessions() {
         }
     }
     for sql in [
-        "SET profiling = 1",
+        "SET profiling = 1, sql_notes = 0",
         "SET optimizer_trace = 'enabled=on'",
         "SELECT LASTVAL(q)",
         "SELECT PREVIOUS VALUE FOR q",

@@ -1,6 +1,7 @@
 //! The proxy as seen by a service manager and a load balancer: configuration checks, probes, signals and
 //! background tasks.
 
+use crate::client_protocol::malformed_packets::Raw;
 use crate::distributed_txn::atomic::testbed::{Testbed, log_in};
 use crate::harness::binaries::SHARDWRIGHT;
 use crate::harness::cluster::{
@@ -12,12 +13,17 @@ use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use crate::operation::admin_api::get;
 use crate::operation::peers::signal;
+use crate::operation::shardctl::ctl_at;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::process::Command;
+use wire::caps::{CLIENT_PLUGIN_AUTH, CLIENT_PROTOCOL_41, CLIENT_SECURE_CONNECTION};
+use wire::packet::put_packet;
 
-const NO_TIMEOUT: (&str, &str) = ("SHARDWRIGHT_PROXY__DRAIN_TIMEOUT_MS", "3600000");
+const NO_TIMEOUT: (&str, &str) = ("SHARDWRIGHT_PROXY__SHUTDOWN_TIMEOUT_S", "3600");
 
 async fn terminate(proxy: &ProxyProcess) {
     signal("-TERM", proxy.pid());
@@ -37,6 +43,7 @@ async fn a_proxy_stays_ready_while_a_shard_is_down() {
         "CREATE PROCEDURE k.p() SELECT 1",
     ];
     run(&mut connect(cluster.port).await, &schema).await;
+    assert!(get(cluster.admin, "/readyz/shards").starts_with("HTTP/1.1 200"));
     cluster.kill_shard("s1");
     let down = "shardwright_shard_up{shard=\"s1\"} 0";
     eventually("s1 is down", async || {
@@ -44,6 +51,11 @@ async fn a_proxy_stays_ready_while_a_shard_is_down() {
     })
     .await;
     assert!(get(cluster.admin, "/readyz").starts_with("HTTP/1.1 200"));
+    let shards = get(cluster.admin, "/readyz/shards");
+    assert!(
+        shards.starts_with("HTTP/1.1 503") && shards.ends_with("not ready: shard s1 is down\n"),
+        "{shards}"
+    );
     // Typical driver and pool statements, in enough sessions to start on each shard.
     for _ in 0..4 {
         let mut c = connect(cluster.port).await;
@@ -67,7 +79,7 @@ async fn a_proxy_stays_ready_while_a_shard_is_down() {
 }
 
 #[tokio::test]
-async fn sighup_is_ignored_and_sigterm_drains_transactions() {
+async fn sessions_survive_sighup_and_sigterm_drains_transactions() {
     let mut bed = Testbed::without_relays("drain", "compensating", 2, &[]).await;
     let mut proxy = bed.proxy();
     let [first, second] = [0, 1].map(|n| format!("INSERT INTO moves VALUES ({}, 1)", bed.keys[n]));
@@ -85,7 +97,10 @@ async fn sighup_is_ignored_and_sigterm_drains_transactions() {
     )
     .await;
     terminate(&proxy).await;
-    assert!(log_in(proxy.port).await.is_none());
+    eventually("new clients are refused", async || {
+        log_in(proxy.port).await.is_none()
+    })
+    .await;
     assert!(idle.query_drop("DO 1").await.is_err());
     run(&mut open, &[&second, "COMMIT"]).await;
     run(
@@ -99,8 +114,12 @@ async fn sighup_is_ignored_and_sigterm_drains_transactions() {
 }
 
 #[tokio::test]
-async fn draining_ends_with_its_timeout_or_a_second_signal() {
-    for timeout in [(NO_TIMEOUT.0, "100"), NO_TIMEOUT] {
+async fn draining_ends_with_its_timeout_a_second_signal_or_sigint() {
+    for (timeout, signals) in [
+        ((NO_TIMEOUT.0, "0"), &["-TERM"][..]),
+        (NO_TIMEOUT, &["-TERM", "-TERM"]),
+        (NO_TIMEOUT, &["-INT"]),
+    ] {
         let mut proxy = ProxyProcess::start_with_env(
             "undrained",
             &servers_of(plain(), 1),
@@ -109,12 +128,82 @@ async fn draining_ends_with_its_timeout_or_a_second_signal() {
         );
         let mut open = connect_as(proxy.port, "sha2", PASSWORD).await;
         run(&mut open, &["BEGIN"]).await;
-        if timeout == NO_TIMEOUT {
+        if signals.len() > 1 {
             terminate(&proxy).await;
         }
-        signal("-TERM", proxy.pid());
+        signal(signals[0], proxy.pid());
         eventually("the proxy exits", async || proxy.has_exited()).await;
     }
+}
+
+#[tokio::test]
+async fn a_proxy_serves_new_clients_during_the_shutdown_delay() {
+    let delay = [("SHARDWRIGHT_PROXY__SHUTDOWN_DELAY_S", "3600")];
+    let mut proxy =
+        ProxyProcess::start_with_env("delay", &servers_of(plain(), 1), &users(), &delay);
+    let mut idle = connect_as(proxy.port, "native", PASSWORD).await;
+    terminate(&proxy).await;
+    run(
+        &mut connect_as(proxy.port, "native", PASSWORD).await,
+        &["DO 1"],
+    )
+    .await;
+    run(&mut idle, &["DO 1"]).await;
+    signal("-TERM", proxy.pid());
+    eventually("the proxy exits", async || proxy.has_exited()).await;
+}
+
+#[tokio::test]
+async fn drain_by_name_waits_for_open_transactions() {
+    let dir = TestDir::new("drain-token");
+    let token = dir.join("token");
+    let mut file = std::fs::File::options();
+    let file = file.create_new(true).write(true).mode(0o600).open(&token);
+    file.unwrap().write_all(b"0123456789abcdef0123").unwrap();
+    let token = token.to_str().unwrap();
+    let env = [
+        ("SHARDWRIGHT_PROXY__NAME", "east"),
+        ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token),
+        ("SHARDWRIGHT_PROXY__SHUTDOWN_DELAY_S", "3600"),
+    ];
+    let mut proxy =
+        ProxyProcess::start_with_env("by-name", &servers_of(plain(), 1), &users(), &env);
+    let admin = proxy.admin;
+    let ctl = |args: &str| {
+        let args = Vec::from_iter(["--token-file", token].into_iter().chain(args.split(' ')));
+        ctl_at(admin, &args)
+    };
+    let mut idle = connect_as(proxy.port, "native", PASSWORD).await;
+    let capabilities = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
+    let (mut open, _) = Raw::log_in_as(proxy.port, capabilities, 45, ("native", PASSWORD));
+    open.send(0, b"\x03BEGIN");
+    assert_eq!(open.read().unwrap()[0], 0);
+    eventually("the proxy is registered", async || {
+        ctl("proxy list").1.contains("east")
+    })
+    .await;
+    assert!(ctl("proxy drain west --wait").1.contains("no proxy west"));
+    eventually("only the transaction is left", async || {
+        let (code, text) = ctl("proxy drain east --wait --timeout 0s");
+        assert_eq!(code, 1, "{text}");
+        text.contains("open sessions (1)")
+    })
+    .await;
+    assert!(idle.ping().await.is_err());
+
+    // A pool resets the connection after COMMIT, which must not fail. New work is refused.
+    let mut packets = Vec::new();
+    for sql in ["DO 1", "COMMIT", "set autocommit=1", "DO 2"] {
+        put_packet(&mut packets, &mut 0, format!("\x03{sql}").as_bytes());
+    }
+    open.send_bytes(&packets);
+    assert_eq!([(); 3].map(|()| open.read().unwrap()[0]), [0; 3]);
+    assert_eq!(open.error(), 1053);
+    assert_eq!(ctl("proxy drain east --wait").0, 0);
+
+    // A drained proxy has no reason for the shutdown delay.
+    signal("-TERM", proxy.pid());
+    eventually("the proxy exits", async || proxy.has_exited()).await;
 }
 
 #[tokio::test]
@@ -165,11 +254,16 @@ fn check_reads_the_files_that_the_configuration_names() {
         let (code, text) = check(more);
         assert!(code == Some(1) && text.contains("absent"), "{more}: {text}");
     }
-    assert!(
-        check("[proxy]\nlisten = '0.0.0.0:3307'")
-            .1
-            .contains("tls_cert")
-    );
+    for (key, why) in [
+        ("listen = '0.0.0.0:3307'", "tls_cert"),
+        ("proxy_protocol_networks = ['127.0.0.1']", "tls_cert"),
+        (
+            "proxy_protocol_networks = ['10.0.0.0/33']",
+            "such as 10.0.0.0/8",
+        ),
+    ] {
+        assert!(check(&format!("[proxy]\n{key}")).1.contains(why), "{key}");
+    }
 }
 
 #[tokio::test]

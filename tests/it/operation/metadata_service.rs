@@ -3,12 +3,12 @@
 
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::temp_dir::TestDir;
-use crate::harness::wait::{DEADLINE, eventually};
+use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn pid(cluster: &Cluster, node: u16) -> i32 {
     let path = cluster.dir.join(format!("meta/n{node}/pid"));
@@ -253,61 +253,4 @@ async fn proxy_with_a_newer_catalog_than_the_service_does_not_start() {
     );
     before.stop();
     after.stop();
-}
-
-/// A metadata node that is killed when dropped.
-struct Node(std::process::Child);
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-#[test]
-fn shardctl_cluster_init_bootstraps_the_service() {
-    let dir = TestDir::new("found");
-    let token = dir.join("token");
-    std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
-    std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    let start = |id: u16| {
-        let at = format!("127.0.0.1:{}", crate::harness::ports::free_port());
-        let child = Command::new(crate::harness::binaries::SHARDWRIGHT)
-            .args(["meta", "--id", &id.to_string(), "--listen", &at, "--dir"])
-            .arg(dir.join(id.to_string()))
-            .arg("--token-file")
-            .arg(&token)
-            .spawn()
-            .unwrap();
-        let until = Instant::now() + DEADLINE;
-        while std::net::TcpStream::connect(&at).is_err() {
-            assert!(Instant::now() < until, "node {id} does not listen");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        (Node(child), at)
-    };
-    let shardctl = |args: &[&str]| {
-        let out = Command::new(crate::harness::binaries::shardctl())
-            .arg("--token-file")
-            .arg(&token)
-            .args(args)
-            .output()
-            .unwrap();
-        let text = [out.stdout, out.stderr].concat();
-        (out.status.code(), String::from_utf8(text).unwrap())
-    };
-    let (_one, at) = start(1);
-    let (code, text) = shardctl(&["cluster", "init", &at]);
-    assert!(code == Some(0) && text.contains("leader 1"), "{text}");
-    let (code, text) = shardctl(&["cluster", "init", &at]);
-    assert!(
-        code == Some(1) && text.contains("already belongs to a metadata service"),
-        "{text}"
-    );
-    let (code, text) = shardctl(&["cluster", "init", "192.0.2.1:7001"]);
-    assert!(code == Some(1) && text.contains("--tls-ca"), "{text}");
-    std::fs::write(&token, "another0another0another0another0").unwrap();
-    let (code, text) = shardctl(&["cluster", "init", &at]);
-    assert!(code == Some(1) && text.contains("token"), "{text}");
 }

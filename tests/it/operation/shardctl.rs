@@ -175,7 +175,10 @@ async fn sequences_settings_audit_and_proxies() {
         .iter()
         .map(|a| a["who"].as_str().unwrap())
         .collect();
-    assert!(who.contains(&"dba") && who.contains(&"root"), "{who:?}");
+    assert!(
+        who.contains(&"local client (dba)") && who.contains(&"root"),
+        "{who:?}"
+    );
     let proxies = json(ctl, &["proxy", "list"]);
     assert_eq!(proxies[0]["incarnation"], 1);
     assert!(ctl_ok(ctl, &["completions", "bash"]).contains("shardctl"));

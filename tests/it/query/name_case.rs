@@ -96,7 +96,7 @@ pub async fn privileges_ignore_case(root: &mut Conn, port: u16) {
         "SELECT BANK.f()",
         "SELECT * FROM MYSQL.USER",
         "SELECT * FROM MySQL.DB",
-        "SELECT * FROM Information_Schema.ProcessList",
+        "SELECT * FROM Information_Schema.InnoDB_Trx",
         "INSERT INTO SEEN.S VALUES (1, 1)",
         "UPDATE T x, SEEN.S y SET Y.v = 1 WHERE X.id = y.id",
         "DELETE Y FROM T x, SEEN.S y",

@@ -20,7 +20,7 @@ const TOKENS: [(&str, &str); 3] = [
 ];
 
 /// Starts a proxy with one token per role. Returns it and the token files, in the order of [`TOKENS`].
-fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
+pub fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
     let file = |(name, token): &(&str, &str)| secret_file(dir, name, token);
     let files: Vec<_> = TOKENS.iter().map(file).collect();
     let settings = TOKENS.iter().zip(&files);

@@ -62,7 +62,7 @@ async fn each_privilege_allows_only_its_statements() {
     let (code, text) = error_of(&mut c, "SELECT * FROM u_shop.h").await;
     assert_eq!(code, 1142);
     assert!(
-        text.contains("shardctl user grant clerk u_shop read"),
+        text.contains("SELECT command denied to user 'clerk'"),
         "{text}"
     );
     assert_eq!(c.query_first("SELECT 1 + 1").await.unwrap(), Some(2));
@@ -78,11 +78,11 @@ async fn each_privilege_allows_only_its_statements() {
         "INSERT INTO h VALUES (1, 1)",
         "UPDATE s SET v = 1",
         "DELETE FROM h WHERE id = 1",
-        "SELECT * FROM s FOR UPDATE",
         "PREPARE p FROM 'DELETE FROM s'",
         "EXECUTE IMMEDIATE 'DELETE FROM s'",
         "CREATE TABLE n (id INT)",
         "SELECT * FROM u_bank.s",
+        "SELECT * FROM mysql.user",
         "SELECT * FROM h, u_bank.h b WHERE h.id = b.id AND h.id = 1",
     ] {
         assert_eq!(error_of(&mut c, write).await.0, 1142, "{write}");
@@ -90,11 +90,7 @@ async fn each_privilege_allows_only_its_statements() {
     }
     assert_eq!(error_of(&mut c, "USE u_bank").await.0, 1044);
     assert_eq!(error_of(&mut c, "DROP DATABASE u_shop").await.0, 1044);
-    for server in [
-        "SET GLOBAL max_connections = 9",
-        "SELECT * FROM mysql.user",
-        "SHOW SHARDS",
-    ] {
+    for server in ["SET GLOBAL max_connections = 9", "SHOW SHARDS"] {
         assert_eq!(error_of(&mut c, server).await.0, 1227, "{server}");
     }
 
@@ -169,26 +165,29 @@ fn shardctl_user_commands_and_their_errors() {
         (&["add", "teller", "--generate"][..], "already exists"),
         (&["add", "other"], "--password-file or --generate"),
         (
-            &["grant", "teller", "nowhere", "read"],
-            "database nowhere does not exist",
+            &["grant", "teller", "shop", "process"],
+            "does not exist at this level",
         ),
         (
             &["grant", "nobody", "*", "read"],
             "user nobody does not exist",
         ),
-        (&["revoke", "teller", "*", "read"], "does not exist"),
+        (&["revoke", "teller", "shop", "read"], "does not exist"),
         (&["drop", "teller"], "--yes"),
         (&["show", "nobody"], "no user nobody"),
     ] {
         refused(ctl, &[&["user"], args].concat(), why);
     }
-    let grant = ["user", "grant", "teller", "*", "read,ddl"];
+    let grant = ["user", "grant", "teller", "*", "read,drop"];
     ctl_ok(ctl, &[&grant[..], &["--dry-run"]].concat());
     let none = serde_json::json!([]);
     assert_eq!(json(ctl, &["user", "show", "teller"])[0]["grants"], none);
     ctl_ok(ctl, &grant);
     let shown = json(ctl, &["user", "show", "teller"]);
-    assert_eq!(shown[0]["grants"][0]["privileges"], "read,ddl");
+    assert_eq!(
+        shown[0]["grants"][0]["privileges"],
+        "SELECT, DROP, SHOW VIEW"
+    );
     assert!(ctl_ok(ctl, &["user", "list"]).contains("teller"));
     let output = ctl_ok(ctl, &["user", "password", "teller", "--generate"]);
     assert!(output.contains("Generated password: "));
@@ -264,15 +263,13 @@ async fn users_and_privileges_are_managed_with_sql() {
     assert_eq!(error_of(&mut c, "CREATE TABLE n (id INT)").await.0, 1142);
     let expected = [
         "GRANT USAGE ON *.* TO `sq1`@`%`",
-        "GRANT SELECT, SHOW VIEW, INSERT, UPDATE, DELETE, EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES ON \
-         `q_shop`.* TO `sq1`@`%`",
+        "GRANT SELECT, INSERT, UPDATE, DELETE ON `q_shop`.* TO `sq1`@`%`",
     ];
     assert_eq!(column(&mut c, "SHOW GRANTS", 0).await, expected);
-    // Only superusers may change the passwords and privileges of other users.
+    assert_eq!(error_of(&mut c, "GRANT ALL ON *.* TO sq1").await.0, 1045);
     for sql in [
         "CREATE USER sq3 IDENTIFIED BY 'x'",
         "SET PASSWORD FOR sq2 = PASSWORD('x')",
-        "GRANT ALL ON *.* TO sq1",
         "DROP USER sq2",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1227, "{sql}");
@@ -289,23 +286,20 @@ async fn users_and_privileges_are_managed_with_sql() {
         ("ALTER USER nobody_there IDENTIFIED BY 'x'", 1396),
         ("ALTER USER root IDENTIFIED BY 'x'", 1396),
         ("GRANT SELECT ON q_shop.* TO nobody_there", 1133),
-        ("GRANT SELECT ON nowhere.* TO sq1", 1049),
         ("REVOKE SELECT ON q_other.* FROM sq1", 1141),
-        ("GRANT SELECT ON q_shop.h TO sq1", 1235),
-        ("GRANT DELETE ON q_shop.* TO sq1", 1235),
-        ("GRANT FILE ON *.* TO sq1", 1235),
-        ("CREATE USER sq3@'10.%' IDENTIFIED BY 'x'", 1235),
-        ("CREATE USER sq3", 1235),
-        ("CREATE ROLE r", 1235),
+        ("GRANT SELECT ON q_shop.missing TO sq1", 1146),
+        ("GRANT EXECUTE ON PROCEDURE q_shop.missing TO sq1", 1305),
+        ("GRANT FILE ON q_shop.* TO sq1", 1221),
+        ("GRANT SELECT (v) ON q_shop.h TO sq1", 1235),
     ] {
         let (got, text) = error_of(&mut root, sql).await;
         assert_eq!(got, code, "{sql}: {text}");
     }
-    root.query_drop("CREATE USER IF NOT EXISTS sq1@localhost IDENTIFIED BY 'x'")
+    root.query_drop("CREATE USER IF NOT EXISTS sq1, sq3 IDENTIFIED BY 'x'")
         .await
         .unwrap();
     let notes = column(&mut root, "SHOW WARNINGS", 1).await;
-    assert_eq!(notes, ["1105", "1973"]);
+    assert_eq!(notes, ["1973"]);
 
     root.query_drop("REVOKE INSERT, UPDATE, DELETE ON q_shop.* FROM sq1")
         .await

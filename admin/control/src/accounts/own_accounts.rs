@@ -1,12 +1,14 @@
 //! Tracks the accounts of this proxy on each shard, and creates them with their grants.
 
-use crate::grants::{DatabasePrivileges, by_database, databases};
+use crate::grants::databases;
 use crate::ownership;
 use crate::random::random_string;
-use catalog::{Catalog, EffectivePrivileges, PrivilegeSet};
+use catalog::{Catalog, GrantLevel, Grants};
 use meta_client::MetaService;
 use shard::Login;
-use shard::account::{AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn};
+use shard::account::{
+    AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn, server_grants,
+};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -25,7 +27,19 @@ struct ShardAccounts {
     password: Arc<str>,
     /// Logins of the per-privilege-set accounts.
     logins: Arc<AccountsOnShard>,
-    granted: BTreeMap<AccountId, DatabasePrivileges>,
+    granted: BTreeMap<AccountId, AccountGrants>,
+}
+
+/// The privileges of one account.
+#[derive(Clone, PartialEq)]
+struct AccountGrants {
+    /// Those of its users.
+    of_users: Grants,
+    /// Those on the server.
+    on_server: Grants,
+    /// The catalog epoch, if routines are among them: a server forgets such grants with the routine, and
+    /// accepts none before it has it.
+    epoch: Option<u64>,
 }
 
 /// The shard accounts of this proxy process.
@@ -42,7 +56,7 @@ impl Default for OwnAccounts {
     fn default() -> Self {
         let book = AccountRegistry::default();
         // Users from the configuration file can log in immediately.
-        book.account_of(&EffectivePrivileges::everything());
+        book.account_of(&Grants::everything());
         Self {
             incarnation: Cell::default(),
             book: Arc::new(book),
@@ -105,19 +119,21 @@ impl OwnAccounts {
     }
 
     /// Lists all accounts that should exist, with their privileges.
-    fn wanted(&self, catalog: &Catalog) -> Vec<(AccountName, DatabasePrivileges)> {
+    fn wanted(&self, catalog: &Catalog) -> Vec<(AccountName, AccountGrants)> {
         let (incarnation, databases) = (self.incarnation.get(), databases(catalog));
-        let none = |d: &String| (d.clone(), PrivilegeSet::default());
-        let own = databases.iter().map(none).collect();
-        let mut out = vec![(AccountName::own(incarnation), own)];
+        let entry = |name: AccountName, set: &Grants| {
+            let grants = AccountGrants {
+                of_users: set.clone(),
+                on_server: server_grants(name.id, set, &databases),
+                epoch: set.has_routine_grants().then_some(catalog.epoch),
+            };
+            (name, grants)
+        };
+        let mut out = vec![entry(AccountName::own(incarnation), &Grants::default())];
         for (id, set) in self.book.all() {
-            let privileges = by_database(&databases, &set);
-            let of = |id| AccountName::of_set(incarnation, id, &set);
-            if set.has_ddl_privilege() {
-                out.push((of(id.ddl()), privileges.clone()));
-                out.push((of(id.definitions()), privileges.clone()));
-            }
-            out.push((of(id), privileges));
+            let ids = [id.ddl(), id.definitions(), id].into_iter();
+            let ids = ids.filter(|id| !id.is_ddl() || set.has_ddl_privilege());
+            out.extend(ids.map(|id| entry(AccountName::of_set(incarnation, id, &set), &set)));
         }
         out
     }
@@ -150,7 +166,7 @@ impl OwnAccounts {
         &self,
         manager: &Login,
         shard_accounts: &ShardAccounts,
-        missing: Vec<(AccountName, DatabasePrivileges)>,
+        missing: Vec<(AccountName, AccountGrants)>,
         meta: &dyn MetaService,
     ) -> Result<(), String> {
         let text = |e: shard::ShardError| e.to_string();
@@ -184,9 +200,10 @@ impl OwnAccounts {
                 let user = name.to_string().into();
                 shard_accounts.logins.put(name.id, (user, password));
             }
-            for (database, privileges) in &privileges {
-                if granted.and_then(|granted| granted.get(database)) != Some(privileges) {
-                    conn.grant(name, database, *privileges)
+            for (level, set) in privileges.on_server.iter() {
+                let is_routine = matches!(level, GrantLevel::Routine(_));
+                if is_routine || granted.is_none_or(|granted| granted.on_server.at(&level) != set) {
+                    conn.grant(name, (&level, set), &privileges.of_users)
                         .await
                         .map_err(text)?;
                 }
@@ -200,18 +217,17 @@ impl OwnAccounts {
         Ok(())
     }
 
-    /// Retires privilege sets that no user has had for `RETIRE_AFTER`, including the read-only sets of
-    /// dropped databases.
+    /// Retires the privilege sets that nothing has held and no user has had for `RETIRE_AFTER`.
     pub(super) fn retire(&self, catalog: &Catalog) {
-        let of_users = catalog.users.values().map(EffectivePrivileges::of);
-        let of_readers = catalog
-            .databases
+        let of_users = catalog
+            .users
             .keys()
-            .map(|d| EffectivePrivileges::reading(d));
-        let sets: HashSet<EffectivePrivileges> = of_users.chain(of_readers).collect();
-        let everything = EffectivePrivileges::everything();
-        let is_used = |set: &EffectivePrivileges| *set == everything || sets.contains(set);
-        self.book.retire(RETIRE_AFTER, is_used);
+            .map(|key| catalog.default_privileges(key));
+        let sets: HashSet<Grants> = of_users
+            .chain([Grants::everything()])
+            .map(|g| g.for_shards())
+            .collect();
+        self.book.retire(RETIRE_AFTER, |set| sets.contains(set));
     }
 
     /// Returns this proxy's accounts whose privilege set has been retired.

@@ -2,6 +2,7 @@
 
 use super::receivers::{EmailConfig, Receiver};
 use serde::Deserialize;
+use stats::OnlineValue;
 
 /// `[alerts]`: alert thresholds and receivers. A threshold of 0 disables its alert.
 #[derive(Debug, Clone, Deserialize)]
@@ -14,19 +15,19 @@ pub struct AlertsConfig {
     /// Interval between alert evaluations.
     pub interval_s: u64,
     /// How long a condition must persist before its alert fires.
-    pub pending_period_s: u64,
+    pub pending_period_s: OnlineValue,
     /// Threshold for the percentage of failing statements.
-    pub error_percent: u64,
+    pub error_percent: OnlineValue,
     /// Threshold for slow statements per minute.
-    pub slow_per_minute: u64,
+    pub slow_per_minute: OnlineValue,
     /// Threshold for the age of an in-doubt distributed transaction.
-    pub in_doubt_ms: u64,
+    pub in_doubt_ms: OnlineValue,
     /// Threshold for the age of an unfinished job.
-    pub job_minutes: u64,
+    pub job_minutes: OnlineValue,
     /// Threshold for the lag of a replica.
-    pub replica_lag_s: u64,
+    pub replica_lag_s: OnlineValue,
     /// Threshold for the age of the last restore point, while binlogs are archived.
-    pub restore_point_s: u64,
+    pub restore_point_s: OnlineValue,
     /// Interval between inspections, whose critical findings (full disks, lagging nodes) raise alerts.
     pub inspect_minutes: u64,
 }
@@ -37,13 +38,13 @@ impl Default for AlertsConfig {
             webhook: None,
             email: None,
             interval_s: 10,
-            pending_period_s: 30,
-            error_percent: 5,
-            slow_per_minute: 60,
-            in_doubt_ms: 5_000,
-            job_minutes: 60,
-            replica_lag_s: 30,
-            restore_point_s: 120,
+            pending_period_s: 30.into(),
+            error_percent: 5.into(),
+            slow_per_minute: 60.into(),
+            in_doubt_ms: 5_000.into(),
+            job_minutes: 60.into(),
+            replica_lag_s: 30.into(),
+            restore_point_s: crate::backups::RESTORE_POINT_S.into(),
             inspect_minutes: 10,
         }
     }

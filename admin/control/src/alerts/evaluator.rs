@@ -54,7 +54,7 @@ impl Evaluator {
         jobs(cluster, config, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
         for t in &mut out {
-            t.pending_ms += config.pending_period_s * 1_000;
+            t.pending_ms += config.pending_period_s.get() * 1_000;
         }
         tasks(&counters, &mut out);
         unordered_ids(&counters, &mut out);
@@ -124,7 +124,7 @@ fn replication(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCond
         for replica in shard.replicas() {
             let lag = report.instances.get(&replica.id).and_then(|seen| seen.lag);
             let lag_s = lag.map_or(0, |lag| lag.as_secs());
-            if config.replica_lag_s > 0 && lag_s >= config.replica_lag_s {
+            if config.replica_lag_s.get() > 0 && lag_s >= config.replica_lag_s.get() {
                 let subject = format!("instance {}", replica.name);
                 let text = format!(
                     "the replica is {lag_s} s behind its primary, which delays a failover; check its load"
@@ -190,7 +190,7 @@ fn unordered_ids(counters: &CounterList, out: &mut Vec<AlertCondition>) {
 fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
     let oldest = counters.proxies.iter().map(|p| p.prepared_oldest_ms).max();
     let oldest = oldest.unwrap_or_default();
-    if config.in_doubt_ms > 0 && oldest > config.in_doubt_ms {
+    if config.in_doubt_ms.get() > 0 && oldest > config.in_doubt_ms.get() {
         let text = format!(
             "a transaction has been in doubt for {} s: its coordinator shard is unavailable, and its rows \
              stay locked until that shard is back",
@@ -215,7 +215,7 @@ fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCo
 }
 
 async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
-    if config.job_minutes == 0 {
+    if config.job_minutes.get() == 0 {
         return;
     }
     let catalog = cluster.catalog();
@@ -223,7 +223,7 @@ async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
         let text =
             "the job has not finished: shardctl job show reports its progress and its last error";
         out.push(AlertCondition {
-            pending_ms: config.job_minutes * 60_000,
+            pending_ms: config.job_minutes.get() * 60_000,
             ..condition("JobStuck", format!("job {}", id.0), false, text)
         });
     }
@@ -246,7 +246,7 @@ async fn backups(
     now_ms: u64,
     out: &mut Vec<AlertCondition>,
 ) {
-    let problems = crate::backups::problems(cluster, config.restore_point_s, now_ms).await;
+    let problems = crate::backups::problems(cluster, config.restore_point_s.get(), now_ms).await;
     out.extend(
         problems
             .into_iter()
@@ -262,11 +262,14 @@ async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
     seconds.iter().for_each(|s| sum.merge(&s.load));
     let count = sum.latency.count();
     let failed = sum.errors * 100 / count.max(1);
-    if config.error_percent > 0 && count >= STATEMENTS_MIN && failed >= config.error_percent {
+    if config.error_percent.get() > 0
+        && count >= STATEMENTS_MIN
+        && failed >= config.error_percent.get()
+    {
         let text = format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
         out.push(condition("ManyErrors", "statements", false, text));
     }
-    if config.slow_per_minute > 0 && sum.slow >= config.slow_per_minute {
+    if config.slow_per_minute.get() > 0 && sum.slow >= config.slow_per_minute.get() {
         let text = format!(
             "{} slow statements in the last minute; see the dashboard (Slow SQL)",
             sum.slow

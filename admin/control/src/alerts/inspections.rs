@@ -43,7 +43,7 @@ impl Inspections {
         let pause_ms = if self.found.is_empty() {
             config.inspect_minutes * 60_000
         } else {
-            config.pending_period_s * 1_000
+            config.pending_period_s.get() * 1_000
         };
         if self.running.is_none() && now_ms >= self.began_ms + pause_ms {
             self.began_ms = now_ms;

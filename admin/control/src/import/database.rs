@@ -17,6 +17,8 @@ pub(crate) struct DatabaseImportParams {
     pub name: String,
     /// The shard that holds the database's tables.
     pub shard: String,
+    /// Also import the accounts that have privileges in the database.
+    pub users: bool,
     /// The requesting user, for the audit log.
     pub who: String,
     /// Verify only; change nothing.
@@ -84,6 +86,14 @@ pub(crate) async fn import_database(
         |name| format!("{name} was NOT imported: the cluster has another table with that name");
     let conflicts: Vec<_> = conflicts.iter().map(skipped).collect();
     notes.extend(conflicts.iter().cloned());
+    if request.users && (imported > 0 || conflicts.is_empty()) {
+        let (source, who) = (
+            (handle.privileged_login(), &*request.name),
+            (!request.dry_run).then_some(&*request.who),
+        );
+        let done = super::users::import(cluster, source, who, &mut notes).await?;
+        return Ok((done.unwrap_or(answer), notes));
+    }
     match imported {
         0 if !conflicts.is_empty() => Err(refused(conflicts.join("; "))),
         0 => Err(refused(format!(

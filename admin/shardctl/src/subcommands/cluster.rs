@@ -1,5 +1,7 @@
 //! `shardctl cluster`: manages the nodes of the metadata service.
 
+pub(crate) mod init;
+
 use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
@@ -9,19 +11,14 @@ use meta_client::{ClusterView, MemberChange};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Show the metadata nodes, the leader and each node's log index.
+    /// Show the metadata nodes, the leader, and each node's log index, version and supported catalog format.
     Status,
-    /// Bootstrap the metadata service on a node that was started without --init or --join.
+    /// Bootstrap the metadata service, or add the listed nodes that it lacks. Safe to repeat.
     ///
-    /// Connects directly to the node: pass the cluster token with --token-file, and the CA of the node
-    /// certificates with --tls-ca.
-    #[command(
-        after_help = "Example:\n  shardctl --token-file cluster.token cluster init 127.0.0.1:7101"
-    )]
-    Init {
-        /// Host and port of the node (its --listen address).
-        node: String,
-    },
+    /// Connects directly to the nodes, which must have been started without --init or --join. A service is
+    /// bootstrapped only if all listed nodes respond and none belongs to one. Nodes are never removed.
+    #[command(after_help = init::EXAMPLES)]
+    Init(init::InitArgs),
     /// Add a node as a non-voting learner (`shardwright meta --join` adds and promotes a node).
     Add {
         /// Node id.
@@ -46,8 +43,8 @@ pub(crate) enum Verb {
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let change = match verb {
-        Verb::Status => return show_cluster(client, &client.get("/v1/cluster").await?),
-        Verb::Init { node } => return show_cluster(client, &client.init(node).await?),
+        Verb::Status => return show_cluster(client.format, &client.get("/v1/cluster").await?),
+        Verb::Init(args) => return init::run(client.format, args).await,
         Verb::Add { id, address } => MemberChange::Add {
             id: *id,
             address: address.clone(),
@@ -61,11 +58,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             MemberChange::Remove { id: *id }
         }
     };
-    show_cluster(client, &client.post("/v1/members", &change).await?)
+    show_cluster(client.format, &client.post("/v1/members", &change).await?)
 }
 
-fn show_cluster(client: &Client, view: &ClusterView) -> CliResult {
-    if client.format == Format::Json {
+fn show_cluster(format: Format, view: &ClusterView) -> CliResult {
+    if format == Format::Json {
         return json(view);
     }
     let leader = or_dash(&view.leader);
@@ -79,9 +76,12 @@ fn show_cluster(client: &Client, view: &ClusterView) -> CliResult {
             m.address.clone(),
             m.role.to_string(),
             or_dash(&m.log_index),
+            or_dash(&m.info.as_ref().and_then(|i| i.version.clone())),
+            or_dash(&m.info.as_ref().map(|i| i.format)),
         ]
     };
     let rows = view.members.iter().map(row).collect();
-    table(&["node", "address", "role", "log index"], rows);
+    let head = ["node", "address", "role", "log index", "version", "format"];
+    table(&head, rows);
     Ok(0)
 }

@@ -25,7 +25,7 @@ pub(crate) enum Verb {
     /// their rows afterwards with `shardctl reshard start`.
     #[command(after_help = "Examples:\n  shardctl shard add old db1.example.com\n  \
         mysql -h proxy -e 'CREATE DATABASE IF NOT EXISTS shop DEFAULT SHARD old'\n  \
-        shardctl database import shop --from old\n  \
+        shardctl database import shop --from old --users\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto --wait")]
     Import {
         /// Database name.
@@ -33,6 +33,9 @@ pub(crate) enum Verb {
         /// Shard or external server that holds the database.
         #[arg(long, value_name = "SHARD")]
         from: String,
+        /// Also import the users and roles that have privileges in it, with those privileges.
+        #[arg(long)]
+        users: bool,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -42,12 +45,14 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     if let Verb::Import {
         name,
         from,
+        users,
         options,
     } = verb
     {
         let command = AdminCommand::ImportDatabase {
             name: name.clone(),
             shard: from.clone(),
+            users: *users,
         };
         return client.execute(command, options, None).await;
     }

@@ -1,5 +1,7 @@
 //! `shardctl proxy`: lists, drains and fences proxies, and shows their counters and log filters.
 
+mod drain;
+
 use crate::CliResult;
 use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
@@ -29,15 +31,10 @@ pub(crate) enum Verb {
         reset: bool,
     },
     /// Drain a proxy, for example before an upgrade: refuse new connections and close idle ones.
-    Drain {
-        /// Id of the proxy process (its incarnation, new at each restart), from `shardctl proxy list`.
-        incarnation: u64,
-        /// Accept connections again.
-        #[arg(long)]
-        undo: bool,
-        #[command(flatten)]
-        options: ChangeOptions,
-    },
+    #[command(
+        after_help = "Examples:\n  shardctl proxy drain proxy1 --wait\n  shardctl proxy drain proxy1 --undo"
+    )]
+    Drain(drain::DrainArgs),
     /// Declare a proxy process dead: revoke its shard accounts and reassign its jobs.
     ///
     /// If the process is still running, it rejoins under a new id.
@@ -86,17 +83,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             let filter = filter.clone().or(reset.then(String::new));
             log(client, filter).await
         }
-        Verb::Drain {
-            incarnation,
-            undo,
-            options,
-        } => {
-            let command = AdminCommand::Drain {
-                incarnation: *incarnation,
-                draining: !undo,
-            };
-            client.execute(command, options, None).await
-        }
+        Verb::Drain(args) => drain::run(client, args).await,
         Verb::Fence {
             incarnation,
             options,

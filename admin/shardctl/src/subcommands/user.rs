@@ -7,13 +7,15 @@ use crate::password::{PasswordSource, password};
 use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
 use admin_types::user::{UserCommand, UserView};
+use catalog::PrivilegeSet;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 #[command(
-    after_help = "Examples:\n  shardctl user add app\n  shardctl user grant app shop read,write\n  shardctl \
-        user grant dba '*' admin\n\nPrivileges: read, write, ddl (schema changes), admin (all of these, \
-        and CREATE and DROP DATABASE; on '*', also managing users, sessions and the cluster)."
+    after_help = "Examples:\n  shardctl user add app@10.0.0.0/8\n  shardctl user grant app@10.0.0.0/8 shop \
+        read,write\n  shardctl user grant clerk shop select,insert --table orders\n  shardctl user grant dba \
+        '*' admin\n\nPrivileges have MySQL's names. Shorthands: read, write, ddl (schema changes), admin (ALL \
+        PRIVILEGES).\nManage roles, routines and login options with SQL."
 )]
 pub(crate) enum Verb {
     /// List the cluster's users; users defined in a proxy's configuration file are not included.
@@ -66,8 +68,11 @@ pub(crate) enum Verb {
         name: String,
         /// Database name, or '*' for all databases.
         database: String,
-        /// Comma-separated privileges: read, write, ddl, admin.
-        privileges: catalog::PrivilegeSet,
+        /// Comma-separated privileges, such as select,insert or read,write.
+        privileges: PrivilegeSet,
+        /// Only on this table or view.
+        #[arg(long)]
+        table: Option<String>,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -77,8 +82,11 @@ pub(crate) enum Verb {
         name: String,
         /// Database name, or '*' for privileges that were granted on all databases.
         database: String,
-        /// Comma-separated privileges: read, write, ddl, admin.
-        privileges: catalog::PrivilegeSet,
+        /// Comma-separated privileges, such as select,insert or read,write.
+        privileges: PrivilegeSet,
+        /// Only on this table or view.
+        #[arg(long)]
+        table: Option<String>,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -124,11 +132,13 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             name,
             database,
             privileges,
+            table,
             options,
         } => {
             let command = UserCommand::Grant {
                 name: name.clone(),
                 database: database.clone(),
+                table: table.clone(),
                 privileges: *privileges,
             };
             (command, options, None)
@@ -137,11 +147,13 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             name,
             database,
             privileges,
+            table,
             options,
         } => {
             let command = UserCommand::Revoke {
                 name: name.clone(),
                 database: database.clone(),
+                table: table.clone(),
                 privileges: *privileges,
             };
             (command, options, None)
@@ -168,18 +180,33 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
     }
     let mut rows = Vec::new();
     for u in &list {
-        if u.grants.is_empty() {
-            rows.push(vec![u.name.clone(), "-".to_string(), "none".to_string()]);
+        let mut add = |on: String, what: String| {
+            rows.push(vec![u.name.clone(), on, what, u.status.join(", ")])
+        };
+        if u.grants.is_empty() && u.roles.is_empty() {
+            add("-".into(), "none".into());
         }
+        u.roles
+            .iter()
+            .for_each(|role| add("-".into(), format!("role {role}")));
         for g in &u.grants {
-            rows.push(vec![
-                u.name.clone(),
-                g.database.clone(),
-                g.privileges.to_string(),
-            ]);
+            let on = format!("{}.{}", g.database, g.object.as_deref().unwrap_or("*"));
+            let (privileges, all) = (
+                g.privileges,
+                [PrivilegeSet::OF_DATABASES, PrivilegeSet::ALL],
+            );
+            let is_all = privileges.has_all(all[usize::from(g.database == "*")]);
+            add(
+                on,
+                if is_all {
+                    "ALL PRIVILEGES".into()
+                } else {
+                    privileges.to_string()
+                },
+            );
         }
     }
-    table(&["user", "database", "privileges"], rows);
+    table(&["user", "on", "privileges", "status"], rows);
     for u in list.iter().filter(|u| !u.reads.is_primary()) {
         println!("Read preference of {}: {}", u.name, u.reads);
     }

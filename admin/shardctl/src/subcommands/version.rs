@@ -13,5 +13,6 @@ pub(crate) async fn run(client: &Client) -> CliResult {
     }
     println!("shardctl {}", env!("CARGO_PKG_VERSION"));
     println!("proxy    {}, catalog epoch {}", v.version, v.epoch);
+    println!("catalog format {}", v.catalog_format);
     Ok(0)
 }

@@ -6,7 +6,6 @@ use crate::job::{DdlPhase, Effect, Job, JobId, JobKind, NewJob};
 use crate::model::*;
 use crate::record::TableRecord;
 use crate::shard::{InstanceId, InstanceState, Shard};
-use crate::user::{EVERYWHERE, Privilege, PrivilegeSet, User, VIRTUAL_DATABASE, Verifiers};
 use std::sync::Arc;
 
 impl Catalog {
@@ -16,6 +15,9 @@ impl Catalog {
         let mut next = self.clone();
         next.epoch += 1;
         next.change(command)?;
+        if command.format() > crate::format::FIRST_FORMAT {
+            next.format = next.format.max(command.format());
+        }
         if command.may_start_index_jobs() {
             next.start_index_jobs();
         }
@@ -70,16 +72,16 @@ impl Catalog {
             Command::StartReshard(new) => self.start_reshard(new)?,
             Command::Reshard { job, driver, step } => self.step_reshard(*job, *driver, step)?,
             Command::SetDefinitions { tables } => {
-                for t in tables {
-                    self.set_definition(t)?;
-                }
+                tables.iter().try_for_each(|t| self.set_definition(t))?
             }
             Command::CreateUser { .. }
             | Command::SetPassword { .. }
             | Command::SetReadPreference { .. }
             | Command::DropUser { .. }
             | Command::Grant { .. }
+            | Command::Accounts(_)
             | Command::Revoke { .. } => self.change_users(command)?,
+            Command::Administrator(command) => self.change_administrators(command)?,
             Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,
             Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
             Command::NameCluster { name } => self.name_cluster(name)?,
@@ -94,24 +96,14 @@ impl Catalog {
 
     fn change_users(&mut self, command: &Command) -> Result<(), Rejected> {
         match command {
-            Command::CreateUser { name, password } => self.create_user(name, password)?,
-            Command::SetPassword { name, password } => self.set_password(name, password)?,
             Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
-            Command::DropUser { name } => {
-                self.user_mut(name)?;
-                self.users_mut().remove(name);
+            Command::Accounts(changes) => {
+                for change in changes {
+                    self.change_account(change)
+                        .map_err(|why| change.rejected(why))?;
+                }
             }
-            Command::Grant {
-                name,
-                database,
-                privileges,
-            } => self.grant(name, database, *privileges)?,
-            Command::Revoke {
-                name,
-                database,
-                privileges,
-            } => self.user_mut(name)?.revoke(database, *privileges)?,
-            _ => {}
+            _ => self.change_first_format_user(command)?,
         }
         Ok(())
     }
@@ -146,63 +138,6 @@ impl Catalog {
         }
         self.rules.insert(table.clone(), rule.clone());
         Ok(())
-    }
-
-    fn create_user(&mut self, name: &str, password: &Verifiers) -> Result<(), Rejected> {
-        crate::user::check_name(name)?;
-        password.check()?;
-        if self.users.contains_key(name) {
-            return Err(Rejected::Exists(format!("user {name}")));
-        }
-        let user = User::new(password.clone());
-        self.users_mut().insert(name.to_string(), user);
-        Ok(())
-    }
-
-    fn set_password(&mut self, name: &str, password: &Verifiers) -> Result<(), Rejected> {
-        password.check()?;
-        self.user_mut(name)?.password = password.clone();
-        Ok(())
-    }
-
-    fn grant(
-        &mut self,
-        name: &str,
-        database: &str,
-        privileges: PrivilegeSet,
-    ) -> Result<(), Rejected> {
-        let known = [EVERYWHERE, VIRTUAL_DATABASE].contains(&database)
-            || self.databases.contains_key(database);
-        if !known {
-            return Err(Rejected::Missing(format!("database {database}")));
-        }
-        // The virtual database is read-only. A real database of the same name starts without grants.
-        let privileges = if self.databases.contains_key(database) || database == EVERYWHERE {
-            privileges
-        } else {
-            privileges.expanded().only(Privilege::Read)
-        };
-        if privileges.is_empty() {
-            let why =
-                format!("{database} is read-only: only the read privilege can be granted on it");
-            return Err(Rejected::Invalid(why));
-        }
-        self.user_mut(name)?.grant(database, privileges);
-        Ok(())
-    }
-
-    fn drop_grants(&mut self, database: &str) {
-        if self.users.values().any(|u| u.grants.contains_key(database)) {
-            for user in self.users_mut().values_mut() {
-                user.grants.remove(database);
-            }
-        }
-    }
-
-    fn user_mut(&mut self, name: &str) -> Result<&mut User, Rejected> {
-        self.users_mut()
-            .get_mut(name)
-            .ok_or_else(|| Rejected::Missing(format!("user {name}")))
     }
 
     pub(crate) fn job_mut(&mut self, id: JobId) -> Result<&mut Job, Rejected> {
@@ -330,15 +265,13 @@ impl Catalog {
                     default_shard: *default_shard,
                 };
                 self.databases.insert(name.clone(), database);
-                // Grants on the virtual database do not carry over to a real database of the same name.
                 self.drop_grants(name);
             }
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
                 self.drop_routines(|id| id.name.database == *name);
                 self.tables_mut().retain(|t, _| t.database != *name);
-                // Sharding rules are retained, because install scripts often begin with DROP DATABASE. Grants
-                // are not: a later database of this name is a different database.
+                // Sharding rules are retained, because install scripts often begin with DROP DATABASE.
                 self.drop_grants(name);
             }
             Effect::Nothing => {}

@@ -34,4 +34,7 @@ pub struct Counters {
     pub blocked: u64,
     /// Counts since startup, named as in /metrics without prefix and suffix.
     pub counts: BTreeMap<String, u64>,
+    /// When the TLS certificates that the proxy serves expire, in Unix milliseconds by file name.
+    #[serde(default)]
+    pub certificate_expiry: BTreeMap<String, u64>,
 }

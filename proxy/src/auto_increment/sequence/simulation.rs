@@ -67,6 +67,7 @@ impl World {
                 peer: None,
                 number: 0,
                 resharding_worker: false,
+                format: 0,
             }));
             world.nodes.push(Node {
                 sequence: Sequence::new(TableId(1), SequenceSpec { max, ordered: true }),

@@ -3,310 +3,163 @@
 
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
+use crate::exec::backend::leased;
 use crate::exec::transaction::control;
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::user::{EVERYWHERE, VIRTUAL_DATABASE};
-use catalog::{Catalog, Command, Privilege, PrivilegeSet, Rejected, Verifiers};
-use errors::{AdminError, ClientError, LoginError, PrivilegeError};
-use meta_client::MetaError;
-use sql::account::{AccountStatement, GrantedPrivileges, NamedUser, Secret};
-use std::sync::Arc;
-use std::time::Duration;
-
-/// Host names that are treated as "any host": accounts are not distinguished by host.
-const HOSTS: [&str; 3] = ["%", "", "localhost"];
+use catalog::routine::{RoutineId, RoutineKind};
+use catalog::user::{AccountAction, AccountChange};
+use catalog::{Command, GrantLevel, Verifiers};
+use errors::{LoginError, PrivilegeError};
+use router::accounts::{AccountPlan, AccountSession, chosen_roles};
+use sql::ObjectName;
+use sql::account::{AccountStatement, RoleChoice, Secret};
+use sql::cursor::Cursor;
 
 /// Commits the open transaction, then executes an account management statement.
 pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<'_>) -> ExecResult {
-    if let AccountStatement::Unsupported(what) = statement {
-        return Err(AdminError::AccountOption { what }.into());
+    if let AccountStatement::SetRole(choice) = statement {
+        set_role(s, choice).await?;
+        return Ok(send_ok(s, Default::default(), Default::default(), run));
     }
-    control::commit_all(s).await?;
+    if !matches!(statement, AccountStatement::Unsupported(_)) {
+        control::commit_all(s).await?;
+    }
+    let plan = plan(s, statement).await?;
+    for change in &plan.changes {
+        check(s, change).await?;
+    }
     let mut executor = DdlExecutor::of(s);
-    executor.check_may_manage(statement)?;
-    executor.change_users(statement).await?;
-    let epoch = executor.worker.epoch();
-    executor.await_propagation(epoch).await;
+    plan.notes.iter().for_each(|note| executor.notes.note(note));
+    for warning in &plan.warnings {
+        executor
+            .notes
+            .warn(&warning.code().number.to_string(), warning.to_string());
+    }
+    executor.change_accounts(plan.changes).await?;
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
 }
 
-/// The users for which an operation failed, reported in one error as a server does.
-struct FailedUsers {
-    operation: &'static str,
-    users: Vec<String>,
+async fn set_role(s: &mut Session, choice: &RoleChoice) -> Result<(), ExecError> {
+    let (catalog, account) = (s.worker.catalog(), s.client.user.account());
+    let user = catalog
+        .user(&account)
+        .filter(|_| s.client.user.is_catalog_user());
+    let roles = chosen_roles((&account, user), choice, s.worker.flavor.get().mariadb)?;
+    s.client.access.set_roles(roles);
+    s.client.account_epoch = None;
+    s.client.refresh_account(&s.worker).await;
+    Ok(())
 }
 
-impl FailedUsers {
-    fn new(operation: &'static str) -> Self {
-        Self {
-            operation,
-            users: Vec::new(),
-        }
+async fn plan(s: &Session, statement: &AccountStatement) -> Result<AccountPlan, ExecError> {
+    let mut hashed = Vec::new();
+    for secret in statement.secrets() {
+        hashed.push((secret, verifiers(secret).await?));
     }
+    let catalog = s.worker.catalog();
+    let lookup = |secret: &Secret| {
+        let found = hashed.iter().find(|(known, _)| *known == secret);
+        found.map_or(Verifiers(Vec::new()), |(_, verifiers)| verifiers.clone())
+    };
+    let session = AccountSession {
+        user: &s.client.user.account(),
+        privileges: &*s.client.privileges(&catalog)?,
+        database: s.client.database.name(),
+        mariadb: s.worker.flavor.get().mariadb,
+        now_ms: meta_client::clock::now_ms(),
+        verifiers: &lookup,
+    };
+    let mut plan = AccountPlan::new(&catalog);
+    plan.add(&session, statement)?;
+    Ok(plan)
+}
 
-    fn add(&mut self, user: &str) {
-        self.users.push(format!("'{user}'@'%'"));
+/// Checks what the catalog does not know: the users of the configuration file, and which routines exist.
+async fn check(s: &mut Session, change: &AccountChange) -> Result<(), ExecError> {
+    let (user, is_drop) = match &change.action {
+        AccountAction::Rename(to) => (&to.name, false),
+        action => (&change.account.name, *action == AccountAction::Drop),
+    };
+    // A catalog user of the same name is unusable at this proxy, but may be dropped.
+    if s.worker.shared.users.is_config_user(user) && !is_drop {
+        return Err(PrivilegeError::ConfigFileUser { user: user.clone() }.into());
     }
-
-    fn into_result(self) -> Result<(), ExecError> {
-        if self.users.is_empty() {
-            Ok(())
-        } else {
-            Err(PrivilegeError::UserOperationFailed {
-                operation: self.operation,
-                users: self.users.join(","),
-            }
-            .into())
+    let AccountAction::Grant(GrantLevel::Routine(id), _) = &change.action else {
+        return Ok(());
+    };
+    let shard = s.worker.catalog().default_shard(Some(&id.name.database));
+    let shard = shard.ok_or_else(router::plan::no_shards)?;
+    s.branches
+        .acquire_to_read(&s.worker, &s.client, shard, false)
+        .await?;
+    match leased::run_command(s, shard, async |conn| conn.has_routine(id).await).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(PrivilegeError::GrantOnMissingRoutine {
+            routine: id.to_string(),
         }
+        .into()),
+        Err(e) => Err(s.branches.abort_unless_server(e).await),
+    }
+}
+
+/// After DROP PROCEDURE or DROP FUNCTION, revokes the privileges on the routine, as a server does.
+pub(crate) async fn revoke_on_dropped_routine(s: &mut Session, name: &ObjectName, run: Run<'_>) {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let kind = match c
+        .eat("DROP")
+        .then(|| c.eat_one(&["PROCEDURE", "FUNCTION"]))
+        .flatten()
+    {
+        Some("PROCEDURE") => RoutineKind::Procedure,
+        Some(_) => RoutineKind::Function,
+        None => return,
+    };
+    let database = name
+        .database
+        .as_deref()
+        .or(s.client.database.name())
+        .unwrap_or_default();
+    let (level, catalog) = (
+        GrantLevel::Routine(RoutineId::new(kind, database, &name.name)),
+        s.worker.catalog(),
+    );
+    let revoke = |(key, user): (&String, &catalog::User)| {
+        let held = Some(user.grants().at(&level)).filter(|held| !held.is_empty())?;
+        Some(AccountChange {
+            account: user.name(key),
+            action: AccountAction::Revoke(level.clone(), held),
+        })
+    };
+    let changes = catalog.users.iter().filter_map(revoke).collect();
+    if DdlExecutor::of(s).change_accounts(changes).await.is_err() {
+        tracing::warn!(%level, "cannot revoke the privileges on a dropped routine; run REVOKE");
     }
 }
 
 impl DdlExecutor<'_> {
-    /// Users may change their own password; everything else requires a superuser.
-    fn check_may_manage(&self, statement: &AccountStatement) -> Result<(), ExecError> {
-        let current_user = self.client.catalog_user(&self.worker.catalog())?;
-        let own = |user: &&NamedUser| {
-            user.name
-                .as_ref()
-                .is_none_or(|n| *n == self.client.user.name)
-        };
-        let own_password = matches!(statement, AccountStatement::Password { .. })
-            && statement.users().iter().all(own);
-        if own_password || current_user.is_none_or(|u| u.is_admin()) {
+    /// Applies changes, and waits until every proxy and the definer accounts have them.
+    async fn change_accounts(&mut self, changes: Vec<AccountChange>) -> Result<(), ExecError> {
+        if changes.is_empty() {
             return Ok(());
         }
-        let what = "account management".to_string();
-        Err(PrivilegeError::NotAdmin { what }.into())
-    }
-
-    async fn change_users(&mut self, statement: &AccountStatement) -> Result<(), ExecError> {
-        for user in statement.users() {
-            self.check_user(user)?;
-        }
-        match statement {
-            AccountStatement::Create {
-                users,
-                if_not_exists,
-            } => self.create_users(users, *if_not_exists).await,
-            AccountStatement::Password { users, if_exists } => {
-                self.change_passwords(users, *if_exists).await
-            }
-            AccountStatement::Drop { users, if_exists } => self.drop_users(users, *if_exists).await,
-            AccountStatement::Privileges {
-                revoke,
-                granted,
-                database,
-                users,
-            } => {
-                let database = match database {
-                    Some(database) => database.clone(),
-                    None => {
-                        let current = self.client.database.name();
-                        current.ok_or_else(ClientError::no_database)?.to_string()
-                    }
-                };
-                self.change_privileges(*revoke, *granted, &database, users)
-                    .await
-            }
-            AccountStatement::RevokeAll(users) => self.revoke_all(users).await,
-            AccountStatement::Unsupported(_) => Ok(()),
-        }?;
-        self.sync_definers().await;
-        Ok(())
-    }
-
-    /// Waits for the definer accounts to be updated, so that revoked privileges also stop applying to the
-    /// users' views and stored programs.
-    async fn sync_definers(&mut self) {
-        let (shared, epoch) = (&self.worker.shared, self.worker.catalog().epoch);
-        let timeout = Duration::from_millis(shared.pool.wait_ms);
+        let shared = self.worker.shared.clone();
+        let catalog = shared
+            .meta
+            .propose_as(&self.client.user.name, Command::Accounts(changes), None)
+            .await?;
+        let epoch = catalog.epoch;
+        self.worker.set_catalog(catalog);
         if !shared
             .directory
             .accounts
-            .wait_definers_synced(epoch, timeout)
+            .wait_definers_synced(epoch, shared.pool.wait_ms.millis())
             .await
         {
             let text = "views and routines defined by these users may briefly keep their previous privileges";
             self.notes.warn("1105", text.to_string());
         }
-    }
-
-    /// Refuses accounts with a specific host, and users that are defined in a configuration file.
-    fn check_user(&mut self, user: &NamedUser) -> Result<(), ExecError> {
-        let name = self.name_of(user);
-        if let Some(host) = user.host.as_deref().filter(|h| !HOSTS.contains(h)) {
-            let (user, host) = (name, host.to_string());
-            return Err(PrivilegeError::UserHost { user, host }.into());
-        }
-        if self.worker.shared.users.is_config_user(&name) {
-            return Err(PrivilegeError::ConfigFileUser { user: name }.into());
-        }
-        if user.host.as_deref() == Some("localhost") {
-            self.notes
-                .note(&PrivilegeError::AnyHost { user: name }.into());
-        }
-        Ok(())
-    }
-
-    fn name_of(&self, user: &NamedUser) -> String {
-        let own = &self.client.user.name;
-        user.name.as_ref().unwrap_or(own).clone()
-    }
-
-    async fn create_users(
-        &mut self,
-        users: &[(NamedUser, Secret)],
-        if_not_exists: bool,
-    ) -> Result<(), ExecError> {
-        let mut failed = FailedUsers::new("CREATE USER");
-        for (user, secret) in users {
-            let name = self.name_of(user);
-            let password = verifiers(secret).await?;
-            let create = Command::CreateUser {
-                name: name.clone(),
-                password,
-            };
-            if let Err(e) = self.try_propose(create).await? {
-                match (&e, if_not_exists) {
-                    (Rejected::Exists(_), true) => {
-                        self.notes
-                            .note(&PrivilegeError::UserExists { user: name }.into());
-                    }
-                    (Rejected::Exists(_), false) => failed.add(&name),
-                    _ => return Err(MetaError::Rejected(e).into()),
-                }
-            }
-        }
-        failed.into_result()
-    }
-
-    async fn change_passwords(
-        &mut self,
-        users: &[(NamedUser, Secret)],
-        if_exists: bool,
-    ) -> Result<(), ExecError> {
-        let mut failed = FailedUsers::new("ALTER USER");
-        for (user, secret) in users {
-            let name = self.name_of(user);
-            let password = verifiers(secret).await?;
-            let set = Command::SetPassword {
-                name: name.clone(),
-                password,
-            };
-            self.propose_for_user(set, &name, if_exists, &mut failed)
-                .await?;
-        }
-        failed.into_result()
-    }
-
-    async fn drop_users(&mut self, users: &[NamedUser], if_exists: bool) -> Result<(), ExecError> {
-        let mut failed = FailedUsers::new("DROP USER");
-        for user in users {
-            let name = self.name_of(user);
-            let dropped = Command::DropUser { name: name.clone() };
-            self.propose_for_user(dropped, &name, if_exists, &mut failed)
-                .await?;
-        }
-        failed.into_result()
-    }
-
-    async fn change_privileges(
-        &mut self,
-        revoke: bool,
-        granted: GrantedPrivileges,
-        database: &str,
-        users: &[NamedUser],
-    ) -> Result<(), ExecError> {
-        let privilege_set = privileges_of(granted);
-        for user in users {
-            let name = self.name_of(user);
-            let catalog = self.worker.catalog();
-            let known = catalog.users.get(&name);
-            let known = known.ok_or_else(|| PrivilegeError::NoSuchUser { user: name.clone() })?;
-            let held = known.grants.get(database).copied().unwrap_or_default();
-            let exists = [EVERYWHERE, VIRTUAL_DATABASE].contains(&database)
-                || catalog.databases.contains_key(database);
-            if !exists && !revoke {
-                return Err(ClientError::unknown_database(database).into());
-            }
-            let (name, database) = (name, database.to_string());
-            let command = match revoke {
-                // USAGE means no privileges.
-                _ if privilege_set.is_empty() => continue,
-                false => Command::Grant {
-                    name,
-                    database,
-                    privileges: privilege_set,
-                },
-                true if held.is_empty() => {
-                    return Err(PrivilegeError::NoSuchGrant { user: name }.into());
-                }
-                true => Command::Revoke {
-                    name,
-                    database,
-                    privileges: privilege_set,
-                },
-            };
-            if let Err(e) = self.try_propose(command).await? {
-                return Err(MetaError::Rejected(e).into());
-            }
-        }
-        Ok(())
-    }
-
-    async fn revoke_all(&mut self, users: &[NamedUser]) -> Result<(), ExecError> {
-        for user in users {
-            let name = self.name_of(user);
-            let catalog: Arc<Catalog> = self.worker.catalog();
-            let known = catalog.users.get(&name);
-            let known = known.ok_or_else(|| PrivilegeError::NoSuchUser { user: name.clone() })?;
-            for (database, privilege_set) in known.grants.clone() {
-                let revoke = Command::Revoke {
-                    name: name.clone(),
-                    database,
-                    privileges: privilege_set,
-                };
-                if let Err(e) = self.try_propose(revoke).await? {
-                    return Err(MetaError::Rejected(e).into());
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Proposes a catalog change. A rejection by the catalog is returned as the inner error.
-    async fn try_propose(&mut self, command: Command) -> Result<Result<(), Rejected>, ExecError> {
-        let user = &self.client.user.name;
-        let meta = &self.worker.shared.meta;
-        match meta.propose_as(user, command, None).await {
-            Ok(catalog) => {
-                self.worker.set_catalog(catalog);
-                Ok(Ok(()))
-            }
-            Err(MetaError::Rejected(e)) => Ok(Err(e)),
-            Err(e) => Err(e.into()),
-        }
-    }
-
-    /// Proposes a change to a user who may not exist: that is a note with IF EXISTS, else added to `failed`.
-    async fn propose_for_user(
-        &mut self,
-        command: Command,
-        name: &str,
-        if_exists: bool,
-        failed: &mut FailedUsers,
-    ) -> Result<(), ExecError> {
-        let user = || name.to_string();
-        match self.try_propose(command).await? {
-            Ok(()) => {}
-            Err(Rejected::Missing(_)) if if_exists => {
-                self.notes
-                    .note(&PrivilegeError::UserMissing { user: user() }.into());
-            }
-            Err(Rejected::Missing(_)) => failed.add(name),
-            Err(e) => return Err(MetaError::Rejected(e).into()),
-        }
+        self.await_propagation(epoch).await;
         Ok(())
     }
 }
@@ -322,25 +175,5 @@ async fn verifiers(secret: &Secret) -> Result<Verifiers, ExecError> {
     match hashed {
         Ok(Ok(verifiers)) => Ok(Verifiers(verifiers.to_vec())),
         _ => Err(LoginError::NoRandomNumbers.into()),
-    }
-}
-
-/// Converts the privileges of a GRANT or REVOKE statement to the catalog's representation.
-fn privileges_of(granted: GrantedPrivileges) -> PrivilegeSet {
-    match granted {
-        GrantedPrivileges::All => PrivilegeSet::of(&Privilege::ALL),
-        GrantedPrivileges::Some { read, write, ddl } => {
-            let all = [
-                (read, Privilege::Read),
-                (write, Privilege::Write),
-                (ddl, Privilege::Ddl),
-            ];
-            let has: Vec<Privilege> = all
-                .iter()
-                .filter(|(has, _)| *has)
-                .map(|(_, r)| *r)
-                .collect();
-            PrivilegeSet::of(&has)
-        }
     }
 }

@@ -28,9 +28,9 @@ pub(crate) async fn close_rollback_window(
     let (job, meta) = (JobId(*job), s.worker.shared.meta.clone());
     let mut catalogs = meta.watch();
     let catalog = catalogs.borrow().clone();
-    let user = s.client.catalog_user(&catalog)?;
+    let is_super = s.client.has_global(&catalog, catalog::Privilege::Super);
     let is_open = |c: &Catalog| c.reshards.get(&job).is_some_and(|r| r.phase.is_cut_over());
-    if !is_open(&catalog) || !has_force_option(s, run) || !user.is_none_or(|u| u.is_admin()) {
+    if !is_open(&catalog) || !has_force_option(s, run) || !is_super {
         return Ok(());
     }
     let (driver, step) = (0, ReshardStep::SetGoal(Goal::Finished));

@@ -82,7 +82,7 @@ impl DdlExecutor<'_> {
 
     /// The timeout for waits other than lock waits (`ddl_wait_ms`).
     pub(crate) fn ddl_timeout(&self) -> Duration {
-        Duration::from_millis(self.worker.shared.config.ddl_wait_ms)
+        self.worker.shared.config.ddl_wait_ms.millis()
     }
 
     pub(crate) fn lock_wait_timeout(&self) -> Duration {

@@ -28,7 +28,7 @@ pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) 
     let is_stored_program = matches!(ddl, Ddl::Routine(_));
     let needs_session = has_query || (run.plan.flags.reads_user_variables && !is_stored_program);
     JobOrigin {
-        user: s.client.user.name.clone(),
+        user: s.client.user.key.clone(),
         statement: (!needs_session).then(|| String::from_utf8_lossy(run.text).into_owned()),
         settings,
         is_automatic: !needs_session && is_repeatable,

@@ -93,6 +93,7 @@ pub(crate) async fn run_request(
     }
     let options = RelayOptions {
         status_set: run.more,
+        warnings_before: s.client.running.as_ref().map_or(0, |r| r.added_warnings),
         known_effects: !flags.stored_code
             && (pin.is_some() || matches!(run.plan.plan, Plan::Local(_) | Plan::Ddl(_))),
         ..Default::default()

@@ -9,7 +9,7 @@ use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::replica_cache::ReadReplica;
-use catalog::ShardId;
+use catalog::{GrantLevel, Grants, Privilege, ShardId};
 use errors::SessionError;
 use router::{Access, QueryPlan};
 use shard::account::AccountId;
@@ -40,6 +40,10 @@ pub(crate) fn pipeline(
         && !s.client.counters.tracks_connections;
     if !first
         || !alone
+        || s.client
+            .running
+            .as_ref()
+            .is_some_and(|r| r.added_warnings > 0)
         || f.access != Access::Read
         || !run.plan.flags.is_shareable()
         || run
@@ -69,21 +73,44 @@ pub(crate) fn pipeline(
     eligible.then_some(pipe)
 }
 
-/// Returns the account shared by all readers of a database, and that database, if it suffices for the
+/// Returns the account shared by all readers of a database or table, and that database, if it suffices for the
 /// statement.
 fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
     let plan = run.plan;
-    let readers = plan.readers.get_or_init(|| {
-        let is_plain = !plan.reads.all_settings;
-        let database = plan.privileges.only_reading().filter(|_| is_plain)?;
-        s.worker.readers.of(run.catalog, database)
+    let candidates = plan.readers.get_or_init(|| {
+        let tables = plan
+            .privileges
+            .only_reading()
+            .filter(|_| !plan.reads.all_settings)
+            .unwrap_or_default();
+        let Some(first) = tables
+            .first()
+            .filter(|t| !plan.privileges.may_leave(&t.database))
+        else {
+            return Vec::new();
+        };
+        let table = Some(GrantLevel::Table((*first).clone()));
+        let table = table.filter(|level| {
+            plan.privileges
+                .possibly_missing(&Grants::reading(level.clone()))
+                .is_none()
+        });
+        let levels = [GrantLevel::Database(first.database.clone())]
+            .into_iter()
+            .chain(table);
+        levels
+            .filter_map(|level| s.worker.readers.of(run.catalog, level))
+            .collect()
     });
-    let readers = readers.as_deref()?;
+    // Whatever the analysis found, the account must not have any privilege that the user lacks.
+    let grants = s.client.privileges(run.catalog).ok()?;
+    let readers = candidates
+        .iter()
+        .find(|r| grants.on(&r.level).has(Privilege::Select))?;
     let account = readers.account(s.client.class.account, &s.worker.shared.directory.accounts)?;
     let database = &readers.database;
     let is_in_database = !plan.reads.database || s.client.database.on_servers() == Some(database);
-    // Check again, whatever the analysis found: the account must not have any privilege that the user lacks.
-    (is_in_database && s.client.may_read(run.catalog, database)).then_some((account, database))
+    is_in_database.then_some((account, database))
 }
 
 /// Runs the statement on the pipeline. Returns `None` if it must run on a leased connection instead.

@@ -85,7 +85,7 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
         // DDL must not wait for itself, nor for other DDL that its job already excludes.
         Plan::Ddl(d) => !matches!(d.ddl, Ddl::Routine(_)),
         // All proxies are queried first; the rewritten statement then registers its own use.
-        Plan::Local(l) => matches!(**l, Local::VirtualTables(_)),
+        Plan::Local(l) => matches!(**l, Local::VirtualTables(_) | Local::ServerTables(_)),
         _ => false,
     };
     let _using = (!waits_for_others).then(|| run.track_catalog_use(s));

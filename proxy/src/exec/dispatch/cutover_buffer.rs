@@ -89,7 +89,7 @@ pub(crate) async fn wait_for_cutover(
     (text, lexed): (&[u8], &Lexed),
 ) -> Result<Replanned, ExecError> {
     let worker = s.worker.clone();
-    let limit_ms = worker.shared.config.cutover_wait_ms;
+    let limit_ms = worker.shared.config.cutover_wait_ms.get();
     let mut updates = worker.shared.meta.watch();
     let client = &s.client;
     let opened = async {

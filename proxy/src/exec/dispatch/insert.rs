@@ -11,6 +11,7 @@ use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::dml::insert_returning::Returning;
 use crate::exec::dml::last_insert_id;
 use crate::exec::dml::{global_keys, insert_returning};
+use crate::exec::session_state::internal_role;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
 use crate::exec::{Run, any_shard};
@@ -41,6 +42,12 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         InsertKeys::Known(global, values) => Some((global, values)),
         InsertKeys::Staged(staged) => return Box::pin(run_query_plan(s, staged, run)).await,
     };
+    if (known_keys.is_some() || insert.insert.ignore)
+        && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
+    {
+        let statement = async |s: &mut Session| Box::pin(self::run(s, insert, run)).await;
+        return Box::pin(internal_role::run(s, role, statement)).await;
+    }
     let generated = generate_ids(s, insert, &ids).await?;
     let mut route = insert.route(&cx, &ids, &generated)?;
     if run.plan.flags.sets_last_insert_id && insert.insert.on_duplicate.is_none() {

@@ -26,7 +26,8 @@ async fn describe_text(
     run: Run<'_>,
     is_one_off: bool,
 ) -> Result<Option<Prepared>, ExecError> {
-    if let Some(text) = super::statement::system_table_query(s, run).await? {
+    let mut warnings = Default::default();
+    if let Some(text) = super::statement::system_table_query(s, run, &mut warnings).await? {
         let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
         let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
         let catalog = s.worker.catalog();

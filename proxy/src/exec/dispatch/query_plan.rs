@@ -5,6 +5,7 @@ use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
 use crate::exec::read::{scalar_subquery, validate};
+use crate::exec::session_state::internal_role;
 use crate::exec::system::schema_tables;
 use crate::exec::transaction::{procedure_check, snapshot};
 use crate::exec::{Run, any_shard, shard_without_tables};
@@ -44,6 +45,12 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         return Box::pin(run_query_plan(s, f, all)).await;
     }
     let routed = routed?;
+    if internal_role::has_internal_steps(&routed, run)
+        && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
+    {
+        let statement = async |s: &mut Session| Box::pin(run_query_plan(s, f, run)).await;
+        return Box::pin(internal_role::run(s, role, statement)).await;
+    }
     if s.worker.may_fail_over() && needs_cross_shard_admission(s, &routed) {
         Box::pin(s.branches.admit_cross_shard(&s.worker, &s.client)).await;
     }

@@ -4,9 +4,11 @@ use super::admission::run_admitted;
 use super::query_plan::run_query_plan;
 use super::{insert, missing_object, replica_read, stored_functions, temporary_join};
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
-use crate::exec::system::{account_tables, virtual_tables};
+use crate::exec::system::{account_tables, server_tables, virtual_tables};
 use crate::exec::transaction::control;
 use crate::exec::{Run, plan};
+use crate::session::diagnostics::Diagnostics;
+use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AdminError, InsertError};
@@ -86,8 +88,22 @@ async fn read_from_replicas(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> Exe
 }
 
 async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
-    let text = system_table_query(s, run).await?;
-    run_substitute(s, &text.ok_or(AdminError::UnsupportedStatement)?, run).await
+    let mut warnings = Diagnostics::default();
+    let text = system_table_query(s, run, &mut warnings).await?;
+    if let Some(running) = &mut s.client.running {
+        running.added_warnings = running
+            .added_warnings
+            .saturating_add(warnings.count() as u16);
+    }
+    let mut outcome =
+        run_substitute(s, &text.ok_or(AdminError::UnsupportedStatement)?, run).await?;
+    if warnings.count() > 0 && outcome.error.is_none() {
+        if let Conditions::Known(others) = std::mem::take(&mut outcome.conditions) {
+            warnings.add(*others);
+        }
+        outcome.conditions = warnings.into();
+    }
+    Ok(outcome)
 }
 
 /// Rewrites a query on system tables that no shard has, embedding their current rows. Returns `None` for any
@@ -95,12 +111,16 @@ async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
 pub(crate) async fn system_table_query(
     s: &mut Session,
     run: Run<'_>,
+    warnings: &mut Diagnostics,
 ) -> Result<Option<Vec<u8>>, ExecError> {
     let Plan::Local(local) = &run.plan.plan else {
         return Ok(None);
     };
     Ok(match &**local {
         Local::AccountTables(names) => Some(account_tables::rewrite_query(s, names, run)),
+        Local::ServerTables(names) => {
+            Some(server_tables::rewrite_query(s, names, run, warnings).await?)
+        }
         Local::VirtualTables(names) => Some(virtual_tables::rewrite_query(s, names, run).await?),
         _ => None,
     })

@@ -17,7 +17,6 @@ use catalog::{KeyValue, ShardId};
 use router::QueryPlan;
 use router::global_keys::OwnerHint;
 use router::plan::routing::lookup::LookupRoute;
-use std::time::Duration;
 
 /// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";
@@ -133,7 +132,7 @@ async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<Shard
         }
         Ok::<_, ExecError>(found)
     };
-    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    let wait = s.worker.shared.pool.probe_wait_ms.millis();
     let counted = tokio::time::timeout(wait, counted);
     // The statement itself will report any problem with a shard or the table.
     let Ok(Ok(found)) = cancellable(&s.worker, &s.io, &s.client.info, counted).await? else {

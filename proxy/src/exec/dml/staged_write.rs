@@ -307,7 +307,7 @@ async fn load_data(
         .queue(conn)
         .await?
         .map_err(ExecError::Server)?;
-    let max = s.worker.shared.pool.load_bytes_max;
+    let max = s.worker.shared.pool.load_bytes_max.get();
     let options = RelayOptions {
         part: Part::File,
         file_bytes_max: max,

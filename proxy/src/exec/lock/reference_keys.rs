@@ -17,7 +17,6 @@ use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use router::plan::locking::key_locks::KeyLockRoute;
 use shard::RowStream;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
@@ -92,7 +91,7 @@ async fn expected_rows(
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
     let (isolation, time) = (isolation_variable(s), time_of(s, run));
-    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    let wait = s.worker.shared.pool.probe_wait_ms.millis();
     run_cancellable(s, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
         let (select, mut found) = (route.expected(), KeysByTable::new());

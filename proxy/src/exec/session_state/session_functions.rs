@@ -37,7 +37,12 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         }
         let value = match t.kind {
             TokenKind::SysVar => variable(client, &text[t.range()], keeps_conditions),
-            TokenKind::Word => function(client, &text[t.range()], is_call),
+            TokenKind::Word => function(
+                client,
+                &text[t.range()],
+                is_call,
+                s.worker.flavor.get().mariadb,
+            ),
             _ => None,
         };
         let Some(value) = value else {
@@ -118,14 +123,36 @@ fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Opt
     }
 }
 
-fn function(client: &ClientState, word: &[u8], is_call: bool) -> Option<String> {
+/// Formats the active roles as CURRENT_ROLE() does.
+fn current_role(client: &ClientState, mariadb: bool) -> Option<String> {
+    let format = |key: &String| {
+        let (name, host) = key.rsplit_once('@').unwrap_or((key, "%"));
+        if mariadb {
+            key.clone()
+        } else {
+            format!("`{name}`@`{host}`")
+        }
+    };
+    let roles = client
+        .access
+        .roles()
+        .iter()
+        .map(format)
+        .reduce(|a, b| a + "," + &b);
+    roles.or_else(|| (!mariadb).then(|| "NONE".to_string()))
+}
+
+fn function(client: &ClientState, word: &[u8], is_call: bool, mariadb: bool) -> Option<String> {
     let name = String::from_utf8_lossy(word).to_ascii_uppercase();
     let last = &client.last;
     let host = client.info.host.rsplit_once(':').map_or("%", |(h, _)| h);
     let user = &client.user.name;
     let quote = |s: String| quote_string(&s, client.settings.mode.no_backslash_escapes);
     match name.as_str() {
-        "CURRENT_USER" => Some(quote(format!("{user}@%"))),
+        "CURRENT_USER" => Some(quote(format!("{user}@{}", client.user.account().host))),
+        "CURRENT_ROLE" if is_call || mariadb => {
+            Some(current_role(client, mariadb).map_or("NULL".into(), quote))
+        }
         _ if !is_call => None,
         // These forms preserve the functions' types: BIGINT, and INT UNSIGNED.
         "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),

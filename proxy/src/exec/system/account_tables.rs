@@ -1,50 +1,16 @@
-//! Queries on `mysql.user` and `mysql.db`, served from the users in the catalog and the configuration file.
+//! Queries on `mysql.user` and the other grant tables, served from the catalog and the configuration file.
 
 use super::table_substitution::{Substitution, substitute_tables};
 use crate::exec::Run;
 use crate::session::Session;
-use catalog::user::EVERYWHERE;
-use catalog::{Catalog, Privilege, PrivilegeSet};
+use catalog::user::LoginPolicy;
+use catalog::{Catalog, GrantLevel, Privilege, PrivilegeSet, User, UserName};
 use router::account_tables::{AccountTable, Accounts};
 use router::listing;
 use sql::ident::quote_string;
 
-/// The privilege columns of both tables, each with the proxy privilege that implies it.
-const PRIVILEGES: [(&str, Privilege); 20] = [
-    ("Select", Privilege::Read),
-    ("Insert", Privilege::Write),
-    ("Update", Privilege::Write),
-    ("Delete", Privilege::Write),
-    ("Create", Privilege::Ddl),
-    ("Drop", Privilege::Ddl),
-    ("Grant", Privilege::Admin),
-    ("References", Privilege::Ddl),
-    ("Index", Privilege::Ddl),
-    ("Alter", Privilege::Ddl),
-    ("Create_tmp_table", Privilege::Write),
-    ("Lock_tables", Privilege::Write),
-    ("Create_view", Privilege::Ddl),
-    ("Show_view", Privilege::Read),
-    ("Create_routine", Privilege::Ddl),
-    ("Alter_routine", Privilege::Ddl),
-    ("Execute", Privilege::Write),
-    ("Event", Privilege::Ddl),
-    ("Trigger", Privilege::Ddl),
-    ("Delete_history", Privilege::Admin),
-];
-/// Global privilege columns, and whether administrators have them. No user has PROCESS, FILE or similar on
-/// the shards.
-const GLOBAL_PRIVILEGES: [(&str, bool); 9] = [
-    ("Reload", true),
-    ("Shutdown", false),
-    ("Process", false),
-    ("File", false),
-    ("Show_db", true),
-    ("Super", false),
-    ("Repl_slave", false),
-    ("Repl_client", false),
-    ("Create_user", true),
-];
+/// Column names with their values as text.
+type Row = Vec<(String, String)>;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
 pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
@@ -60,74 +26,188 @@ pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -
 
 /// Builds a query that returns the rows of an account table.
 fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
-    let users = catalog.users.iter();
-    let everything = PrivilegeSet::of(&[Privilege::Admin]);
-    let rows: Vec<String> = match table {
-        Accounts::Users => {
-            let from_config = s.worker.shared.users.config_user_names();
-            let from_config = from_config.map(|name| user_row(name, everything, raw));
-            let others = users.filter(|(name, _)| !s.worker.shared.users.is_config_user(name));
-            let others = others.map(|(name, user)| {
-                let privileges = user.grants.get(EVERYWHERE).copied();
-                user_row(name, privileges.unwrap_or_default(), raw)
-            });
-            from_config.chain(others).collect()
-        }
-        Accounts::Databases => {
-            let grants = users.flat_map(|(name, user)| {
-                let per_database = user.grants.iter().filter(|(db, _)| *db != EVERYWHERE);
-                per_database.map(move |(db, privileges)| db_row(name, db, *privileges, raw))
-            });
-            grants.collect()
-        }
-    };
-    match (rows.is_empty(), table) {
-        (false, _) => rows.join(" UNION ALL "),
-        (true, Accounts::Users) => format!("{} LIMIT 0", user_row("", everything, raw)),
-        (true, Accounts::Databases) => format!("{} LIMIT 0", db_row("", "", everything, raw)),
+    let (mut rows, from_config) = (Vec::new(), &s.worker.shared.users);
+    if table == Accounts::Users {
+        let all = PrivilegeSet::ALL.with(Privilege::GrantOption.into());
+        rows.extend(
+            from_config
+                .config_user_names()
+                .map(|name| user_row(&UserName::new(name, None), all, None)),
+        );
     }
+    for (key, user) in catalog
+        .users
+        .iter()
+        .filter(|(key, _)| !from_config.is_config_user(key))
+    {
+        let (account, grants) = (user.name(key), user.grants());
+        match table {
+            Accounts::Users => rows.push(user_row(&account, grants.global(), Some(user))),
+            Accounts::RolesMapping | Accounts::RoleEdges => {
+                let row = |(role, admin): (&String, &bool)| {
+                    role_row(table, &account, &catalog.user_name(role), *admin)
+                };
+                rows.extend(user.roles.iter().map(row));
+            }
+            _ => {
+                let is_listed = |(level, _): &(GrantLevel, PrivilegeSet)| match level {
+                    GrantLevel::Global => false,
+                    GrantLevel::Database(_) => table == Accounts::Databases,
+                    GrantLevel::Table(_) => table == Accounts::Tables,
+                    GrantLevel::Routine(_) => table == Accounts::Routines,
+                };
+                rows.extend(
+                    grants
+                        .iter()
+                        .filter(is_listed)
+                        .map(|grant| grant_row(table, &account, grant)),
+                );
+            }
+        }
+    }
+    let query = |row: Row| {
+        listing::row(Vec::from_iter(row.into_iter().map(|(n, v)| {
+            (
+                n.clone(),
+                if n.starts_with("max_") {
+                    v
+                } else {
+                    quote_string(&v, raw)
+                },
+            )
+        })))
+    };
+    if !rows.is_empty() {
+        return Vec::from_iter(rows.into_iter().map(query)).join(" UNION ALL ");
+    }
+    let (nobody, nothing) = (UserName::new("", None), PrivilegeSet::default());
+    let columns = match table {
+        Accounts::Users => user_row(&nobody, nothing, None),
+        Accounts::RolesMapping | Accounts::RoleEdges => role_row(table, &nobody, &nobody, false),
+        _ => grant_row(table, &nobody, (GrantLevel::Global, nothing)),
+    };
+    format!("{} LIMIT 0", query(columns))
 }
 
-fn column(name: &str, value: &str) -> (String, String) {
-    (name.to_string(), value.to_string())
+fn row(columns: &[(&str, &str)]) -> Row {
+    columns
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
 }
 
-fn flag(name: &str, is_set: bool) -> (String, String) {
-    column(&format!("{name}_priv"), if is_set { "'Y'" } else { "'N'" })
+fn flag(is_set: bool) -> &'static str {
+    if is_set { "Y" } else { "N" }
 }
 
-fn db_row(user: &str, database: &str, privileges: PrivilegeSet, raw: bool) -> String {
-    let mut columns = vec![
-        column("Host", "'%'"),
-        column("Db", &quote_string(database, raw)),
-        column("User", &quote_string(user, raw)),
-    ];
-    columns.extend(PRIVILEGES.map(|(name, privilege)| flag(name, privileges.allow(privilege))));
-    listing::row(columns)
+/// Returns a `_priv` column for each of the `possible` privileges.
+fn flags(possible: PrivilegeSet, granted: PrivilegeSet) -> impl Iterator<Item = (String, String)> {
+    let all = possible.with(Privilege::GrantOption.into()).iter();
+    all.map(move |p| {
+        (
+            format!("{}_priv", p.column()),
+            flag(granted.has(p)).to_string(),
+        )
+    })
+}
+
+fn grant_row(
+    table: Accounts,
+    account: &UserName,
+    (level, granted): (GrantLevel, PrivilegeSet),
+) -> Row {
+    let database = level.database().unwrap_or_default();
+    let mut out = row(&[
+        ("Host", &account.host),
+        ("Db", database),
+        ("User", &account.name),
+    ]);
+    let (name, kind) = match &level {
+        GrantLevel::Table(name) => (&*name.table, ""),
+        GrantLevel::Routine(id) => (&*id.name.table, id.kind.keyword()),
+        _ => ("", ""),
+    };
+    let member = |p: Privilege| match p {
+        Privilege::CreateView | Privilege::AlterRoutine | Privilege::ShowView => {
+            p.name()[..1].to_string() + &p.name()[1..].to_lowercase()
+        }
+        Privilege::DeleteHistory => "Delete versioning rows".to_string(),
+        _ => p.column().to_string(),
+    };
+    let list = Vec::from_iter(granted.iter().map(member)).join(",");
+    let (grantor, time) = (("Grantor", ""), ("Timestamp", "0000-00-00 00:00:00"));
+    out.extend(match table {
+        Accounts::Tables => row(&[
+            ("Table_name", name),
+            grantor,
+            time,
+            ("Table_priv", &list),
+            ("Column_priv", ""),
+        ]),
+        Accounts::Columns => row(&[
+            ("Table_name", name),
+            ("Column_name", ""),
+            time,
+            ("Column_priv", ""),
+        ]),
+        Accounts::Routines => row(&[
+            ("Routine_name", name),
+            ("Routine_type", kind),
+            grantor,
+            ("Proc_priv", &list),
+            time,
+        ]),
+        _ => flags(PrivilegeSet::OF_DATABASES, granted).collect(),
+    });
+    out
+}
+
+fn role_row(table: Accounts, to: &UserName, role: &UserName, admin: bool) -> Row {
+    if table == Accounts::RolesMapping {
+        return row(&[
+            ("Host", &to.host),
+            ("User", &to.name),
+            ("Role", &role.name),
+            ("Admin_option", flag(admin)),
+        ]);
+    }
+    row(&[
+        ("FROM_HOST", &role.host),
+        ("FROM_USER", &role.name),
+        ("TO_HOST", &to.host),
+        ("TO_USER", &to.name),
+        ("WITH_ADMIN_OPTION", flag(admin)),
+    ])
 }
 
 /// Builds a row of `mysql.user`. Password verifiers are never exposed.
-fn user_row(user: &str, privileges: PrivilegeSet, raw: bool) -> String {
-    let mut columns = vec![
-        column("Host", "'%'"),
-        column("User", &quote_string(user, raw)),
-        column("Password", "''"),
-    ];
-    columns.extend(PRIVILEGES.map(|(name, privilege)| flag(name, privileges.allow(privilege))));
-    let is_admin = privileges.allow(Privilege::Admin);
-    columns.extend(GLOBAL_PRIVILEGES.map(|(name, has)| flag(name, has && is_admin)));
-    columns.extend([
-        column("ssl_type", "''"),
-        column("max_questions", "0"),
-        column("max_updates", "0"),
-        column("max_connections", "0"),
-        column("max_user_connections", "0"),
-        column("plugin", "'mysql_native_password'"),
-        column("authentication_string", "''"),
-        column("password_expired", "'N'"),
-        column("account_locked", "'N'"),
-        column("is_role", "'N'"),
-        column("default_role", "''"),
+fn user_row(account: &UserName, granted: PrivilegeSet, user: Option<&User>) -> Row {
+    let policy: LoginPolicy = user.map(|user| user.policy.clone()).unwrap_or_default();
+    let mut out = row(&[
+        ("Host", &account.host),
+        ("User", &account.name),
+        ("Password", ""),
     ]);
-    listing::row(columns)
+    out.extend(flags(PrivilegeSet::ALL, granted));
+    out.extend(row(&[
+        ("ssl_type", if policy.requires_tls { "ANY" } else { "" }),
+        ("max_questions", "0"),
+        ("max_updates", "0"),
+        ("max_connections", "0"),
+        ("max_user_connections", &policy.connections_max.to_string()),
+        ("plugin", "mysql_native_password"),
+        ("authentication_string", ""),
+        (
+            "password_expired",
+            flag(policy.has_expired_password(meta_client::clock::now_ms())),
+        ),
+        ("account_locked", flag(policy.is_locked)),
+        ("is_role", flag(user.is_some_and(|user| user.is_role))),
+        (
+            "default_role",
+            user.and_then(|user| user.default_roles.first())
+                .map_or("", String::as_str),
+        ),
+    ]));
+    out
 }

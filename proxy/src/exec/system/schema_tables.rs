@@ -19,9 +19,13 @@ pub(crate) async fn run(
 ) -> ExecResult {
     let sized = Vec::from_iter(edits.iter().flat_map(|edit| edit.sized.clone()));
     let totals = totals(s, run.catalog, &sized).await?;
-    let user = s.client.catalog_user(run.catalog)?;
+    let grants = s.client.privileges(run.catalog)?;
     for edit in &mut edits {
-        edit.restrict_to(|database| user.as_ref().is_none_or(|u| u.has_any_privilege(database)));
+        edit.restrict_to(|table| {
+            !grants
+                .on(&catalog::GrantLevel::Table(table.clone()))
+                .is_empty()
+        });
         let table = edit.table;
         let columns = run_on_shard(s, shard, async |conn| {
             conn.schema_table_columns(table).await

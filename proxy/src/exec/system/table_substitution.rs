@@ -8,10 +8,10 @@ use sql::splice::Splices;
 use std::ops::Range;
 
 /// A reference to a table in a query, and the subquery that replaces it.
-pub(crate) struct Substitution {
+pub(crate) struct Substitution<'a> {
     pub(crate) tokens: Range<usize>,
     /// The table's name without the database.
-    pub(crate) name: &'static str,
+    pub(crate) name: &'a str,
     /// How the name is used at this position.
     pub(crate) role: NameRole,
     /// The query that returns the table's rows.
@@ -19,7 +19,7 @@ pub(crate) struct Substitution {
 }
 
 /// Returns the statement's text with the substitutions applied.
-pub(crate) fn substitute_tables(substitutions: Vec<Substitution>, run: Run<'_>) -> Vec<u8> {
+pub(crate) fn substitute_tables(substitutions: Vec<Substitution<'_>>, run: Run<'_>) -> Vec<u8> {
     let mut splices = Splices::default();
     for substitution in substitutions {
         let tokens = run.lexed.tokens.get(substitution.tokens);

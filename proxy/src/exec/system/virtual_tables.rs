@@ -1,12 +1,12 @@
 //! Queries on the virtual tables of the `shardwright` database. The proxies' data is embedded as derived
 //! tables, and a shard runs the query.
 
-mod cell;
+pub(super) mod cell;
 pub(crate) mod columns;
 mod rows;
 
 use self::cell::{Cell, Rows};
-use self::columns::Columns;
+use self::columns::ColumnKind;
 use super::table_substitution::{Substitution, substitute_tables};
 use crate::exec::Run;
 use crate::session::{ExecError, Session};
@@ -60,7 +60,12 @@ fn check_access(visibility: &SessionScope, table: VirtualTable) -> Result<(), Pr
 }
 
 /// Builds a query that returns the rows.
-fn rows_query(columns: Columns, rows: &Rows, raw: bool, mariadb: bool) -> String {
+pub(super) fn rows_query(
+    columns: &[(&str, ColumnKind)],
+    rows: &Rows,
+    raw: bool,
+    mariadb: bool,
+) -> String {
     let cell = |cell: &Cell| match cell {
         Cell::Text(text) => quote_string(text, raw),
         Cell::Number(n) => n.to_string(),

@@ -1,106 +1,121 @@
-//! Maps the privileges in GRANT and REVOKE to the catalog's privilege groups: read, write and ddl.
+//! Parser for GRANT and REVOKE.
 
-use super::{ParseResult, SYNTAX};
+use super::{
+    AccountStatement, ParseResult, SYNTAX, UserList, list, named_user, options, require, role_list,
+};
+use crate::ObjectName;
 use crate::cursor::Cursor;
-use crate::lexer::Op;
+use crate::lexer::{Op, TokenKind};
 
-/// The catalog privileges that a privilege list maps to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GrantedPrivileges {
-    /// ALL PRIVILEGES.
-    All,
-    /// A set of privilege groups; USAGE sets none.
-    Some {
-        /// SELECT.
-        read: bool,
-        /// INSERT, UPDATE and DELETE.
-        write: bool,
-        /// CREATE, ALTER and DROP.
-        ddl: bool,
-    },
+/// What follows ON.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GrantTarget {
+    /// `*.*`.
+    Global,
+    /// `database.*`; `None` for `*`, the current database.
+    Database(Option<String>),
+    /// A table or view.
+    Table(ObjectName),
+    /// A procedure.
+    Procedure(ObjectName),
+    /// A function.
+    Function(ObjectName),
 }
 
-/// Each privilege's keywords, its group, and whether the group requires it. Where one privilege is a prefix
-/// of another, the longer one comes first.
-const PRIVILEGES: [(&[&str], Group, bool); 22] = [
-    (&["SELECT"], Group::Read, true),
-    (&["SHOW", "VIEW"], Group::Read, false),
-    (&["INSERT"], Group::Write, true),
-    (&["UPDATE"], Group::Write, true),
-    (&["DELETE", "HISTORY"], Group::Write, false),
-    (&["DELETE"], Group::Write, true),
-    (&["EXECUTE"], Group::Write, false),
-    (&["LOCK", "TABLES"], Group::Write, false),
-    (&["CREATE", "TEMPORARY", "TABLES"], Group::Write, false),
-    (&["CREATE", "VIEW"], Group::Ddl, false),
-    (&["CREATE", "ROUTINE"], Group::Ddl, false),
-    (&["CREATE"], Group::Ddl, true),
-    (&["ALTER", "ROUTINE"], Group::Ddl, false),
-    (&["ALTER"], Group::Ddl, true),
-    (&["DROP"], Group::Ddl, true),
-    (&["INDEX"], Group::Ddl, false),
-    (&["REFERENCES"], Group::Ddl, false),
-    (&["TRIGGER"], Group::Ddl, false),
-    (&["EVENT"], Group::Ddl, false),
-    (&["SHOW", "CREATE", "ROUTINE"], Group::Read, false),
-    (&["USAGE"], Group::None, false),
-    (&["SHOW", "DATABASES"], Group::None, false),
-];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Group {
-    None,
-    Read,
-    Write,
-    Ddl,
+/// GRANT or REVOKE of privileges.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrivilegeChange {
+    /// REVOKE.
+    pub revoke: bool,
+    /// The names in upper case, such as `CREATE VIEW`. ALL PRIVILEGES is `ALL`.
+    pub privileges: Vec<String>,
+    /// What they apply to.
+    pub target: GrantTarget,
+    /// The grantees. On MariaDB, GRANT may also give them passwords and options.
+    pub grantees: UserList,
 }
 
-/// Parses a privilege list. Groups cannot be granted in part, so the list must name all required privileges
-/// of a group: a user must not get one that the statement does not name.
-pub(super) fn parse(c: &mut Cursor<'_>) -> ParseResult<GrantedPrivileges> {
-    if c.eat("ALL") {
-        c.eat("PRIVILEGES");
-        return Ok(GrantedPrivileges::All);
+/// Parses the rest of a GRANT or REVOKE statement.
+pub(super) fn parse(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStatement> {
+    let preposition = if revoke { "FROM" } else { "TO" };
+    let start = *c;
+    let privileges = list(c, privilege).unwrap_or_default();
+    if c.is_op(Op::LParen) {
+        return Err("column privileges; grant SELECT on a view instead");
     }
-    let mut named: Vec<usize> = Vec::new();
-    loop {
-        let at = PRIVILEGES.iter().position(|(words, ..)| c.eat_all(words));
-        named.push(
-            at.ok_or("roles, or privileges other than those for tables, views and routines")?,
-        );
-        if c.is_op(Op::LParen) {
-            return Err("column privileges");
-        }
-        if !c.eat_op(Op::Comma) {
-            break;
-        }
+    if revoke && privileges == ["ALL", "GRANT OPTION"] && c.eat("FROM") {
+        return Ok(AccountStatement::RevokeAll(list(c, named_user)?));
     }
-    named.sort_unstable();
-    named.dedup();
-    let has = |group: Group| {
-        let in_group = |n: &&usize| PRIVILEGES[**n].1 == group;
-        let required = PRIVILEGES.iter().filter(|p| p.1 == group && p.2).count();
-        let core = named
-            .iter()
-            .filter(in_group)
-            .filter(|n| PRIVILEGES[**n].2)
-            .count();
-        match named.iter().filter(in_group).count() {
-            0 => Ok(false),
-            _ if core >= required => Ok(true),
-            _ => Err(
-                "partial privilege groups (name a whole group: `write` is INSERT, UPDATE, DELETE and \
-                 includes EXECUTE, LOCK TABLES, CREATE TEMPORARY TABLES; `ddl` is CREATE, ALTER, DROP and \
-                 includes INDEX and similar privileges; `read` is SELECT)",
-            ),
-        }
+    if privileges.is_empty() || !c.eat("ON") {
+        *c = start;
+        let roles = role_list(c)?;
+        require(c.eat(preposition))?;
+        let users = list(c, named_user)?;
+        let with_admin = !revoke && c.eat_all(&["WITH", "ADMIN", "OPTION"]);
+        return Ok(AccountStatement::Roles {
+            revoke,
+            roles,
+            users,
+            with_admin,
+        });
+    }
+    let target = target(c)?;
+    require(c.eat(preposition))?;
+    let grantees = options::user_list(c)?;
+    let has_only_names =
+        grantees.options.is_empty() && grantees.users.iter().all(|u| u.1.is_none());
+    require(grantees.default_roles.is_none() && (!revoke || has_only_names))?;
+    Ok(AccountStatement::Privileges(PrivilegeChange {
+        revoke,
+        privileges,
+        target,
+        grantees,
+    }))
+}
+
+fn privilege(c: &mut Cursor<'_>) -> ParseResult<String> {
+    let mut words = Vec::new();
+    while let Some(word) = c.peek().filter(|t| t.kind == TokenKind::Word)
+        && !["ON", "TO", "FROM"].iter().any(|end| c.is_word(end))
+    {
+        words.push(String::from_utf8_lossy(c.bytes(word)).to_ascii_uppercase());
+        c.next();
+    }
+    require(!words.is_empty())?;
+    Ok(words.join(" ").replace("ALL PRIVILEGES", "ALL"))
+}
+
+fn target(c: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
+    let is_qualifier = c
+        .peek_at(1)
+        .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
+    let kinds: &[&str] = if is_qualifier {
+        &[]
+    } else {
+        &["PROCEDURE", "FUNCTION", "TABLE"]
     };
-    if named.is_empty() {
-        return Err(SYNTAX);
+    match c.eat_one(kinds) {
+        Some("PROCEDURE") => return c.object_name().map(GrantTarget::Procedure).ok_or(SYNTAX),
+        Some("FUNCTION") => return c.object_name().map(GrantTarget::Function).ok_or(SYNTAX),
+        _ => {}
     }
-    Ok(GrantedPrivileges::Some {
-        read: has(Group::Read)?,
-        write: has(Group::Write)?,
-        ddl: has(Group::Ddl)?,
-    })
+    if c.eat_op(Op::Star) {
+        if !c.eat_op(Op::Dot) {
+            return Ok(GrantTarget::Database(None));
+        }
+        return require(c.eat_op(Op::Star)).map(|()| GrantTarget::Global);
+    }
+    let start = *c;
+    let database = c.name().ok_or(SYNTAX)?;
+    if !(c.eat_op(Op::Dot) && c.eat_op(Op::Star)) {
+        *c = start;
+        return c.object_name().map(GrantTarget::Table).ok_or(SYNTAX);
+    }
+    // A server treats the name as a pattern. Here an underscore matches only itself.
+    if database.replace("\\%", "").contains('%') {
+        return Err("database name patterns; name each database");
+    }
+    Ok(GrantTarget::Database(Some(
+        database.replace("\\_", "_").replace("\\%", "%"),
+    )))
 }

@@ -3,6 +3,7 @@
 
 use crate::account_tables::AccountTable;
 use crate::plan::Plan;
+use crate::server_tables::ServerTableName;
 use crate::virtual_tables::{VirtualListing, VirtualName};
 use errors::{AdminError, ReadError};
 use sql::Statement;
@@ -13,7 +14,7 @@ use sql::lock_tables::LockTables;
 use sql::resolve_transaction::Resolve;
 use sql::set::Assignment;
 use sql::shard_by::RuleStatement;
-use sql::show::{Diagnostics, Show};
+use sql::show::{Diagnostics, EmptyListing, Show};
 use sql::transaction::Transaction;
 
 /// A statement that the proxy handles instead of forwarding it verbatim.
@@ -96,8 +97,10 @@ pub enum Local {
     },
     /// SHOW GRANTS.
     ShowGrants {
-        /// The user named by FOR, if any; otherwise the session's user.
-        of: Option<String>,
+        /// The user.
+        of: sql::account::NamedUser,
+        /// The roles whose privileges are included.
+        using: Vec<sql::account::NamedUser>,
     },
     /// SHOW ... FROM SHARD: the state of one server.
     ShowOfShard {
@@ -110,6 +113,10 @@ pub enum Local {
     AccountTables(Vec<AccountTable>),
     /// A query on the virtual tables of `shardwright`, served from the proxies' state.
     VirtualTables(Vec<VirtualName>),
+    /// A query on system tables that describe one server.
+    ServerTables(Vec<ServerTableName>),
+    /// A SHOW of replication state or profiles, which returns no rows and a warning.
+    ShowEmpty(EmptyListing),
     /// SHOW TABLES and similar in the virtual database `shardwright`.
     VirtualListing(VirtualListing),
     /// SHOW WARNINGS, SHOW ERRORS and their counts.
@@ -177,6 +184,8 @@ impl Local {
                 "list virtual tables or their columns; a shard evaluates the query".into()
             }
             Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
+            Local::ServerTables(_) => "read system tables; a shard evaluates the query".into(),
+            Local::ShowEmpty(_) => "return no rows and a warning".into(),
             Local::ShowGrants { .. } => "read the grants from the catalog".into(),
             Local::ShowProxySessions | Local::ShowProcessList { .. } => {
                 "list the sessions of all proxies".into()
@@ -317,7 +326,11 @@ pub(crate) fn show(show: &Show) -> Option<Plan> {
             global: *global,
             condition: *condition,
         },
-        Show::Grants { of } => Local::ShowGrants { of: of.clone() },
+        Show::Grants { of, using } => Local::ShowGrants {
+            of: of.clone(),
+            using: using.clone(),
+        },
+        Show::Empty(listing) => Local::ShowEmpty(*listing),
         Show::Diagnostics(asked) => Local::ShowDiagnostics(*asked),
         Show::FromShard { what, shard } => Local::ShowOfShard {
             what,

@@ -28,7 +28,7 @@ pub(crate) enum Verb {
     },
     /// Take periodic backups, archive binlogs for point-in-time recovery, and delete what has expired.
     ///
-    /// Options that are not given keep their values. The first backup starts at once if the location has none.
+    /// Omitted options keep their values. The first backup starts at once if the location has none.
     #[command(
         after_help = "Examples:\n  shardctl backup schedule --to /mnt/backups\n  \
         shardctl backup schedule --every 1week --between 01:00-05:00 --keep 35d\n  \

@@ -135,7 +135,7 @@ impl Search<'_> {
         let statements = self.statements(scope, |values| {
             self.cx.keys.probe_rows(self.key, values, is_mariadb)
         });
-        let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+        let wait = s.worker.shared.pool.probe_wait_ms.millis();
         let responses = match tokio::time::timeout(wait, outside_transaction(s, &statements)).await
         {
             Ok(Ok(responses)) => responses,

@@ -12,7 +12,6 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::plan::select::gather::GatherRoute;
-use std::time::Duration;
 
 /// The outcome of a gather pass.
 pub(super) enum PassOutcome {
@@ -94,7 +93,7 @@ pub(super) async fn run(
 /// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting
 /// for one more. Returns false on failure.
 async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
-    let wait = Duration::from_millis(sources.worker.shared.pool.probe_wait_ms);
+    let wait = sources.worker.shared.pool.probe_wait_ms.millis();
     let all = async {
         let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards));
         shards.sort_unstable();

@@ -41,8 +41,8 @@ impl Budget {
     pub(super) fn new(worker: &Worker) -> Self {
         let config = &worker.shared.pool;
         Self {
-            bytes_max: config.gather_bytes_max,
-            rows_max: config.gather_rows_max,
+            bytes_max: config.gather_bytes_max.size(),
+            rows_max: config.gather_rows_max.get(),
             bytes: 0,
             rows: 0,
         }
@@ -66,7 +66,7 @@ pub(in crate::exec) async fn with_gather_timeout<T>(
     (worker, steps): (&Worker, &Steps),
     work: impl Future<Output = Result<T, ExecError>>,
 ) -> Result<T, ExecError> {
-    match worker.shared.pool.gather_timeout_ms {
+    match worker.shared.pool.gather_timeout_ms.get() {
         0 => work.await,
         ms => {
             let late = || Refusal::from(ReadError::GatherTimeout { ms }).into();

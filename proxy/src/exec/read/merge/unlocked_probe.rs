@@ -11,7 +11,6 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use router::plan::select::merge::{ColumnAt, LockingRead, MergeRoute};
 use shard::RowStream;
-use std::time::Duration;
 
 /// Probes for the first `rows` of a table, with their key literals.
 pub(super) async fn with_literals(
@@ -39,7 +38,7 @@ pub(super) async fn probe(
     run: Run<'_>,
 ) -> Result<Option<MergedRows>, ExecError> {
     // Use a timeout: all holders of pooled connections may be waiting for one more.
-    let wait = Duration::from_millis(s.worker.shared.pool.probe_wait_ms);
+    let wait = s.worker.shared.pool.probe_wait_ms.millis();
     let leased = tokio::time::timeout(wait, SideConns::of(s, &route.shards, level));
     let Ok(Ok(mut conns)) = cancellable(&s.worker, &s.io, &s.client.info, leased).await? else {
         return Ok(None);

@@ -5,7 +5,7 @@ pub(super) const ROWS_MAX: usize = 1_000;
 
 /// A value in a virtual table.
 #[derive(Debug, Clone)]
-pub(super) enum Cell {
+pub(crate) enum Cell {
     Text(String),
     Number(u64),
     /// Milliseconds since the Unix epoch.
@@ -38,4 +38,4 @@ impl<T: Into<Cell>> From<Option<T>> for Cell {
 }
 
 /// Rows, each with its values in column order.
-pub(super) type Rows = Vec<Vec<Cell>>;
+pub(crate) type Rows = Vec<Vec<Cell>>;

@@ -184,7 +184,7 @@ pub(super) fn settings(state: &catalog::State) -> Rows {
             s.help.into(),
         ]
     };
-    catalog::settings::SETTINGS.iter().map(row).collect()
+    catalog::settings::all().map(row).collect()
 }
 
 pub(super) fn audit(state: &catalog::State) -> Rows {

@@ -1,0 +1,102 @@
+//! `shardctl proxy drain`: takes a proxy out of service, and waits for its sessions to end.
+
+use crate::cli::{ChangeOptions, Format};
+use crate::client::Client;
+use crate::output::json;
+use crate::{CliError, CliResult};
+use admin_types::command::AdminCommand;
+use admin_types::counters::CounterList;
+use clap::Args;
+use meta_client::ProxyView;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Args)]
+pub(crate) struct DrainArgs {
+    /// Name, address or incarnation of the proxy, from `shardctl proxy list`.
+    #[arg(value_name = "NAME")]
+    proxy: String,
+    /// Accept connections again.
+    #[arg(long)]
+    undo: bool,
+    /// Return only when the proxy has no sessions left.
+    #[arg(long, conflicts_with = "undo")]
+    wait: bool,
+    /// Fail if --wait takes longer than this. The proxy stays drained.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = humantime::parse_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
+pub(super) async fn run(client: &Client, args: &DrainArgs) -> CliResult {
+    let list: Vec<ProxyView> = client.get("/v1/proxies").await?;
+    let proxy = find(&list, &args.proxy)?;
+    let command = AdminCommand::Drain {
+        incarnation: proxy.incarnation,
+        draining: !args.undo,
+    };
+    if !args.wait || args.options.dry_run {
+        return client.execute(command, &args.options, None).await;
+    }
+    let response = client.submit(command, &args.options, None).await?;
+    wait(client, proxy, args.timeout).await?;
+    if client.format == Format::Json {
+        return json(&response);
+    }
+    println!("Drained proxy {}: it has no sessions.", proxy.name);
+    Ok(0)
+}
+
+fn find<'a>(list: &'a [ProxyView], wanted: &str) -> Result<&'a ProxyView, String> {
+    let is_match = |p: &&ProxyView| {
+        p.name == wanted || p.address == wanted || p.incarnation.to_string() == wanted
+    };
+    let found: Vec<_> = list.iter().filter(is_match).collect();
+    match found[..] {
+        [one] => Ok(one),
+        [] => Err(format!(
+            "there is no proxy {wanted}; see `shardctl proxy list`"
+        )),
+        _ => {
+            let describe = |p: &&ProxyView| format!("{} at {}", p.incarnation, p.address);
+            let all = Vec::from_iter(found.iter().map(describe)).join(", ");
+            Err(format!(
+                "several proxies match {wanted}; name one by its incarnation: {all}"
+            ))
+        }
+    }
+}
+
+async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(), CliError> {
+    let began = Instant::now();
+    while let Some(why) = obstacle(&client.get("/v1/counters").await?, proxy) {
+        if began.elapsed() >= timeout {
+            let (name, timeout) = (&proxy.name, humantime::format_duration(timeout));
+            let text = format!(
+                "after {timeout}, proxy {name} {why}. It keeps draining: wait again, or see \
+                 `shardctl session list`"
+            );
+            return Err(text.into());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Says why a proxy is not known to be drained yet; `None` if it is drained or has exited.
+fn obstacle(list: &CounterList, proxy: &ProxyView) -> Option<String> {
+    let mut replies = list.proxies.iter();
+    let Some(counters) = replies.find(|p| p.incarnation == proxy.incarnation) else {
+        let silent = list.unreachable.iter().find(|p| p.address == proxy.address);
+        let stale = || Some(format!("cannot be found: {}", list.stale.as_ref()?));
+        return silent.map(|p| p.error.clone()).or_else(stale);
+    };
+    // Older versions do not report whether they have received the command.
+    if counters.counts.get("draining") == Some(&0) {
+        return Some("still accepts clients".to_string());
+    }
+    let sessions = counters.sessions;
+    (sessions > 0).then(|| format!("still has open sessions ({sessions})"))
+}

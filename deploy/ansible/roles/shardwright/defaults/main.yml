@@ -1,0 +1,17 @@
+# Set these in the inventory; docs/guides/install.md describes them.
+shardwright_secrets: "{{ inventory_dir }}/secrets"
+shardwright_load_balancer: ""
+shardwright_renew_certificates: false
+
+shardwright_proxy_port: 3307
+shardwright_peer_port: 3308
+shardwright_admin_port: 8080
+shardwright_metadata_port: 7001
+shardwright_shard_port: 3306
+
+shardwright_proxy_config: {}
+shardwright_ready_timeout_s: 120
+
+shardwright_install_mariadb: true
+shardwright_mariadb_config: {}
+shardwright_shard_ca: ""

@@ -1,0 +1,239 @@
+//! Changes to users, roles and their privileges.
+
+use super::{
+    GrantLevel, Grants, LoginOption, Privilege, PrivilegeSet, User, UserName, Verifiers, check_name,
+};
+use crate::{Catalog, Rejected};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// Maximum length of a host part, in bytes.
+const HOST_BYTES_MAX: usize = 255;
+
+/// A change to one user or role.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountChange {
+    /// The user or role.
+    pub account: UserName,
+    /// What changes.
+    pub action: AccountAction,
+}
+
+/// What an [`AccountChange`] does. Roles are named by their keys, and times are Unix milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AccountAction {
+    /// Creates a user without a password, who cannot log in yet.
+    CreateUser,
+    /// Creates a role.
+    CreateRole,
+    /// Drops the user or role.
+    Drop,
+    /// Renames the user.
+    Rename(UserName),
+    /// Sets the password at a time.
+    SetPassword(Verifiers, u64),
+    /// Sets a login option at a time.
+    SetOption(LoginOption, u64),
+    /// Grants privileges.
+    Grant(GrantLevel, PrivilegeSet),
+    /// Revokes privileges; fails if the level has no grant.
+    Revoke(GrantLevel, PrivilegeSet),
+    /// Revokes all privileges.
+    RevokeAll,
+    /// Grants a role, WITH ADMIN OPTION if true.
+    GrantRole(String, bool),
+    /// Revokes a role.
+    RevokeRole(String),
+    /// Sets the roles that are active after login.
+    SetDefaultRoles(BTreeSet<String>),
+}
+
+/// Why an [`AccountChange`] is not possible.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AccountRefusal {
+    /// The account, or its new name, exists.
+    Exists,
+    /// The account does not exist.
+    Missing,
+    /// The account has no grant at the level.
+    NoGrant,
+    /// A privilege does not exist at the level.
+    WrongLevel,
+    /// The role with this key does not exist.
+    NoRole(String),
+    /// The account does not have the role with this key.
+    RoleNotGranted(String),
+    /// A name or a password is malformed, or roles would form a cycle.
+    Invalid(String),
+}
+
+impl From<Rejected> for AccountRefusal {
+    fn from(rejected: Rejected) -> Self {
+        AccountRefusal::Invalid(rejected.to_string())
+    }
+}
+
+impl AccountChange {
+    /// Describes the change for the audit log, without secrets.
+    pub fn audit_text(&self) -> String {
+        let name = self.account.key();
+        match &self.action {
+            AccountAction::CreateUser => format!("created user {name}"),
+            AccountAction::CreateRole => format!("created role {name}"),
+            AccountAction::Drop => format!("dropped user {name}"),
+            AccountAction::Rename(to) => format!("renamed user {name} to {}", to.key()),
+            AccountAction::SetPassword(..) => format!("changed the password of user {name}"),
+            AccountAction::SetOption(LoginOption::Blocked, _) => {
+                format!("blocked user {name} after failed logins")
+            }
+            AccountAction::SetOption(option, _) => format!("set {option:?} for user {name}"),
+            AccountAction::Grant(level, set) => format!("granted {set} on {level} to {name}"),
+            AccountAction::Revoke(level, set) => format!("revoked {set} on {level} from {name}"),
+            AccountAction::RevokeAll => format!("revoked all privileges from {name}"),
+            AccountAction::GrantRole(role, _) => format!("granted role {role} to {name}"),
+            AccountAction::RevokeRole(role) => format!("revoked role {role} from {name}"),
+            AccountAction::SetDefaultRoles(roles) => {
+                format!("set the default roles of {name} to {roles:?}")
+            }
+        }
+    }
+
+    /// Describes a refusal of this change.
+    pub fn rejected(&self, refusal: AccountRefusal) -> Rejected {
+        let name = self.account.key();
+        match refusal {
+            AccountRefusal::Exists => Rejected::Exists(format!("user {name}")),
+            AccountRefusal::Missing => Rejected::Missing(format!("user {name}")),
+            AccountRefusal::NoGrant => Rejected::Missing(format!("such a grant of user {name}")),
+            AccountRefusal::WrongLevel => {
+                Rejected::Invalid("a privilege does not exist at this level".into())
+            }
+            AccountRefusal::NoRole(role) => Rejected::Missing(format!("role {role}")),
+            AccountRefusal::RoleNotGranted(role) => {
+                Rejected::Missing(format!("role {role} of user {name}"))
+            }
+            AccountRefusal::Invalid(why) => Rejected::Invalid(why),
+        }
+    }
+}
+
+impl Catalog {
+    /// Applies a change in place. After an error, the catalog must be discarded.
+    pub fn change_account(&mut self, change: &AccountChange) -> Result<(), AccountRefusal> {
+        let (account, key) = (&change.account, change.account.key());
+        match &change.action {
+            AccountAction::CreateUser | AccountAction::CreateRole => {
+                let mut user = User::new(Verifiers(Vec::new()));
+                user.is_role = change.action == AccountAction::CreateRole;
+                return self.insert_account(account, user);
+            }
+            AccountAction::GrantRole(role, _) => self.check_role(role, &key)?,
+            _ => {}
+        }
+        self.user(account).ok_or(AccountRefusal::Missing)?;
+        let mut user = self
+            .users_mut()
+            .remove(&key)
+            .ok_or(AccountRefusal::Missing)?;
+        user.privileges = user.grants();
+        user.groups.clear();
+        match &change.action {
+            AccountAction::Drop => {
+                for other in self.users_mut().values_mut() {
+                    other.roles.remove(&key);
+                    other.default_roles.remove(&key);
+                }
+                Ok(())
+            }
+            AccountAction::Rename(_) if user.is_role => Err(AccountRefusal::Missing),
+            AccountAction::Rename(to) => self.insert_account(to, user),
+            action => {
+                let changed = user.change(action);
+                self.users_mut().insert(key, user);
+                changed
+            }
+        }
+    }
+
+    fn insert_account(&mut self, account: &UserName, mut user: User) -> Result<(), AccountRefusal> {
+        check_name(&account.name)?;
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:/%_-".contains(c);
+        if account.host.len() > HOST_BYTES_MAX || !account.host.chars().all(is_plain) {
+            return Err(AccountRefusal::Invalid(format!(
+                "{account} has a malformed host part"
+            )));
+        }
+        if self.users.contains_key(&account.key()) {
+            return Err(AccountRefusal::Exists);
+        }
+        user.host = Some(account.host.clone()).filter(|host| host != super::ANY_HOST);
+        self.users_mut().insert(account.key(), user);
+        Ok(())
+    }
+
+    fn check_role(&self, role: &String, grantee: &String) -> Result<(), AccountRefusal> {
+        if !self.users.get(role).is_some_and(|role| role.is_role) {
+            return Err(AccountRefusal::NoRole(role.clone()));
+        }
+        if self.with_nested_roles([role]).contains(grantee) {
+            return Err(AccountRefusal::Invalid(format!(
+                "role {role} would be granted to itself"
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl User {
+    fn change(&mut self, action: &AccountAction) -> Result<(), AccountRefusal> {
+        match action {
+            AccountAction::SetPassword(..) | AccountAction::SetOption(..) if self.is_role => {
+                return Err(AccountRefusal::Missing);
+            }
+            AccountAction::SetPassword(password, now_ms) => {
+                password.check()?;
+                self.password = password.clone();
+                (self.policy.is_expired, self.policy.password_set_ms) = (false, *now_ms);
+            }
+            AccountAction::SetOption(option, now_ms) => self.policy.set(*option, *now_ms),
+            AccountAction::Grant(level, set) | AccountAction::Revoke(level, set) => {
+                if !level
+                    .all_privileges()
+                    .with(Privilege::GrantOption.into())
+                    .has_all(*set)
+                {
+                    return Err(AccountRefusal::WrongLevel);
+                }
+                let held = self.privileges.at(level);
+                match action {
+                    AccountAction::Grant(..) => self.privileges.set(level, held.with(*set)),
+                    _ if held.is_empty() && *level != GrantLevel::Global => {
+                        return Err(AccountRefusal::NoGrant);
+                    }
+                    _ => self.privileges.set(level, held.without(*set)),
+                }
+            }
+            AccountAction::RevokeAll => self.privileges = Grants::default(),
+            AccountAction::GrantRole(role, admin) => {
+                *self.roles.entry(role.clone()).or_default() |= admin
+            }
+            AccountAction::RevokeRole(role) => {
+                self.default_roles.remove(role);
+                self.roles
+                    .remove(role)
+                    .ok_or_else(|| AccountRefusal::RoleNotGranted(role.clone()))?;
+            }
+            AccountAction::SetDefaultRoles(roles) => {
+                if let Some(role) = roles.iter().find(|role| !self.roles.contains_key(*role)) {
+                    return Err(AccountRefusal::RoleNotGranted(role.clone()));
+                }
+                self.default_roles = roles.clone();
+            }
+            AccountAction::CreateUser
+            | AccountAction::CreateRole
+            | AccountAction::Drop
+            | AccountAction::Rename(_) => {}
+        }
+        Ok(())
+    }
+}

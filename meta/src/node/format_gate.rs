@@ -1,0 +1,144 @@
+//! The format gate: the leader writes a change of a higher catalog format to the log only once every node and
+//! proxy can read it. See `docs/decisions/upgrades.md`.
+
+use super::{ATTEMPT_TIMEOUT, MetaNode, RETRY_DELAY};
+use catalog::format::FIRST_FORMAT;
+use catalog::{Change, ChangeResult, Proposal, Rejected};
+use meta_client::MetaError;
+use meta_client::http::needs_upgrade;
+use openraft::error::{ClientWriteError, RaftError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a new leader waits for the first heartbeat of a proxy, which carries its format.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_300);
+
+/// The outcome of one attempt to write a proposal to the log.
+pub(super) enum WriteAttempt {
+    /// The proposal was applied or rejected.
+    Done(ChangeResult),
+    /// This node is not the leader. Has the leader's address, if it is known.
+    NotLeader(Option<String>),
+    /// No majority responded in time. The entry may be in the log.
+    TimedOut,
+}
+
+impl MetaNode {
+    /// Returns the format of the applied catalog.
+    pub(crate) fn catalog_format(&self) -> u32 {
+        self.0.machine.with_state(|s| s.catalog.current_format())
+    }
+
+    /// Writes a proposal to the log, if this node is the leader and the format gate lets it pass.
+    pub(super) async fn write(&self, p: &Proposal) -> Result<WriteAttempt, MetaError> {
+        let format = p.change.format();
+        if format <= self.catalog_format() {
+            let _registering = match p.change {
+                Change::Register(_) => Some(self.0.registrations.read().await),
+                _ => None,
+            };
+            return self.append(p).await;
+        }
+        if let Some(leader) = self.leader().await? {
+            return Ok(WriteAttempt::NotLeader(Some(leader)));
+        }
+        // Even a rejected entry would keep older versions from reading the log.
+        let dry_run = self.0.machine.state().apply(p);
+        if matches!(dry_run, ChangeResult::Rejected(_)) {
+            return Ok(WriteAttempt::Done(dry_run));
+        }
+        let (mut older, ()) = tokio::join!(self.older_nodes(format), self.heartbeats(format));
+        // An older proxy must not register between the check and the write.
+        let _no_registrations = self.0.registrations.write().await;
+        let proxies = self.older_proxies(format).into_iter();
+        older.extend(proxies.map(|(name, reported)| match reported {
+            Some(own) => format!("proxy {name} supports only format {own}"),
+            None => format!("proxy {name} has not reported its format yet"),
+        }));
+        if !older.is_empty() {
+            let refusal = needs_upgrade(format, &older.join(", and "));
+            return Ok(WriteAttempt::Done(refusal));
+        }
+        self.append(p).await
+    }
+
+    async fn append(&self, p: &Proposal) -> Result<WriteAttempt, MetaError> {
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.client_write(p.clone())).await {
+            Ok(Ok(written)) => Ok(WriteAttempt::Done(written.data)),
+            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f)))) => {
+                Ok(WriteAttempt::NotLeader(self.forward_address(&f)))
+            }
+            // The entry may already be in the log.
+            Ok(Err(e)) => Err(MetaError::Unknown(e.to_string())),
+            Err(_) => Ok(WriteAttempt::TimedOut),
+        }
+    }
+
+    /// Describes the nodes that are not known to support `format`. One that is down counts with the format
+    /// that it last reported.
+    async fn older_nodes(&self, format: u32) -> Vec<String> {
+        self.refresh_node_info().await;
+        let members = self.view().members.into_iter();
+        let older = members.filter_map(|m| {
+            let node = format!("metadata node {} at {}", m.id, m.address);
+            match m.info {
+                Some(info) if info.format >= format => None,
+                Some(info) => Some(format!("{node} supports only format {}", info.format)),
+                None => Some(format!("{node} is unreachable and its format is unknown")),
+            }
+        });
+        older.collect()
+    }
+
+    /// Returns the proxies that are not known to support `format`: the name, and the format in the last
+    /// heartbeat. A registration that passed through an older node has lost its format; a heartbeat has not.
+    fn older_proxies(&self, format: u32) -> Vec<(String, Option<u32>)> {
+        // The only proxy of an embedded node is this process.
+        if self.0.http.is_none() {
+            return Vec::new();
+        }
+        let registered = self.0.machine.with_state(|s| s.incarnations.clone());
+        let leases = self.leases();
+        let older = registered.into_iter().filter_map(|(incarnation, proxy)| {
+            let reported = leases.format(incarnation);
+            let supported = proxy.format.max(reported.unwrap_or(FIRST_FORMAT));
+            (supported < format).then_some((proxy.name, reported))
+        });
+        older.collect()
+    }
+
+    /// Waits briefly for the proxies whose format is in doubt to send a heartbeat.
+    async fn heartbeats(&self, format: u32) {
+        let until = Instant::now() + HEARTBEAT_TIMEOUT;
+        let is_waiting = || self.older_proxies(format).iter().any(|p| p.1.is_none());
+        while is_waiting() && Instant::now() < until {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Fails if the node at `address` has another id than `id`, or may be unable to read the catalog.
+    pub(super) async fn check_new_node(&self, id: u64, address: &str) -> Result<(), MetaError> {
+        if self.0.http.is_none() {
+            return Ok(());
+        }
+        let format = self.catalog_format();
+        match self.fetch_node_info(id, address).await {
+            Ok(info) if info.format < format => {
+                Err(MetaError::Rejected(Rejected::Invalid(format!(
+                    "the catalog has format {format}, but node {id} at {address} supports only format {}; \
+                 upgrade the node",
+                    info.format
+                ))))
+            }
+            Ok(info) => {
+                self.remember_node_info(vec![(id, info)]).await;
+                Ok(())
+            }
+            Err(refused @ MetaError::Rejected(_)) => Err(refused),
+            Err(_) if format == FIRST_FORMAT => Ok(()),
+            Err(error) => Err(MetaError::Unavailable(format!(
+                "cannot read the version of node {id}: {error}"
+            ))),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Activates an internal role for a statement whose steps need more privileges than the statement itself: an
+//! UPDATE that moves rows deletes and inserts them, and an INSERT reads and writes index tables
+//! (docs/decisions/shard-accounts.md).
+
+use super::statement_variables::run_with_variables;
+use crate::exec::Run;
+use crate::session::{ExecError, ExecResult, Session};
+use catalog::{Placement, Table};
+use router::Operator;
+use shard::ACTIVE_ROLE;
+use shard::account::{InternalRole, is_access_denied};
+
+/// ER_VIEW_INVALID, which is also the error for a definer without privileges, and ER_NO_SUCH_USER.
+const VIEW_DENIED: [u16; 2] = [1356, 1449];
+
+/// Returns true if an operator sends more to the shards than the statement or parts of it.
+pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {
+    let is_view = |name| run.catalog.tables.get(name).is_some_and(|t| t.is_view());
+    match operator {
+        Operator::One(_)
+        | Operator::Any
+        | Operator::Scatter(_)
+        | Operator::Merge(_)
+        | Operator::Partial(_) => false,
+        Operator::Gather(_) | Operator::Resolve(_) => run.plan.tables.iter().any(is_view),
+        _ => true,
+    }
+}
+
+/// Returns the role that the statement's internal steps need. `None` if the user's own privileges suffice, or
+/// if the proxy cannot prove that they allow the statement; the shards then decide.
+pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<String>, ExecError> {
+    let (plan, client) = (run.plan, &s.client);
+    if !client.user.is_catalog_user() || client.settings.all.get(ACTIVE_ROLE).is_some() {
+        return Ok(None);
+    }
+    let written = plan.privileges.written_table();
+    let Some(table) = written.or(plan.tables.first()) else {
+        return Ok(None);
+    };
+    let role = InternalRole {
+        database: &table.database,
+        writes: written.is_some(),
+    };
+    let grants = client.privileges(run.catalog)?;
+    if !role.is_needed_by(&grants) || plan.privileges.possibly_missing(&grants).is_some() {
+        return Ok(None);
+    }
+    let tables = plan
+        .tables
+        .iter()
+        .filter_map(|name| run.catalog.tables.get(name));
+    let views = Vec::from_iter(tables.filter(|t| t.is_view()));
+    // Code with SQL SECURITY INVOKER would run with the role.
+    let runs_code = plan.privileges.calls_routines() || plan.flags.stored_code && !views.is_empty();
+    // A held connection may still have the account from before a GRANT, which lacks the role.
+    let account = client.class.account;
+    let has_other_account = s
+        .branches
+        .iter_mut()
+        .any(|b| b.conn().is_ok_and(|c| c.class.account != account));
+    if runs_code
+        || plan.flags.sequences
+        || has_other_account
+        || views.iter().any(|v| Some(&v.name) == written)
+    {
+        return Ok(None);
+    }
+    for view in views {
+        if !may_read_view(s, view, run).await? {
+            return Ok(None);
+        }
+    }
+    Ok(Some(role.name()))
+}
+
+/// Asks a server whether the user may read a view, which also depends on its definer and SQL SECURITY.
+async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
+    let shard = match &view.placement {
+        Placement::Single(shard) | Placement::View(shard) => Some(*shard),
+        Placement::Sharded(sharding) => sharding.shards().first().copied(),
+        Placement::Reference => run.catalog.default_shard(None),
+    };
+    let pool = s.worker.pool(shard.ok_or_else(router::plan::no_shards)?)?;
+    let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
+    let mut lease = pool.lease(s.client.class, settings, database).await?;
+    let conn = lease.conn()?;
+    conn.plan_session(settings, database);
+    match conn.check_view(&view.name).await? {
+        Some(err) if is_access_denied(&err) || VIEW_DENIED.contains(&err.code) => {
+            Err(ExecError::Server(err))
+        }
+        refusal => Ok(refusal.is_none()),
+    }
+}
+
+/// Runs a statement with a role active on every connection that it uses.
+pub(crate) async fn run(
+    s: &mut Session,
+    role: String,
+    statement: impl AsyncFnOnce(&mut Session) -> ExecResult,
+) -> ExecResult {
+    run_with_variables(s, &[(ACTIVE_ROLE.to_string(), role)].into(), statement).await
+}

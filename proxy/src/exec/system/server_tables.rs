@@ -1,0 +1,154 @@
+//! Queries on system tables that describe one server. PROCESSLIST lists the sessions of all proxies; the
+//! others are empty, with a warning. The columns are those that the shards have.
+
+use super::table_substitution::{Substitution, substitute_tables};
+use super::virtual_tables::cell::{Cell, Rows};
+use super::virtual_tables::columns::ColumnKind;
+use super::virtual_tables::rows_query;
+use crate::exec::{Run, default_shard};
+use crate::session::cancellation::cancellable;
+use crate::session::diagnostics::Diagnostics;
+use crate::session::{ExecError, Session};
+use catalog::{Privilege, TableName};
+use errors::PrivilegeError;
+use peers::call::{SessionView, SessionsRequest};
+use router::server_tables::{ServerTable, ServerTableName, column_name};
+use std::collections::BTreeMap;
+
+/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
+const WARNING_CODE: &str = "1105";
+
+/// Returns the query with each table replaced by its rows, and adds the warnings for the client.
+pub(crate) async fn rewrite_query(
+    s: &mut Session,
+    names: &[ServerTableName],
+    run: Run<'_>,
+    warnings: &mut Diagnostics,
+) -> Result<Vec<u8>, ExecError> {
+    let tables = Vec::from_iter(names.iter().map(|n| n.table(run.text, &run.lexed.tokens)));
+    let mut queries = BTreeMap::new();
+    let mut substitutions = Vec::new();
+    for (name, table) in names.iter().zip(&tables) {
+        let qualified = TableName::new(name.kind.schema(), table);
+        if !queries.contains_key(&qualified) {
+            let query = table_query(s, (name.kind, &qualified), run, warnings).await?;
+            queries.insert(qualified.clone(), query);
+        }
+        substitutions.push(Substitution {
+            tokens: name.tokens.clone(),
+            name: table,
+            role: name.role,
+            rows: queries.get(&qualified).cloned().unwrap_or_default(),
+        });
+    }
+    Ok(substitute_tables(substitutions, run))
+}
+
+/// Checks the user's privilege, and builds the query that returns the rows of one table.
+async fn table_query(
+    s: &mut Session,
+    (kind, table): (ServerTable, &TableName),
+    run: Run<'_>,
+    warnings: &mut Diagnostics,
+) -> Result<String, ExecError> {
+    let empty = match kind {
+        ServerTable::ProcessList => None,
+        ServerTable::InnoDb => Some((Privilege::Process, "query a shard directly")),
+        ServerTable::Performance => Some((Privilege::Select, "use the database shardwright")),
+        ServerTable::Routines => Some((Privilege::Select, "use information_schema.ROUTINES")),
+    };
+    if let Some((privilege, advice)) = empty {
+        if !s.client.has_global(run.catalog, privilege) {
+            let (privilege, what) = (privilege.name(), format!("reading {table}"));
+            return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
+        }
+        let text = format!("{table} is empty, because each shard has its own; {advice}");
+        warnings.warn(WARNING_CODE, text);
+    }
+    let columns = columns_of(s, table, run).await?;
+    let rows = match empty {
+        Some(_) => Vec::new(),
+        None => sessions(s, &columns, run, warnings).await?,
+    };
+    let columns = Vec::from_iter(columns.iter().map(|(name, kind)| (name.as_str(), *kind)));
+    let raw = s.client.settings.mode.no_backslash_escapes;
+    Ok(rows_query(
+        &columns,
+        &rows,
+        raw,
+        s.worker.flavor.get().mariadb,
+    ))
+}
+
+/// Reads a table's columns with the proxy's own account, because the users' accounts may not see them.
+async fn columns_of(
+    s: &Session,
+    table: &TableName,
+    run: Run<'_>,
+) -> Result<Vec<(String, ColumnKind)>, ExecError> {
+    let pool = s.worker.ready_pool(default_shard(s, run.catalog)?).await?;
+    let fresh = &s.worker.fresh;
+    let querying = async {
+        let mut lease = pool.lease(Default::default(), fresh, None).await?;
+        let conn = lease.conn()?;
+        conn.plan_session(fresh, None);
+        conn.column_definitions(&table.quoted()).await
+    };
+    let rows = cancellable(&s.worker, &s.io, &s.client.info, querying).await??;
+    let (query, flavor) = ((run.text, &run.lexed.tokens[..]), s.worker.flavor.get());
+    let column = |row: &Vec<String>| {
+        let kind = match row.get(1)? {
+            t if t.contains("int") || t.starts_with("decimal") => ColumnKind::Number,
+            _ => ColumnKind::Text,
+        };
+        Some((column_name(row.first()?, query, flavor), kind))
+    };
+    Ok(rows.iter().filter_map(column).collect())
+}
+
+/// Returns the rows of PROCESSLIST: the sessions that the user may see.
+async fn sessions(
+    s: &mut Session,
+    columns: &[(String, ColumnKind)],
+    run: Run<'_>,
+    warnings: &mut Diagnostics,
+) -> Result<Rows, ExecError> {
+    let visible_to = s.client.view_scope(run.catalog)?;
+    let peers = s.worker.shared.peers.clone();
+    let replies = s
+        .cancellable(peers.call_all(SessionsRequest { visible_to }))
+        .await?;
+    let row = |session: &SessionView| Vec::from_iter(columns.iter().map(|c| cell(session, &c.0)));
+    let mut rows = Vec::new();
+    for reply in &replies.per_proxy {
+        match &reply.result {
+            Ok(sessions) => rows.extend(sessions.iter().map(row)),
+            Err(why) => {
+                let text = format!(
+                    "proxy {} {why}; its sessions are not listed",
+                    reply.proxy.name
+                );
+                warnings.warn(WARNING_CODE, text);
+            }
+        }
+    }
+    if let Some(why) = replies.stale {
+        warnings.warn(WARNING_CODE, why);
+    }
+    Ok(rows)
+}
+
+fn cell(session: &SessionView, column: &str) -> Cell {
+    match &*column.to_ascii_uppercase() {
+        "ID" => u64::from(session.id).into(),
+        "USER" => session.user.as_str().into(),
+        "HOST" => session.host.as_str().into(),
+        "DB" if !session.database.is_empty() => session.database.as_str().into(),
+        "COMMAND" => session.command.as_str().into(),
+        "TIME" => session.seconds.into(),
+        "TIME_MS" => session.seconds.saturating_mul(1_000).into(),
+        "STATE" => "".into(),
+        "INFO" | "INFO_BINARY" => session.statement.as_deref().into(),
+        _ => Cell::Null,
+    }
+}

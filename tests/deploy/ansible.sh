@@ -1,0 +1,268 @@
+#!/usr/bin/env bash
+# The soak part `ansible`: installs, upgrades and scales out a cluster on four test hosts, under transfers through
+# HikariCP and haproxy. Needs root. SHARDWRIGHT_PREVIOUS names a directory with the binaries to upgrade from.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+PATH=$PATH:/usr/sbin
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+tools=$target/ansible
+logs=$target/test-logs/ansible
+work=$target/tmp/ansible
+secrets=$work/secrets
+current=${BINARIES:-$target/debug}
+# shellcheck source=tests/deploy/hosts.sh
+. tests/deploy/hosts.sh
+
+fail() {
+  echo "FAILED: $*; the logs are in $logs" >&2
+  exit 1
+}
+
+# eventually DESCRIPTION COMMAND...
+eventually() {
+  local deadline=$((SECONDS + 180))
+  until "${@:2}" >/dev/null 2>&1; do
+    [ $SECONDS -lt $deadline ] || fail "timed out waiting until $1"
+    sleep 0.5
+  done
+}
+
+install_tools() {
+  [ -x "$tools/bin/ansible-playbook" ] ||
+    { python3 -m venv "$tools" && "$tools/bin/pip" install --quiet 'ansible-core>=2.19,<2.20'; }
+  for jar in com.zaxxer:HikariCP:6.2.1 org.slf4j:slf4j-api:1.7.36 com.mysql:mysql-connector-j:9.1.0; do
+    [ -f "$tools/java/$(cut -d: -f2- <<<"$jar" | tr : -).jar" ] ||
+      mvn -q dependency:copy -Dartifact=$jar -DoutputDirectory="$tools/java"
+  done
+  javac -cp "$tools/java/*" -d "$tools/java" tests/deploy/Transfers.java
+}
+
+build_packages() {
+  local previous=${SHARDWRIGHT_PREVIOUS:-$tools/previous}
+  if [ -z "${SHARDWRIGHT_PREVIOUS:-}" ]; then
+    SHARDWRIGHT_BUILD=previous tests/run.sh build
+    install -D -t "$previous" "$current"/{shardwright,shardctl}
+    tests/run.sh build
+  fi
+  ! cmp -s "$previous/shardwright" "$current/shardwright" || fail "both builds are the same"
+  GZIP_LEVEL=1 BINARIES=$previous DIST=$tools/old deploy/package/build.sh >/dev/null
+  GZIP_LEVEL=1 BINARIES=$current DIST=$tools/new deploy/package/build.sh >/dev/null
+}
+
+# A package that claims to be from the distant future.
+future_package() {
+  mkdir -p "$work"/future/{DEBIAN,usr/bin}
+  dpkg-deb --field "$new" >"$work/future/DEBIAN/control"
+  install /dev/stdin "$work/future/usr/bin/shardwright" <<'END'
+#!/bin/sh
+echo '{"version": "99.0.0", "build": "99.0.0", "format": 99, "oldest_format": 98}'
+END
+  dpkg-deb --build "$work/future" "$work/future.deb" >/dev/null
+}
+
+write_inventory() {
+  cat >"$work/inventory.ini" <<END
+[all:vars]
+ansible_user=root
+ansible_python_interpreter=/usr/bin/python3
+ansible_ssh_common_args=$(ssh_options)
+shardwright_load_balancer=10.77.0.254
+shardwright_proxy_config={"proxy": {"workers": 1, "shutdown_delay_s": 3}}
+shardwright_mariadb_config={"innodb_log_file_size": "16M"}
+
+[metadata]
+10.77.0.1 shardwright_node_id=1
+10.77.0.2 shardwright_node_id=2
+10.77.0.3 shardwright_node_id=3
+
+[proxies]
+10.77.0.1
+10.77.0.2
+
+[shards]
+10.77.0.1 shardwright_shard=s1
+10.77.0.2 shardwright_shard=s1
+10.77.0.3 shardwright_shard=s2
+END
+}
+
+# play NAME PLAYBOOK PACKAGE [OPTION...]
+play() {
+  echo "$SECONDS s: $1"
+  log=$logs/${1// /-}.log
+  ANSIBLE_CONFIG=deploy/ansible/ansible.cfg ANSIBLE_HOME=$work/ansible LC_ALL=C.UTF-8 \
+    timeout 1800 "$tools/bin/ansible-playbook" -i "${inventory:-$work/inventory.ini}" \
+    "deploy/ansible/$2.yml" -e "shardwright_package=$3" "${@:4}" </dev/null >"$log" 2>&1
+}
+
+succeeds() {
+  play "$@" || { tail -40 "$log"; fail "$1"; }
+}
+
+changes_nothing() {
+  succeeds "$@"
+  ! grep 'changed=[1-9]' "$log" || fail "$1 changed something"
+}
+
+# stops REASON PLAY_ARGUMENT...
+stops() {
+  ! play "${@:2}" || fail "$2 was accepted"
+  tr -s ' \n' ' ' <"$log" | grep -F "$1" >/dev/null || { tail -40 "$log"; fail "$2 did not say: $1"; }
+  is_serving
+}
+
+# refuses REASON PLAY_ARGUMENT...: stops before it changes anything.
+refuses() {
+  stops "$@"
+  ! grep 'changed=[1-9]' "$log" || fail "$2 changed something"
+}
+
+ctl() {
+  timeout 600 "$current/shardctl" --endpoint 10.77.0.1:8080,10.77.0.2:8080 --tls-ca "$secrets/ca.pem" \
+    --token-file "$secrets/admin.token" "$@"
+}
+
+# sql ADDRESS STATEMENTS
+sql() {
+  MYSQL_PWD=$(cat "$secrets/dba.password") timeout 120 mariadb --no-defaults --host "$1" --port 3307 \
+    --user dba --ssl-ca "$secrets/ca.pem" --ssl-verify-server-cert --skip-column-names --execute "$2"
+}
+
+start_transfers() {
+  # The example in the manual, with the addresses of the test hosts.
+  sed -n '/^```haproxy/,/^```$/{/```/d;p}' docs/guides/install.md |
+    sed "s/10\.0\.0\./10.77.0./; s/:3306/:3307/; s|/etc/haproxy/shardwright-ca.pem|$secrets/ca.pem|" \
+      >"$work/haproxy.cfg"
+  echo "  server proxy4 10.77.0.4:3307" >>"$work/haproxy.cfg"
+  haproxy -db -f "$work/haproxy.cfg" >"$logs/haproxy.log" 2>&1 &
+  eventually "haproxy finds a proxy" sql 10.77.0.254 "SELECT 1"
+  sql 10.77.0.254 "CREATE DATABASE bank; USE bank;
+    CREATE TABLE accounts (id INT PRIMARY KEY, balance INT, debits INT) SHARD BY HASH (id);
+    CREATE TABLE currencies (code CHAR(3) PRIMARY KEY) SHARD BY REFERENCE; INSERT INTO currencies VALUES ('EUR')"
+  touch "$work/slow"
+  java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$tools/java:$tools/java/*" Transfers \
+    "jdbc:mysql://10.77.0.254:3307/bank?sslMode=REQUIRED" dba "$(cat "$secrets/dba.password")" "$work" \
+    >"$logs/transfers.log" 2>&1 &
+  transfers=$!
+  is_serving
+}
+
+commits() { grep -c '^committed' "$logs/transfers.log" || true; }
+has_commits() { [ "$(commits)" -ge "$1" ]; }
+
+is_serving() {
+  eventually "transfers commit" has_commits $(($(commits) + 5))
+  ! grep -m5 BROKEN "$logs/transfers.log" || fail "a transaction broke"
+}
+
+# runs N SERVICE PACKAGE
+runs() {
+  local wanted
+  wanted=$(dpkg-deb --ctrl-tarfile "$3" | tar -xO ./md5sums | grep bin/shardwright | cut -c1-32)
+  on "$1" "md5sum /proc/\$(systemctl show -p MainPID --value shardwright-$2)/exe" | grep -q "$wanted" ||
+    fail "shardwright-$2 on host $1 does not run $3"
+}
+
+start_hosts() {
+  start_network
+  for n in 1 2 3 4; do start_host $n; done
+  for n in 1 2 3 4; do eventually "host $n has booted" on $n true; done
+  write_inventory
+}
+
+check_install() {
+  succeeds "install" install "$old"
+  [ "$(ctl --output json instance list | grep -c '"ready": *true')" = 3 ] || fail "an instance is not ready"
+  start_transfers
+  changes_nothing "second install" install "$old"
+}
+
+check_bad_input() {
+  sed 's/node_id=3/node_id=2/' "$work/inventory.ini" >"$work/wrong.ini"
+  inventory=$work/wrong.ini refuses "needs a shardwright_node_id of its own" "duplicate id" install "$old"
+  sed 's/node_id=3/node_id=4/' "$work/inventory.ini" >"$work/wrong.ini"
+  inventory=$work/wrong.ini refuses "cannot become 4=" "changed id" install "$old"
+  sed '$a 10.77.0.9 shardwright_shard=s9' "$work/inventory.ini" >"$work/wrong.ini"
+  inventory=$work/wrong.ini refuses "UNREACHABLE" "unreachable host" upgrade "$new"
+  refuses "another cluster's CA" "lost secrets" install "$old" -e "shardwright_secrets=$work/other"
+  refuses "Run upgrade.yml first" "install of another build" install "$new"
+  future_package
+  refuses "Upgrade to a version in between" "skipped version" upgrade "$work/future.deb"
+}
+
+check_upgrade() {
+  # The first proxy will not start again.
+  local override=/etc/systemd/system/shardwright-proxy.service.d
+  on 1 "mkdir $override && printf '[Service]\nEnvironment=SHARDWRIGHT_POOL__TYPO=1\n' >$override/typo.conf &&
+    systemctl daemon-reload"
+  stops "remaining hosts were not restarted" "failing upgrade" upgrade "$new" -e shardwright_ready_timeout_s=30
+  grep -q typo "$log" || fail "the proxy's log was not shown"
+  for n in 1 2 3; do runs $n meta "$new"; done
+  runs 2 proxy "$old"
+
+  on 1 "rm -r $override && systemctl stop shardwright-proxy && systemctl daemon-reload"
+  succeeds "repeated upgrade" upgrade "$new"
+  for n in 1 2; do runs $n proxy "$new"; done
+  is_serving
+  changes_nothing "second upgrade" upgrade "$new"
+}
+
+check_scale_out() {
+  printf '10.77.0.4 shardwright_shard=s3\n[proxies]\n10.77.0.4\n' >>"$work/inventory.ini"
+  # A cutover needs a moment without open transactions.
+  rm "$work/slow"
+  succeeds "scale-out" install "$new"
+  ctl reshard start --spread --auto --wait >"$logs/reshard.log" 2>&1 || fail "resharding"
+  ctl --output json table show bank.accounts | grep '"s3"' >/dev/null || fail "the new shard has no rows"
+  [ "$(sql 10.77.0.4 'SELECT COUNT(*) FROM bank.accounts')" = 64 ] || fail "the new proxy does not serve"
+  is_serving
+}
+
+# Also shows that a server that the playbook does not manage is not contacted.
+check_reconfiguration() {
+  local before
+  before=$(cat "$secrets/host-10.77.0.1.pem")
+  touch "$work/slow"
+  sed -i 's/"workers": 1/&, "max_connections": 500/; $a [shards]\nelsewhere shardwright_shard=s2' \
+    "$work/inventory.ini"
+  sed -i '/^10.77.0.3 shardwright_shard/d
+    /^elsewhere/s/$/ shardwright_address=10.77.0.3 shardwright_install_mariadb=false/' "$work/inventory.ini"
+  succeeds "new settings and certificates" install "$new" -e shardwright_renew_certificates=true
+  [ "$(on 1 cat /etc/shardwright/host.pem)" != "$before" ] || fail "the certificate was not renewed"
+  [ "$(grep -A1 'Restart shardwright-proxy' "$log" | grep -c ^changed)" = 3 ] || fail "no rolling restart"
+  is_serving
+}
+
+save_journals() {
+  for n in 1 2 3 4; do on $n journalctl --no-pager >"$logs/host$n.log" 2>&1 || true; done
+}
+
+scenario() {
+  old=$(echo "$tools"/old/*.deb) new=$(echo "$tools"/new/*.deb)
+  mount -t tmpfs -o mode=755 tmpfs "$work"
+  trap save_journals EXIT
+  start_hosts
+  check_install
+  check_bad_input
+  check_upgrade
+  check_scale_out
+  check_reconfiguration
+  touch "$work/stop"
+  timeout 120 tail --pid $transfers -f /dev/null || fail "the transfers did not stop"
+  tail -1 "$logs/transfers.log"
+  wait $transfers || fail "the transfers are wrong"
+  on 4 "dpkg --remove shardwright && ! pgrep -x shardwright" >/dev/null || fail "removing the package"
+  echo "ansible: passed in $SECONDS s; $(grep -c ^reconnect "$logs/transfers.log") reconnects between transactions"
+}
+
+if [ "${1:-}" = scenario ]; then
+  scenario
+elif [ "$(id -u)" != 0 ]; then
+  fail "the test hosts are containers, which need root"
+else
+  rm -rf "$logs" "$tools"/{old,new}
+  mkdir -p "$logs" "$work"
+  install_tools
+  build_packages
+  isolate tests/deploy/ansible.sh scenario
+fi

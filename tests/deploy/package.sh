@@ -1,0 +1,55 @@
+#!/usr/bin/env bash
+# The soak part `package`: builds the Debian package, the tarball and the image, and checks them. With BINARIES,
+# it packages those instead of compiling for the old glibc. The part `ansible` installs and runs the package.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+[ "$(id -u)" = 0 ] || { echo "The image runs under chroot, which needs root." >&2; exit 1; }
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'echo "FAILED: line $LINENO: $BASH_COMMAND" >&2' ERR
+[ -n "${BINARIES:-}" ] || deploy/package/compile.sh
+export DIST=$work/dist GZIP_LEVEL=1
+deploy/package/build.sh
+deploy/image/build.sh
+
+dpkg-deb --extract "$DIST"/*.deb "$work/deb"
+usr=$work/deb/usr
+version=$(dpkg-deb --field "$DIST"/*.deb Version | tr '~' -)
+[ "$("$usr/bin/shardwright" --version)" = "shardwright $version" ]
+ls "$usr"/share/man/man1/{shardwright,shardctl,shardctl-shard-add}.1.gz >/dev/null
+bash -c ". $usr/share/bash-completion/completions/shardctl && complete -p shardctl" >/dev/null
+for unit in "$usr"/lib/systemd/system/*.service; do
+  sed "s|/usr/bin/|$usr/bin/|" "$unit" >"$work/${unit##*/}"
+  # Without this option, a misspelt key is only a warning.
+  systemd-analyze verify --man=no --recursive-errors=no "$work/${unit##*/}"
+  systemd-analyze security --offline=true --threshold=20 "$unit" | tail -1
+done
+
+mkdir "$work/local"
+tar -xf "$DIST"/*.tar.gz -C "$work/local" --strip-components 1
+"$work/local/bin/shardctl" --version
+grep -q '^ExecStart=/usr/local/bin/shardwright ' "$work/local/lib/systemd/system/shardwright-proxy.service"
+if [ -z "${BINARIES:-}" ]; then
+  deploy/package/glibc.sh --at-most 2.28 "$work"/local/bin/*
+  # The compiler's sysroot has a complete glibc 2.28.
+  old=$(echo "${CARGO_TARGET_DIR:-target}"/portable/tools/*/sysroot/lib64)
+  "$old"/ld-2.28.so --library-path "$old:$old/../../../lib" "$work/local/bin/shardwright" --version
+fi
+
+mkdir "$work/oci"
+tar -xf "$DIST/shardwright-image.tar" -C "$work/oci"
+umoci unpack --image "$work/oci:$version" "$work/image" 2>/dev/null
+root=$work/image/rootfs
+grep -q '"uid": 65532' "$work/image/config.json"
+[ ! -e "$root/bin/sh" ]
+
+# The examples are valid, with the files that they name.
+"$usr/bin/shardctl" pki init --dir "$work/etc" --name host >/dev/null
+echo secret >"$work/etc/manager.password"
+sed "s|/etc/shardwright|$work/etc|" "$usr/share/doc/shardwright/examples/proxy.toml" >"$work/proxy.toml"
+"$usr/bin/shardwright" proxy --config "$work/proxy.toml" --check
+
+# There may be no container engine, so the Compose file's commands run under chroot, against a local server.
+cp deploy/compose/proxy.toml "$root/etc/shardwright/"
+tests/deploy/compose.py deploy/compose/compose.yml "$root"
+echo "package: passed"

@@ -1,0 +1,237 @@
+//! Random sequences of GRANT, REVOKE and statements are allowed and denied as on a plain server.
+
+use crate::harness::cluster::{connect, connect_as, plain};
+use crate::harness::tier::by_tier;
+use crate::operation::shardctl::ctl_cluster;
+use crate::query::random::Rng;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
+
+const DENIED: [u16; 7] = [1044, 1045, 1142, 1143, 1227, 1356, 1370];
+const TABLES: [&str; 4] = ["h", "u", "s", "r"];
+
+/// Each statement, and the clause that distributes its table. Column `s` is named like a table.
+const SCHEMA: [(&str, &str); 9] = [
+    (
+        "CREATE TABLE h (id INT PRIMARY KEY, v INT, s INT)",
+        " SHARD BY HASH (id)",
+    ),
+    (
+        "CREATE TABLE u (id INT PRIMARY KEY, v INT, s INT, UNIQUE (v))",
+        " SHARD BY HASH (id)",
+    ),
+    ("CREATE TABLE s (id INT PRIMARY KEY, v INT, s INT)", ""),
+    (
+        "CREATE TABLE r (id INT PRIMARY KEY, v INT, s INT)",
+        " SHARD BY REFERENCE",
+    ),
+    ("CREATE VIEW rows_of_h AS SELECT id, v FROM h", ""),
+    (
+        "CREATE VIEW totals AS SELECT COUNT(*) AS id, SUM(v) AS v FROM h",
+        "",
+    ),
+    (
+        "CREATE SQL SECURITY INVOKER VIEW own_totals AS SELECT COUNT(*) AS id, SUM(v) AS v FROM u",
+        "",
+    ),
+    (
+        "CREATE PROCEDURE as_definer() DELETE FROM s WHERE id = 1",
+        "",
+    ),
+    (
+        "CREATE PROCEDURE as_invoker() SQL SECURITY INVOKER DELETE FROM s WHERE id = 2",
+        "",
+    ),
+];
+
+/// `{t}` and `{o}` are tables, `{w}` a table or view, `{k}` a small key and `{n}` a new number.
+const STATEMENTS: [&str; 27] = [
+    "SELECT v FROM {w} WHERE id = {k}",
+    "SELECT COUNT(*), SUM(v) FROM {w}",
+    "SELECT id FROM {t} WHERE v = {k} ORDER BY id",
+    "SELECT id, s FROM {t} ORDER BY id LIMIT 3",
+    "SELECT COUNT(*) FROM {t} a JOIN {w} b ON a.v = b.id",
+    "SELECT COUNT(*) FROM {t} WHERE id IN (SELECT v FROM {o})",
+    "WITH c AS (SELECT id FROM {t}) SELECT COUNT(*) FROM c",
+    "INSERT INTO {t} (id, v, s) VALUES ({n}, {n}, 0)",
+    "INSERT INTO {t} (id, v) VALUES ({k}, {n}), ({n}, {k})",
+    "INSERT IGNORE INTO {t} (id, v) VALUES ({k}, {k})",
+    "INSERT INTO {t} (id, v) SELECT {n}, {n} + COUNT(*) * 0 FROM {o}",
+    "INSERT INTO {t} (id, v) VALUES ({k}, {n}) ON DUPLICATE KEY UPDATE v = {n}",
+    "INSERT INTO {t} (id, v) VALUES ({k}, {n}) ON DUPLICATE KEY UPDATE s = id",
+    "REPLACE INTO {t} (id, v) VALUES ({k}, {n})",
+    "UPDATE {t} SET s = {k} LIMIT 1000",
+    "UPDATE {t} SET s = v WHERE id > 0",
+    "UPDATE {t} SET v = {n} WHERE id = {k}",
+    "UPDATE {t} SET id = {n} WHERE id = {k}",
+    "UPDATE {t} a JOIN {o} b ON a.id = b.id SET a.s = 1 WHERE a.id > 0",
+    "DELETE FROM {t} WHERE id = {k}",
+    "DELETE FROM {t} WHERE v > 1000 ORDER BY id LIMIT 1",
+    "DELETE FROM {t} LIMIT 1000",
+    "CALL as_definer()",
+    "CALL as_invoker()",
+    "SHOW COLUMNS FROM {t} LIKE 'nothing'",
+    "SET ROLE {role}",
+    "SET ROLE NONE",
+];
+const DDL: [&str; 5] = [
+    "TRUNCATE TABLE {t}",
+    "ALTER TABLE s COMMENT 'x'",
+    "CREATE TABLE IF NOT EXISTS extra (id INT PRIMARY KEY)",
+    "DROP TABLE IF EXISTS extra",
+    "CREATE INDEX i{n} ON r (s)",
+];
+
+fn pick<'a>(rng: &mut Rng, list: &[&'a str]) -> &'a str {
+    list[rng.below(list.len())]
+}
+
+fn account_statement(rng: &mut Rng, name: &str) -> String {
+    let objects = [&TABLES[..], &["rows_of_h", "totals", "own_totals"]].concat();
+    let (mut choices, on) = match rng.below(10) {
+        0 => (
+            vec!["EXECUTE"],
+            format!(
+                "PROCEDURE {name}.{}",
+                pick(rng, &["as_definer", "as_invoker"])
+            ),
+        ),
+        1 | 2 => (
+            vec!["EXECUTE", "CREATE", "DROP", "ALTER", "INDEX"],
+            format!("{name}.*"),
+        ),
+        3 => (vec!["CREATE", "DROP"], "*.*".to_string()),
+        _ => (
+            vec!["DROP", "ALTER"],
+            format!("{name}.{}", pick(rng, &objects)),
+        ),
+    };
+    if !on.starts_with("PROCEDURE") {
+        choices.extend([
+            "SELECT", "SELECT", "INSERT", "INSERT", "UPDATE", "UPDATE", "DELETE", "DELETE",
+        ]);
+    }
+    let privileges = format!("{}, {}", pick(rng, &choices), pick(rng, &choices));
+    let grantee = format!("{name}{}", pick(rng, &["", "", "role"]));
+    match rng.below(12) {
+        0 => format!("REVOKE ALL PRIVILEGES, GRANT OPTION FROM {grantee}"),
+        1..=3 => format!("REVOKE {privileges} ON {on} FROM {grantee}"),
+        _ => format!("GRANT {privileges} ON {on} TO {grantee}"),
+    }
+}
+
+async fn outcome(c: &mut Conn, sql: &str) -> Result<Vec<String>, (u16, String)> {
+    let text = |row: Row| Vec::from_iter(row.unwrap().iter().map(|v| v.as_sql(true))).join(",");
+    match c.query_map(sql, text).await {
+        Ok(rows) => Ok(rows),
+        Err(mysql_async::Error::Server(e)) => Err((e.code, e.message)),
+        Err(e) => panic!("{sql}: {e}"),
+    }
+}
+
+/// Runs a statement on the proxy and on the server. Returns true if both denied it.
+async fn on_both([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String]) -> bool {
+    let (got, wanted) = (outcome(proxy, sql).await, outcome(server, sql).await);
+    let class = |result: &Result<Vec<String>, (u16, String)>| {
+        result
+            .clone()
+            .map_err(|(code, _)| if DENIED.contains(&code) { 0 } else { code })
+    };
+    assert_eq!(
+        class(&got),
+        class(&wanted),
+        "{sql}: {got:?}, not {wanted:?}, with {history:#?}"
+    );
+    class(&got) == Err(0)
+}
+
+/// Returns the grants without the password hash, which the proxy never shows.
+async fn shown_grants(c: &mut Conn, grantee: &str) -> Vec<String> {
+    let rows: Vec<String> = c.query(format!("SHOW GRANTS FOR {grantee}")).await.unwrap();
+    let mut rows = Vec::from_iter(
+        rows.iter()
+            .map(|row| row.split(" IDENTIFIED").next().unwrap().to_string()),
+    );
+    rows.sort();
+    rows
+}
+
+/// Compares `count` statements on a proxy and a plain server, given their ports and superusers' sessions.
+pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: usize) {
+    let (name, mut rng) = (format!("granted{seed}"), Rng::new(seed));
+    let role = format!("{name}role");
+    for (n, root) in roots.iter_mut().enumerate() {
+        root.query_drop(format!("CREATE DATABASE {name}; USE {name}"))
+            .await
+            .unwrap();
+        for (sql, rule) in SCHEMA {
+            root.query_drop([sql, if n == 0 { rule } else { "" }].concat())
+                .await
+                .expect(sql);
+        }
+        let accounts = format!(
+            "CREATE USER {name} IDENTIFIED BY 'p'; CREATE ROLE {role}; GRANT {role} TO {name}"
+        );
+        root.query_drop(accounts).await.unwrap();
+    }
+    let (mut done, mut denied) = (0, 0);
+    while done < count {
+        for _ in 0..2 {
+            on_both(&mut roots, &account_statement(&mut rng, &name), &[]).await;
+        }
+        let mut history = Vec::new();
+        for grantee in [&name, &role] {
+            let shown = shown_grants(&mut roots[1], grantee).await;
+            assert_eq!(shown_grants(&mut roots[0], grantee).await, shown);
+            history.extend(shown);
+        }
+        // A server applies some changes only to new sessions.
+        let mut users = [
+            connect_as(ports[0], &name, "p").await,
+            connect_as(ports[1], &name, "p").await,
+        ];
+        if on_both(&mut users, &format!("USE {name}"), &history).await {
+            continue;
+        }
+        for _ in 0..20 {
+            done += 1;
+            let is_ddl = rng.below(25) == 0;
+            let sql = pick(&mut rng, if is_ddl { &DDL } else { &STATEMENTS })
+                .replace("{t}", pick(&mut rng, &TABLES))
+                .replace("{o}", pick(&mut rng, &TABLES))
+                .replace(
+                    "{w}",
+                    pick(
+                        &mut rng,
+                        &["h", "u", "s", "rows_of_h", "totals", "own_totals"],
+                    ),
+                )
+                .replace("{k}", &rng.below(6).to_string())
+                .replace("{n}", &(1_000 + done).to_string())
+                .replace("{role}", &role);
+            denied += usize::from(on_both(&mut users, &sql, &history).await);
+            history.extend(sql.starts_with("SET").then_some(sql));
+        }
+        for table in TABLES {
+            on_both(
+                &mut roots,
+                &format!("SELECT * FROM {table} ORDER BY id"),
+                &history,
+            )
+            .await;
+        }
+    }
+    assert!(
+        denied > count / 8 && denied < count * 7 / 8,
+        "{denied} of {count} were denied"
+    );
+}
+
+#[tokio::test]
+async fn random_grants_allow_and_deny_as_on_a_server() {
+    let ports = [ctl_cluster().port, plain().shard_port];
+    for seed in 1..=by_tier(1, 3) {
+        let roots = [connect(ports[0]).await, connect(ports[1]).await];
+        compare(ports, roots, seed, by_tier(400, 2_000)).await;
+    }
+}
