@@ -1,7 +1,7 @@
 //! Shared read-only accounts for pipelined reads. Users with different privileges have different shard
 //! accounts and so cannot share a pipeline. Once a second account reads a database, plain reads of only that
-//! database run under an account that may do nothing else; likewise for a table. That account has no privilege
-//! that any of its users lacks, and they all share one pipeline.
+//! database run under an account that may do nothing else; likewise for a table. That account has no
+//! privilege that any of its users lacks, and they all share one pipeline.
 
 use catalog::{Catalog, GrantLevel, Grants};
 use shard::account::{AccountId, AccountRegistry};

@@ -144,12 +144,7 @@ impl AccountPlanner<'_> {
                 };
                 pairs.iter().try_for_each(rename)
             }
-            AccountStatement::RevokeAll(users) => {
-                self.begin("REVOKE", &[])?;
-                users
-                    .iter()
-                    .try_for_each(|user| self.apply(&self.name(user), AccountAction::RevokeAll))
-            }
+            AccountStatement::RevokeAll(users) => self.revoke_all(users),
             AccountStatement::Privileges(change) => self.privileges(change),
             AccountStatement::Roles {
                 revoke,
@@ -308,6 +303,28 @@ impl AccountPlanner<'_> {
             }
             if self.check_exists(&account, if_exists)? {
                 self.apply(&account, AccountAction::Drop)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn revoke_all(&mut self, users: &[NamedUser]) -> Result<(), ClientError> {
+        self.begin("REVOKE", &[])?;
+        for user in users {
+            let account = self.name(user);
+            self.apply(&account, AccountAction::RevokeAll)?;
+            // MariaDB revokes the roles too; MySQL does not.
+            let known = self
+                .plan
+                .catalog
+                .user(&account)
+                .filter(|_| self.session.mariadb);
+            for role in known
+                .map(|user| user.roles.clone())
+                .unwrap_or_default()
+                .into_keys()
+            {
+                self.apply(&account, AccountAction::RevokeRole(role))?;
             }
         }
         Ok(())

@@ -12,6 +12,7 @@ mod tables;
 mod targets;
 
 pub use required::{RequiredPrivilege, RequiredPrivileges, denied};
+pub(crate) use tables::is_internal;
 
 use crate::analyze::unknown_call::stored_calls;
 use crate::plan::PlanContext;

@@ -100,7 +100,7 @@ impl ManagementConn {
         if name.id.is_definitions() {
             self.grant_set_definer(&account).await?;
         }
-        if name.id != AccountId::OWN {
+        if name.everywhere.has(catalog::Privilege::Select) {
             // Admin tools connect to the `mysql` database. The proxy serves the user tables there; this
             // harmless grant only lets the account select the database.
             self.grant_if_supported("SELECT ON mysql.help_topic", &account)

@@ -130,6 +130,7 @@ sql() {
 
 start_transfers() {
   # The example in the manual, with the addresses of the test hosts.
+  # shellcheck disable=SC2016
   sed -n '/^```haproxy/,/^```$/{/```/d;p}' docs/guides/install.md |
     sed "s/10\.0\.0\./10.77.0./; s/:3306/:3307/; s|/etc/haproxy/shardwright-ca.pem|$secrets/ca.pem|" \
       >"$work/haproxy.cfg"

@@ -43,7 +43,7 @@ def in_image(service):
 def start_shard(name, address):
     data = tempfile.mkdtemp(dir=f"{root}/..")
     options = ["--no-defaults", "--user=root", f"--datadir={data}", f"--tmpdir={data}"]
-    run("mariadb-install-db", *options, "--skip-test-db", stdout=subprocess.DEVNULL)
+    run("mariadb-install-db", *options, "--skip-test-db", capture_output=True)
     password = services[name]["environment"]["MARIADB_ROOT_PASSWORD"]
     with open(f"{data}/init.sql", "w", encoding="utf-8") as init:
         init.write(f"GRANT ALL ON *.* TO root@'%' IDENTIFIED BY '{password}' WITH GRANT OPTION;\n")

@@ -12,11 +12,11 @@ area! {
         "Access denied for user {account}: this account must connect with TLS";
 
     /// With MySQL shards: the account is locked. ALTER USER ... ACCOUNT UNLOCK unlocks it.
-    AccountLockedOnMysql { account: String } = ER_ACCOUNT_HAS_BEEN_LOCKED, Denied, No:
+    AccountLockedOnMysql { account: String } = ER_ACCOUNT_HAS_BEEN_LOCKED_IN_MYSQL, Denied, No:
         "Access denied for user {account}. Account is locked";
 
     /// With MariaDB shards: the account is locked. ALTER USER ... ACCOUNT UNLOCK unlocks it.
-    AccountLockedOnMariadb { account: String } = ER_ACCOUNT_LOCKED, Denied, No:
+    AccountLockedOnMariadb { account: String } = ER_ACCOUNT_HAS_BEEN_LOCKED, Denied, No:
         "Access denied for user {account}, this account is locked";
 
     /// FAILED_LOGIN_ATTEMPTS was reached. The block ends after PASSWORD_LOCK_TIME, or with ACCOUNT UNLOCK.

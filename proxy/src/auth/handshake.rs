@@ -86,13 +86,7 @@ pub(crate) fn nonce() -> Result<[u8; 20], LoginFailure> {
     Ok(out)
 }
 
-/// Performs the handshake, up to and including the OK packet.
-pub(crate) async fn log_in(
-    io: &mut ClientIo,
-    shared: &Shared,
-    entered: &SessionRegistration,
-) -> Result<LoggedIn, LoginFailure> {
-    let nonce = nonce()?;
+fn greeting(shared: &Shared, id: u32, nonce: [u8; 20]) -> Greeting {
     let tls = if shared.tls.is_some() { CLIENT_SSL } else { 0 };
     let local = if shared.config.local_infile {
         0
@@ -100,15 +94,25 @@ pub(crate) async fn log_in(
         CLIENT_LOCAL_FILES
     };
     let version = shared.greeting_version();
-    let greeting = Greeting {
+    Greeting {
         capabilities: (offered(&version) | tls) & !local,
         version,
-        connection_id: entered.info.id,
+        connection_id: id,
         nonce,
         collation: 45,
         status: SERVER_STATUS_AUTOCOMMIT,
         plugin: shared.default_plugin().to_string(),
-    };
+    }
+}
+
+/// Performs the handshake, up to and including the OK packet.
+pub(crate) async fn log_in(
+    io: &mut ClientIo,
+    shared: &Shared,
+    entered: &SessionRegistration,
+) -> Result<LoggedIn, LoginFailure> {
+    let nonce = nonce()?;
+    let greeting = greeting(shared, entered.info.id, nonce);
     io.put_with(|b| greeting.encode(b));
     io.flush().await.map_err(|_| None)?;
     let mut first = io

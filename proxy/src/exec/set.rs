@@ -35,7 +35,8 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         return Ok(Outcome::nothing());
     }
     if enables_profiling(list, run) {
-        let why = "profiling is not supported and stays off; use EXPLAIN SHARD or shardwright.slow_log";
+        let why =
+            "profiling is not supported and stays off; use EXPLAIN SHARD or shardwright.slow_log";
         return Ok(s.skip_with_warning(why, run.more));
     }
     let mut conditions = Conditions::Unchanged;

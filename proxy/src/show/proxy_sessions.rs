@@ -23,7 +23,14 @@ pub(super) async fn query_all_proxies(
     s: &mut Session,
     run: Run<'_>,
 ) -> Result<PeerReplies<Vec<SessionView>>, ExecError> {
-    let visible_to = s.client.kill_scope(run.catalog)?;
+    let visible_to = if s
+        .client
+        .has_global(run.catalog, catalog::Privilege::Process)
+    {
+        peers::SessionScope::All
+    } else {
+        s.client.kill_scope(run.catalog)?
+    };
     let peers = s.worker.shared.peers.clone();
     s.cancellable(peers.call_all(SessionsRequest { visible_to }))
         .await

@@ -1,7 +1,7 @@
 //! GRANT and REVOKE of privileges and roles.
 
 use super::AccountPlanner;
-use crate::privileges::denied;
+use crate::privileges::{denied, is_internal};
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::user::AccountAction;
 use catalog::{GrantLevel, Privilege, PrivilegeSet, TableName};
@@ -12,6 +12,9 @@ use sql::account::{AccountOption, GrantTarget, NamedUser, PrivilegeChange};
 impl AccountPlanner<'_> {
     pub(super) fn privileges(&mut self, change: &PrivilegeChange) -> Result<(), ClientError> {
         let level = self.level(&change.target)?;
+        if let Some(database) = level.database().filter(|database| is_internal(database)) {
+            return Err(ClientError::unknown_database(database));
+        }
         let set = privilege_set(change, &level)?;
         let needed = set.with(Privilege::GrantOption.into());
         if let Some(missing) = needed

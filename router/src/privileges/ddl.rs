@@ -180,21 +180,6 @@ impl PrivilegeCollector<'_> {
         if self.has("PREPARE") || self.has("IMMEDIATE") {
             self.server("a routine with dynamic SQL");
         }
-        // The shard account has roles that are only for the proxy's own statements.
-        let sets_role = |at: usize| {
-            let (c, before) = (self.cursor(at), self.cursor(at - 1));
-            let is_item =
-                before.is_word("SET") || before.is_op(Op::Comma) && self.ctx.flavor.mariadb;
-            let mut after = self.cursor(at + 1);
-            let is_named = after
-                .name_or_string()
-                .is_some_and(|role| role.to_lowercase().starts_with("shardwright"));
-            c.is_word("ROLE")
-                && (is_item && is_named || before.is_word("SET") && !self.is_op(at + 1, Op::Eq))
-        };
-        if (1..self.tokens.len()).any(sets_role) {
-            self.server("a routine with SET ROLE");
-        }
         let verb = self.cursor(0).eat_one(&["CREATE", "ALTER", "DROP"]);
         let creates = verb == Some("CREATE");
         match sql::ddl::routine_kind(self.cursor(0)) {

@@ -114,8 +114,8 @@ impl PrivilegeCollector<'_> {
         starts_item && c.object_name().is_some() && (c.is_op(Op::Eq) || c.is_op(Op::Assign))
     }
 
-    /// Requires SELECT on the target if the tokens from `from` on read its rows. Affected rows and errors about
-    /// values reveal their data.
+    /// Requires SELECT on the target if the tokens from `from` on read its rows. Affected rows and errors
+    /// about values reveal their data.
     fn reads_target(&mut self, target: &ObjectName, from: usize) {
         let Some(name) = self.full_name(target) else {
             return;

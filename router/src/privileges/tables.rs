@@ -8,7 +8,7 @@ use crate::virtual_tables::is_own;
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{GrantLevel, Privilege, PrivilegeSet, SameName, TableName};
 use sql::ident::name_of;
-use sql::{ObjectName, Op};
+use sql::{ObjectName, Op, TokenKind};
 use std::ops::Range;
 
 /// information_schema tables that expose other users' activity or privileges.
@@ -34,6 +34,11 @@ fn may_be(name: &str, known: &str) -> bool {
         k.is_some_and(|k| !c.is_ascii() || c.eq_ignore_ascii_case(&k))
     };
     name.chars().all(same) && known.next().is_none()
+}
+
+/// True for the proxy's own databases on the shards.
+pub(crate) fn is_internal(database: &str) -> bool {
+    is_system_schema(database) && database.to_lowercase().starts_with("shardwright_")
 }
 
 fn is_information_schema(database: &str) -> bool {
@@ -76,7 +81,8 @@ impl PrivilegeCollector<'_> {
                     exists,
                 });
             }
-            let is_elsewhere = is_qualified && name(at - 2).is_some_and(|d| is_known(&d));
+            let is_elsewhere =
+                is_qualified && (self.is_column(at) || name(at - 2).is_some_and(|d| is_known(&d)));
             let Some(database) = self.ctx.database.filter(|_| !is_elsewhere) else {
                 continue;
             };
@@ -95,6 +101,14 @@ impl PrivilegeCollector<'_> {
         out
     }
 
+    /// True if the qualifier of the name at `at` cannot be a keyword, as it is in `FROM .t`.
+    fn is_column(&self, at: usize) -> bool {
+        let [qualifier, dot, name] = [at - 2, at - 1, at].map(|i| self.tokens[i]);
+        let is_one_word =
+            qualifier.end == dot.start && dot.end == name.start && name.kind == TokenKind::Word;
+        qualifier.kind == TokenKind::QuotedName || is_one_word
+    }
+
     /// True if the unqualified name at `at` can only be a table.
     fn is_row_source(&self, at: usize) -> bool {
         let is = |at: usize, word: &str| {
@@ -103,7 +117,19 @@ impl PrivilegeCollector<'_> {
                 .is_some_and(|t| is_word(self.text, *t, word.as_bytes()))
         };
         let keywords = [
-            "DUAL", "SELECT", "WITH", "VALUES", "TABLE", "LATERAL", "OUTFILE", "DUMPFILE",
+            "DUAL",
+            "SELECT",
+            "WITH",
+            "VALUES",
+            "TABLE",
+            "LATERAL",
+            "OUTFILE",
+            "DUMPFILE",
+            "INTO",
+            "IGNORE",
+            "LOW_PRIORITY",
+            "HIGH_PRIORITY",
+            "DELAYED",
         ];
         let is_cte = || {
             let name = name_of(self.text, self.tokens[at]);
@@ -176,8 +202,8 @@ impl PrivilegeCollector<'_> {
             return;
         }
         let is_system = is_system_schema(&table.database);
-        if is_system && privilege != Privilege::Select {
-            return self.server("changing system schemas");
+        if is_system && (privilege != Privilege::Select || is_internal(&table.database)) {
+            return self.server("access to system schemas");
         }
         let exists = is_system || self.ctx.catalog.tables.contains_key(&table);
         let need = RequiredPrivilege::On(privilege.into(), GrantLevel::Table(table.clone()));

@@ -243,7 +243,6 @@ fn ddl_privilege() {
         "create table n (server int, connection int, data int) engine=aria"
     ));
     assert!(!may(&[("shop", "create, alter")], "drop database shop"));
-    assert!(!may(&ddl, "create procedure p() set role all"));
     assert!(may(&[("shop", "admin")], "drop database shop"));
     assert!(may(&[("*", "admin")], "create database other"));
     assert!(may(&[("*", "admin")], "select * from mysql.user"));

@@ -42,7 +42,8 @@ impl Definer {
         Some(Definer { user, from_config })
     }
 
-    /// Returns the server privileges of the account, given the cluster's `databases`. A dropped user has none.
+    /// Returns the server privileges of the account, given the cluster's `databases`. A dropped user has
+    /// none.
     pub fn privileges<'d>(
         &self,
         catalog: &Catalog,

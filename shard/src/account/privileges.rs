@@ -71,8 +71,8 @@ fn passed_on(granted: PrivilegeSet) -> PrivilegeSet {
     granted.only(PASSED_ON).with(visible.unwrap_or_default())
 }
 
-/// A role that gives the proxy's own statements access to all rows of one database, such as those of its index
-/// tables. Accounts hold it but leave it inactive.
+/// A role that gives the proxy's own statements access to all rows of one database, such as those of its
+/// index tables. Accounts hold it but leave it inactive.
 #[derive(Debug, Clone, Copy)]
 pub struct InternalRole<'a> {
     /// The database.

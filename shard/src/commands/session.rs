@@ -83,8 +83,8 @@ impl ServerConn {
         !flavor.mariadb && flavor.version < 80_400
     }
 
-    /// Gives the next request the role of its settings, and restores the privileges that a change of role loses.
-    /// It follows the planned start of the transaction, which may deactivate all roles.
+    /// Gives the next request the role of its settings, and restores the privileges that a change of role
+    /// loses. It follows the planned start of the transaction, which may deactivate all roles.
     pub(super) fn plan_use_after_role(&mut self) {
         let begin = self.planned_effects(Section::Transaction);
         let is_lost = begin

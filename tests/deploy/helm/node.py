@@ -261,7 +261,3 @@ class Node:
         """Returns the ready pods of a component that are not terminating."""
         return [pod for pod in list(self.pods.values())
                 if pod.container["name"] == component and pod.is_ready and not pod.kill_at]
-
-    def execute(self, *command):
-        """Runs a command in a proxy's container, like `kubectl exec`."""
-        return run(*self.ready("proxy")[0].enter(command))

@@ -26,7 +26,8 @@ VALUES = {
     "image": {"repository": "shardwright", "tag": "first"},
     "shards": [{"name": f"s{i + 1}", "host": GATEWAY, "port": SHARD_PORTS[i]} for i in range(2)],
     "shardAccount": {"passwordSecret": "shard-account", "caSecret": "shard-account"},
-    "proxy": {"config": {"proxy": {"max_allowed_packet_bytes": 33554432},
+    "proxy": {"shutdownDelaySeconds": 5,
+              "config": {"proxy": {"max_allowed_packet_bytes": 33554432},
                          "slow_log": {"threshold_ms_by_user": {"dba": 60000}}}},
     "meta": {},
     "monitoring": {"serviceMonitor": True, "rules": True},
@@ -71,8 +72,16 @@ def sql(statements):
     return run(*client(), "-e", statements).strip()
 
 
-def shardctl(*arguments):
-    return json.loads(node.execute("shardctl", *arguments, "--output", "json"))
+def shardctl(*arguments, stdin=None):
+    """Runs shardctl in a proxy's container, like `kubectl exec`."""
+    def reach():
+        pod = wait_for("a proxy", lambda: node.ready("proxy"))[0]
+        result = attempt(*pod.enter(["shardctl", *arguments, "--output", "json"]), stdin=stdin)
+        # On a busy machine, connecting can time out; nothing has been sent then.
+        return None if "cannot reach the admin port" in result.stderr else result
+    result = wait_for("the admin port", reach)
+    assert result.returncode == 0, (arguments, result.stderr)
+    return json.loads(result.stdout)
 
 
 def helm(action, *options):
@@ -160,8 +169,7 @@ def the_installed_cluster_serves_queries():
     deploy("install")
     assert voters() == [1, 2, 3]
     (STATE / "ca.pem").write_text(secret("shardwright-proxy-tls", "ca.crt"))
-    add_user = ["shardctl", "user", "add", "dba", "--password-file", "-"]
-    run(*node.ready("proxy")[0].enter(add_user), stdin="dba-secret-1\n")
+    shardctl("user", "add", "dba", "--password-file", "-", stdin="dba-secret-1\n")
     shardctl("user", "grant", "dba", "*", "admin")
     wait_for("the user", lambda: all(attempt(*client(pod.ip), "-e", "SHOW SHARDS").returncode == 0
                                      for pod in node.ready("proxy")))

@@ -9,7 +9,10 @@ use mysql_async::prelude::Queryable;
 use std::collections::HashMap;
 
 /// MySQL and client library errors that are missing from MariaDB's list.
-const NOT_IN_MARIADB: [&str; 6] = [
+const NOT_IN_MARIADB: [&str; 9] = [
+    "ER_ACCOUNT_HAS_BEEN_LOCKED_IN_MYSQL",
+    "ER_ROLE_NOT_GRANTED",
+    "ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK",
     "ER_CLIENT_LOCAL_FILES_DISABLED",
     "CR_SERVER_LOST",
     "CR_AUTH_PLUGIN_ERR",

@@ -50,11 +50,11 @@ async fn cluster_init_bootstraps_once_and_adds_missing_nodes() {
     nodes.kill(2);
     let is_not_ready = async || nodes.get(3, "/readyz").starts_with("HTTP/1.1 503");
     eventually("a node without a majority is not ready", is_not_ready).await;
-    // The first node loses its disk while the service has no leader.
+    assert_refused(&nodes, &all, "has no leader");
+    // The first node loses its disk while the others are down.
+    nodes.kill(3);
     std::fs::remove_dir_all(nodes.dir.join("m1")).unwrap();
     nodes.start(1).await;
-    assert_refused(&nodes, &all, "has no leader");
-    nodes.kill(3);
     assert_refused(&nodes, &all, "only if all nodes respond");
     assert!(nodes.get(1, "/readyz").contains("not a member"));
 }

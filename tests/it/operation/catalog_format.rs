@@ -113,12 +113,7 @@ async fn an_old_or_unknown_node_blocks_the_new_format_and_cannot_join_afterwards
     nodes.init(&[1]);
     let (id, address) = (2, nodes.address(2).to_string());
     let add = MemberChange::Add { id, address };
-    // The request waits for the node to catch up, which it never does.
-    let is_added = async || view(&nodes, 1).await.members.len() == 2;
-    tokio::select! {
-        added = change_members(&nodes, add.clone()) => panic!("{added:?}"),
-        () = eventually("node 2 is a learner", is_added) => {}
-    }
+    change_members(&nodes, add.clone()).await.unwrap();
     let unknown = format!("node 2 at {} is unreachable", nodes.address(2));
     assert_rejected(submit(&nodes, 1, new_format()).await, &unknown);
 

@@ -99,9 +99,7 @@ async fn definitions_are_evaluated_with_the_users_privileges() {
         &mut root,
         &[
             &format!("CREATE USER makes_{db} IDENTIFIED BY 'pw'"),
-            &format!(
-                "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP ON {db}.* TO makes_{db}"
-            ),
+            &format!("GRANT ALL ON {db}.* TO makes_{db}"),
         ],
     )
     .await;

@@ -59,7 +59,7 @@ async fn no_token_is_ignored() {
     ];
     all_fail_with(&mut c, 1064, &malformed).await;
     let unsupported = [
-        "GRANT INSERT, INSERT, INSERT ON * TO nobody",
+        "GRANT INSERT, FLY ON * TO nobody",
         "ALTER TABLE t COMMENT 'shard  by hash(v)'",
     ];
     all_fail_with(&mut c, 1235, &unsupported).await;

@@ -209,7 +209,7 @@ async fn refusals_name_the_unsupported_feature() {
         ),
         ("SET GLOBAL sql_mode = ''", "SET GLOBAL"),
         ("XA START 'x'", "XA"),
-        ("GRANT SELECT ON t TO x", "users"),
+        ("GRANT SELECT (v) ON t TO x", "column privileges"),
         ("FLUSH LOGS", "FLUSH"),
         ("CREATE VIEW v AS SELECT id, USER() FROM t", "view"),
         (

@@ -118,7 +118,7 @@ async fn routed_calls_match_a_single_server() {
 }
 
 #[tokio::test]
-async fn prepared_calls_return_out_parameters_and_need_the_write_privilege() {
+async fn prepared_calls_return_out_parameters_and_need_the_execute_privilege() {
     let (mut c, db) = database().await;
     run(&mut c, &ACCOUNTS).await;
     let grant = format!("GRANT SELECT ON {db}.* TO teller");
@@ -126,11 +126,7 @@ async fn prepared_calls_return_out_parameters_and_need_the_write_privilege() {
     let mut teller = connect_as(shared().port, "teller", "pw").await;
     let call = format!("CALL {db}.debit(?, ?, ?)");
     assert!(teller.exec_drop(&*call, (1, 1, 0)).await.is_err());
-    run(
-        &mut c,
-        &[&grant.replace("SELECT", "INSERT, UPDATE, DELETE")],
-    )
-    .await;
+    run(&mut c, &[&grant.replace("SELECT", "EXECUTE")]).await;
     run(&mut c, &["PREPARE s FROM 'CALL debit(?, 1, ?)'"]).await;
     for id in 1..=8 {
         let left = teller.exec_first(&*call, (id, 10, 0)).await.unwrap();
@@ -352,7 +348,7 @@ async fn dynamic_sql_needs_a_definer_confined_to_unsharded_tables() {
          DROP TABLE plain; END",
         "CALL tmp()",
         "CREATE USER confined IDENTIFIED BY 'pw'",
-        &format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {db}.* TO confined"),
+        &format!("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON {db}.* TO confined"),
         &format!("CREATE DEFINER = confined {dynamic}"),
     ];
     run(&mut c, &setup).await;

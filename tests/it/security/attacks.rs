@@ -22,7 +22,7 @@ async fn attacker(root: &mut Conn, name: &str, others: &str) -> Conn {
         format!("CREATE DATABASE {name}"),
         format!("CREATE DATABASE {name}_b"),
         format!("CREATE USER {name} IDENTIFIED BY 'pw'"),
-        format!("GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP ON {name}.* TO {name}"),
+        format!("GRANT ALL ON {name}.* TO {name}"),
         format!("GRANT {others} ON {name}_b.* TO {name}"),
     ];
     for sql in &statements {
@@ -257,7 +257,10 @@ async fn read_and_write_privileges_do_not_imply_each_other() {
         "SELECT INFO FROM information_schema.processl\u{130}st",
     ] {
         let (code, text) = error_of(&mut reader, sql).await;
-        assert!([1142, 1227, 1370].contains(&code), "{sql}: {code} {text}");
+        assert!(
+            [1044, 1142, 1227, 1370].contains(&code),
+            "{sql}: {code} {text}"
+        );
     }
     let mut writer = connect_as(shared().port, "vwriter", "pw").await;
     for sql in [

@@ -70,7 +70,7 @@ const STATEMENTS: [&str; 27] = [
     "DELETE FROM {t} LIMIT 1000",
     "CALL as_definer()",
     "CALL as_invoker()",
-    "SHOW COLUMNS FROM {t} LIKE 'nothing'",
+    "SELECT COUNT(*) FROM {t} a, {o} b WHERE a.s = b.id",
     "SET ROLE {role}",
     "SET ROLE NONE",
 ];
@@ -178,6 +178,9 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
     while done < count {
         for _ in 0..2 {
             on_both(&mut roots, &account_statement(&mut rng, &name), &[]).await;
+        }
+        if rng.chance(30) {
+            on_both(&mut roots, &format!("GRANT {role} TO {name}"), &[]).await;
         }
         let mut history = Vec::new();
         for grantee in [&name, &role] {

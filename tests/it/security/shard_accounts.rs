@@ -96,7 +96,7 @@ async fn each_start_has_a_minimal_account_and_leaves_none_behind() {
         }
     }
     let mut c = connect(cluster.port).await;
-    let denied = error_of(&mut c, "SELECT * FROM mysql.proc").await;
+    let denied = error_of(&mut c, "SELECT * FROM mysql.global_priv").await;
     assert_eq!(denied.0, 1142);
     assert!(!denied.1.contains("shardwright_"), "{}", denied.1);
 

@@ -40,21 +40,10 @@ pub(crate) async fn import_database(
         read::database(&mut conn, &request.name).await
     };
     let found = found.await.map_err(VerifyError::from)?;
-    let (mut conflicts, mut tables, mut views) = (Vec::new(), Vec::new(), Vec::new());
-    for (table, info) in found {
-        let name = TableName::new(&request.name, &table);
-        match (catalog.tables.get(&name), info.definition.view) {
-            (Some(known), _) => {
-                let is_another = match &known.placement {
-                    Placement::Single(id) | Placement::View(id) => catalog.shard_name(*id) != shard,
-                    _ => catalog.external_server_named(shard).is_some(),
-                };
-                conflicts.extend(is_another.then_some(name.to_string()));
-            }
-            (None, Some(query)) => views.push((name, query)),
-            (None, None) => tables.push(name),
-        }
-    }
+    let found = found
+        .into_iter()
+        .map(|(table, info)| (table, info.definition.view));
+    let (conflicts, mut tables, mut views) = classify(&catalog, &request, found);
     let (mut answer, mut notes) = (
         ChangeResult::Done {
             epoch: catalog.epoch,
@@ -102,6 +91,33 @@ pub(crate) async fn import_database(
         ))),
         _ => Ok((answer, notes)),
     }
+}
+
+/// Returns the names that the cluster uses for other tables, the new tables, and the new views with their
+/// queries.
+fn classify(
+    catalog: &catalog::Catalog,
+    request: &DatabaseImportParams,
+    found: impl Iterator<Item = (String, Option<String>)>,
+) -> (Vec<String>, Vec<TableName>, Vec<(TableName, String)>) {
+    let (mut conflicts, mut tables, mut views) = (Vec::new(), Vec::new(), Vec::new());
+    for (table, query) in found {
+        let name = TableName::new(&request.name, &table);
+        match (catalog.tables.get(&name), query) {
+            (Some(known), _) => {
+                let is_another = match &known.placement {
+                    Placement::Single(id) | Placement::View(id) => {
+                        catalog.shard_name(*id) != request.shard
+                    }
+                    _ => catalog.external_server_named(&request.shard).is_some(),
+                };
+                conflicts.extend(is_another.then_some(name.to_string()));
+            }
+            (None, Some(query)) => views.push((name, query)),
+            (None, None) => tables.push(name),
+        }
+    }
+    (conflicts, tables, views)
 }
 
 async fn import_unsharded(

@@ -7,7 +7,7 @@ use catalog::{ChangeResult, Command, Grants, UserName, Verifiers};
 use meta_client::MetaError;
 use router::accounts::{AccountPlan, AccountSession, account_name};
 use shard::{Login, ServerConn, ShardError};
-use sql::account::{AccountStatement, GrantTarget, Secret};
+use sql::account::{AccountStatement, GrantTarget, Secret, UserList};
 use sql::cursor::Cursor;
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
@@ -47,10 +47,11 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
         }
         let create = match is_role.as_str() {
             "1" => format!("CREATE ROLE {quoted}"),
-            _ => rows(&mut conn, &format!("SHOW CREATE USER {quoted}"))
-                .await?
-                .concat()
-                .concat(),
+            _ => match rows(&mut conn, &format!("SHOW CREATE USER {quoted}")).await {
+                // The server ignores this account, as it does a host name under skip_name_resolve.
+                Err(ShardError::Server { err, .. }) if [1133, 1396].contains(&err.code) => continue,
+                shown => shown?.concat().concat(),
+            },
         };
         let grants = rows(&mut conn, &format!("SHOW GRANTS FOR {quoted}"))
             .await?
@@ -97,6 +98,38 @@ fn is_relevant(sql: &str, database: &str, imported: &BTreeSet<UserName>) -> bool
     }
 }
 
+/// Returns the accounts that have privileges in `database`, directly or through roles.
+fn with_privileges(all: &[ServerAccount], database: &str) -> BTreeSet<UserName> {
+    let mut found = BTreeSet::new();
+    while let Some(next) = all.iter().find(|account| {
+        !found.contains(&account.name)
+            && account
+                .grants
+                .iter()
+                .any(|sql| is_relevant(sql, database, &found))
+    }) {
+        found.insert(next.name.clone());
+    }
+    found
+}
+
+/// Moves MySQL's DEFAULT ROLE clause to a statement of its own, which runs once the roles exist.
+fn take_default_roles(create: &mut UserList) -> Option<AccountStatement> {
+    let list = UserList {
+        default_roles: Some(create.default_roles.take()?),
+        users: create
+            .users
+            .iter()
+            .map(|(user, _)| (user.clone(), None))
+            .collect(),
+        options: Vec::new(),
+    };
+    Some(AccountStatement::Alter {
+        list,
+        if_exists: false,
+    })
+}
+
 /// Returns the statements that recreate the accounts with privileges in `database`, creations first.
 fn statements(
     cluster: &Cluster,
@@ -104,16 +137,7 @@ fn statements(
     database: &str,
     notes: &mut Vec<String>,
 ) -> Vec<(UserName, AccountStatement)> {
-    let mut imported = BTreeSet::new();
-    while let Some(next) = all.iter().find(|account| {
-        !imported.contains(&account.name)
-            && account
-                .grants
-                .iter()
-                .any(|sql| is_relevant(sql, database, &imported))
-    }) {
-        imported.insert(next.name.clone());
-    }
+    let imported = with_privileges(all, database);
     let (catalog, mut out, mut later) = (cluster.catalog(), Vec::new(), Vec::new());
     for account in all
         .iter()
@@ -126,10 +150,7 @@ fn statements(
             list, are_roles, ..
         } = &mut create
         {
-            default_roles = list
-                .default_roles
-                .take()
-                .map(|roles| (roles, list.users.clone()));
+            default_roles = take_default_roles(list);
             for (_, secret) in &mut list.users {
                 secret.take_if(
                     |secret| !matches!(secret, Secret::Hash(hash) if hash.starts_with('*')),
@@ -166,21 +187,7 @@ fn statements(
                 .filter(is_kept)
                 .map(|sql| (name.clone(), parse(sql))),
         );
-        later.extend(default_roles.map(|(roles, users)| {
-            let users = users.into_iter().map(|(user, _)| (user, None)).collect();
-            let list = sql::account::UserList {
-                users,
-                default_roles: Some(roles),
-                options: Vec::new(),
-            };
-            (
-                name.clone(),
-                AccountStatement::Alter {
-                    list,
-                    if_exists: false,
-                },
-            )
-        }));
+        later.extend(default_roles.map(|statement| (name.clone(), statement)));
         notes.push(format!("{name}: imported, without global privileges"));
     }
     out.extend(later);

@@ -14,8 +14,8 @@ use clap::Subcommand;
 #[command(
     after_help = "Examples:\n  shardctl user add app@10.0.0.0/8\n  shardctl user grant app@10.0.0.0/8 shop \
         read,write\n  shardctl user grant clerk shop select,insert --table orders\n  shardctl user grant dba \
-        '*' admin\n\nPrivileges have MySQL's names. Shorthands: read, write, ddl (schema changes), admin (ALL \
-        PRIVILEGES).\nManage roles, routines and login options with SQL."
+        '*' admin\n\nPrivileges have MySQL's names. Shorthands: read, write, ddl (schema changes), admin \
+        (ALL PRIVILEGES).\nManage roles, routines and login options with SQL."
 )]
 pub(crate) enum Verb {
     /// List the cluster's users; users defined in a proxy's configuration file are not included.
@@ -62,34 +62,47 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Grant privileges on a database, effective from the next statement.
-    Grant {
-        /// User name.
-        name: String,
-        /// Database name, or '*' for all databases.
-        database: String,
-        /// Comma-separated privileges, such as select,insert or read,write.
-        privileges: PrivilegeSet,
-        /// Only on this table or view.
-        #[arg(long)]
-        table: Option<String>,
-        #[command(flatten)]
-        options: ChangeOptions,
-    },
-    /// Revoke privileges on a database, effective from the next statement.
-    Revoke {
-        /// User name.
-        name: String,
-        /// Database name, or '*' for privileges that were granted on all databases.
-        database: String,
-        /// Comma-separated privileges, such as select,insert or read,write.
-        privileges: PrivilegeSet,
-        /// Only on this table or view.
-        #[arg(long)]
-        table: Option<String>,
-        #[command(flatten)]
-        options: ChangeOptions,
-    },
+    /// Grant privileges on a database or table, effective from the next statement.
+    Grant(GrantArgs),
+    /// Revoke privileges on a database or table, effective from the next statement.
+    Revoke(GrantArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct GrantArgs {
+    /// User name.
+    name: String,
+    /// Database name, or '*' for the privileges on all databases.
+    database: String,
+    /// Comma-separated privileges, such as select,insert or read,write.
+    privileges: PrivilegeSet,
+    /// Only on this table or view.
+    #[arg(long)]
+    table: Option<String>,
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
+impl GrantArgs {
+    fn command(&self, revoke: bool) -> UserCommand {
+        let (name, database) = (self.name.clone(), self.database.clone());
+        let (table, privileges) = (self.table.clone(), self.privileges);
+        if revoke {
+            UserCommand::Revoke {
+                name,
+                database,
+                table,
+                privileges,
+            }
+        } else {
+            UserCommand::Grant {
+                name,
+                database,
+                table,
+                privileges,
+            }
+        }
+    }
 }
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
@@ -128,36 +141,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             let name = name.clone();
             (UserCommand::DropUser { name }, options, Some(question))
         }
-        Verb::Grant {
-            name,
-            database,
-            privileges,
-            table,
-            options,
-        } => {
-            let command = UserCommand::Grant {
-                name: name.clone(),
-                database: database.clone(),
-                table: table.clone(),
-                privileges: *privileges,
-            };
-            (command, options, None)
-        }
-        Verb::Revoke {
-            name,
-            database,
-            privileges,
-            table,
-            options,
-        } => {
-            let command = UserCommand::Revoke {
-                name: name.clone(),
-                database: database.clone(),
-                table: table.clone(),
-                privileges: *privileges,
-            };
-            (command, options, None)
-        }
+        Verb::Grant(args) => (args.command(false), &args.options, None),
+        Verb::Revoke(args) => (args.command(true), &args.options, None),
     };
     let done = client.execute(AdminCommand::User(command), options, question.as_deref());
     let done = done.await?;

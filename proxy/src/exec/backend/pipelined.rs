@@ -73,8 +73,8 @@ pub(crate) fn pipeline(
     eligible.then_some(pipe)
 }
 
-/// Returns the account shared by all readers of a database or table, and that database, if it suffices for the
-/// statement.
+/// Returns the account shared by all readers of a database or table, and that database, if it suffices for
+/// the statement.
 fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
     let plan = run.plan;
     let candidates = plan.readers.get_or_init(|| {

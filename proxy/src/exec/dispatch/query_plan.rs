@@ -12,6 +12,7 @@ use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
+use router::plan::routing::lookup::LookupRoute;
 use router::plan::select::merge::ResolveRoute;
 use router::{Operator, QueryPlan, Refusal, Target};
 
@@ -37,12 +38,8 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
     {
         // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
         close_cursor(s, bound.statement);
-        let bound = bound.without_cursor();
-        let all = Run {
-            bound: Some(&bound),
-            ..run
-        };
-        return Box::pin(run_query_plan(s, f, all)).await;
+        let bound = Some(&bound.without_cursor());
+        return Box::pin(run_query_plan(s, f, Run { bound, ..run })).await;
     }
     let routed = routed?;
     if internal_role::has_internal_steps(&routed, run)
@@ -61,13 +58,7 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         Operator::One(shard) => shard,
         Operator::Any => any_shard(s, run.catalog),
         Operator::Resolve(both) => return Box::pin(run_with_subqueries(s, f, *both, run)).await,
-        Operator::Lookup(both) => {
-            if let Some(done) = Box::pin(lookup::run(s, f, &both.0, run)).await {
-                return done;
-            }
-            s.branches.release_idle();
-            return Box::pin(cross_shard::run(s, f, both.1, run)).await;
-        }
+        Operator::Lookup(both) => return Box::pin(run_lookup(s, f, *both, run)).await,
         cross_shard => return Box::pin(cross_shard::run(s, f, cross_shard, run)).await,
     };
     if run.plan.flags.may_show_sizes {
@@ -91,6 +82,19 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         }
     }
     Box::pin(leased::run(s, shard, f.pin, run)).await
+}
+
+async fn run_lookup(
+    s: &mut Session,
+    f: &QueryPlan,
+    (route, fallback): (LookupRoute, Operator),
+    run: Run<'_>,
+) -> ExecResult {
+    if let Some(done) = Box::pin(lookup::run(s, f, &route, run)).await {
+        return done;
+    }
+    s.branches.release_idle();
+    Box::pin(cross_shard::run(s, f, fallback, run)).await
 }
 
 /// Chooses the operator. The arguments of a routine may be user variables of the session.

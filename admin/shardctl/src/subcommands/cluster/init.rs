@@ -237,12 +237,19 @@ impl<'a> Initializer<'a> {
             if own.as_ref().is_ok_and(has_state)
                 && let Ok(view) = self.view(node, "/v1/cluster").await
                 && view.leader == Some(view.node)
+                && self.has_majority(node).await
             {
                 return Ok(view);
             }
         }
         let why = "the metadata service exists but has no leader; a majority of its nodes must be running";
         Err(Obstacle::Transient(why.to_string()))
+    }
+
+    /// True if a linearizable read succeeds. A leader that has lost its majority still calls itself leader.
+    async fn has_majority(&self, node: &ListedNode) -> bool {
+        let read = self.http.get(&node.address, "/v1/proxies", READ_TIMEOUT);
+        read.await.is_ok_and(|_: serde_json::Value| true)
     }
 
     /// Makes a voter of every listed node that is none yet.

@@ -71,7 +71,7 @@ fn find<'a>(list: &'a [ProxyView], wanted: &str) -> Result<&'a ProxyView, String
 
 async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(), CliError> {
     let began = Instant::now();
-    while let Some(why) = obstacle(&client.get("/v1/counters").await?, proxy) {
+    while let Some(why) = obstacle(client, proxy).await? {
         if began.elapsed() >= timeout {
             let (name, timeout) = (&proxy.name, humantime::format_duration(timeout));
             let text = format!(
@@ -86,17 +86,28 @@ async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(
 }
 
 /// Says why a proxy is not known to be drained yet; `None` if it is drained or has exited.
-fn obstacle(list: &CounterList, proxy: &ProxyView) -> Option<String> {
+async fn obstacle(client: &Client, proxy: &ProxyView) -> Result<Option<String>, CliError> {
+    let list: CounterList = client.get("/v1/counters").await?;
+    // A proxy with an embedded metadata node replies with incarnation 0.
     let mut replies = list.proxies.iter();
-    let Some(counters) = replies.find(|p| p.incarnation == proxy.incarnation) else {
-        let silent = list.unreachable.iter().find(|p| p.address == proxy.address);
-        let stale = || Some(format!("cannot be found: {}", list.stale.as_ref()?));
-        return silent.map(|p| p.error.clone()).or_else(stale);
-    };
-    // Older versions do not report whether they have received the command.
-    if counters.counts.get("draining") == Some(&0) {
-        return Some("still accepts clients".to_string());
+    if let Some(counters) = replies.find(|p| {
+        p.incarnation == proxy.incarnation || (p.incarnation == 0 && p.proxy == proxy.name)
+    }) {
+        // Older versions do not report whether they have received the command.
+        if counters.counts.get("draining") == Some(&0) {
+            return Ok(Some("still accepts clients".to_string()));
+        }
+        let sessions = counters.sessions;
+        return Ok((sessions > 0).then(|| format!("still has open sessions ({sessions})")));
     }
-    let sessions = counters.sessions;
-    (sessions > 0).then(|| format!("still has open sessions ({sessions})"))
+    let registered: Vec<ProxyView> = client.get("/v1/proxies").await?;
+    let is_same = |p: &&ProxyView| (&p.name, &p.address) == (&proxy.name, &proxy.address);
+    match registered.iter().find(is_same) {
+        None => Ok(None),
+        Some(now) if now.incarnation == proxy.incarnation => Ok(Some("does not reply".to_string())),
+        Some(_) => {
+            let name = &proxy.name;
+            Err(format!("proxy {name} has restarted and accepts clients; drain it again").into())
+        }
+    }
 }
