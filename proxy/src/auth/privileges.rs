@@ -46,6 +46,20 @@ impl ClientState {
         missing.map_or(Ok(()), |need| Err(need.error(&self.user.account()).into()))
     }
 
+    /// Fails if the user lacks a privilege that the statement may require, though not certainly.
+    pub(crate) fn authorize_possible(
+        &self,
+        catalog: &Catalog,
+        needed: &RequiredPrivileges,
+    ) -> Result<(), ExecError> {
+        let grants = self.privileges(catalog)?;
+        // A certain one is missing here only for temporary tables, which have been authorized.
+        let missing = needed
+            .possibly_missing(&grants)
+            .filter(|_| needed.missing(&grants).is_none());
+        missing.map_or(Ok(()), |need| Err(need.error(&self.user.account()).into()))
+    }
+
     /// Returns true if the user has a global privilege.
     pub(crate) fn has_global(&self, catalog: &Catalog, privilege: Privilege) -> bool {
         self.privileges(catalog)

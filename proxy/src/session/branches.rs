@@ -141,6 +141,12 @@ impl Branches {
             .collect()
     }
 
+    /// Returns true if a held connection has the account of other privileges than `current`.
+    pub(crate) fn has_other_account(&mut self, current: shard::account::AccountId) -> bool {
+        let mut conns = self.list.iter_mut().filter_map(|b| b.conn().ok());
+        conns.any(|conn| conn.class.account.rows() != current)
+    }
+
     /// Returns the shards on which LOCK TABLES is in effect.
     pub(crate) fn locked(&self) -> impl Iterator<Item = ShardId> {
         let locked = self.list.iter().filter(|b| b.pins.locked_tables);

@@ -56,6 +56,10 @@ impl PrivilegeCollector<'_> {
                 }
             }
         }
+        if privileges == [Insert, Update] && self.ctx.flavor.mariadb {
+            // MariaDB wants SELECT even on the columns that are only assigned.
+            first.iter().for_each(|table| self.on_rows(Select, table));
+        }
         match (first, targets.as_deref()) {
             (Some(first), Some([only])) if first == *only && (inserts || !self.joins(c.index)) => {
                 // Reading starts where a statement can refer to the rows that are already there.

@@ -114,7 +114,10 @@ pub async fn privileges_ignore_case(root: &mut Conn, port: u16) {
         let (code, text) = error_of(&mut c, sql).await;
         // Check that the error is the proxy's own: the shard account would deny most of these too.
         let (lower_code, lower_text) = error_of(&mut c, &sql.to_lowercase()).await;
-        assert!([1044, 1142, 1227, 1370].contains(&code), "{sql}: {code} {text}");
+        assert!(
+            [1044, 1142, 1227, 1370].contains(&code),
+            "{sql}: {code} {text}"
+        );
         assert_eq!((code, &text), (lower_code, &lower_text), "{sql}");
         assert!(!text.contains("shardwright_"), "{sql}: {text}");
     }

@@ -212,7 +212,12 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
                 .replace("{k}", &rng.below(6).to_string())
                 .replace("{n}", &(1_000 + done).to_string())
                 .replace("{role}", &role);
-            denied += usize::from(on_both(&mut users, &sql, &history).await);
+            let is_denied = on_both(&mut users, &sql, &history).await;
+            denied += usize::from(is_denied);
+            if is_denied && sql.starts_with("CALL") {
+                // A failed CALL pins its connection, which SET ROLE then does not reach.
+                break;
+            }
             history.extend(sql.starts_with("SET").then_some(sql));
         }
         for table in TABLES {

@@ -190,6 +190,7 @@ impl OwnAccounts {
         conn.prepare_commit_role().await.map_err(text)?;
         for (name, privileges) in missing {
             let granted = shard_accounts.granted.get(&name.id);
+            let mut new_password = None;
             if granted.is_none() {
                 let password: Arc<str> = match (name.id, shard_accounts.logins.get(name.id)) {
                     (AccountId::OWN, _) => shard_accounts.password.clone(),
@@ -197,8 +198,7 @@ impl OwnAccounts {
                     _ => random_string()?.into(),
                 };
                 conn.create(name, &password).await.map_err(text)?;
-                let user = name.to_string().into();
-                shard_accounts.logins.put(name.id, (user, password));
+                new_password = Some(password);
             }
             for (level, set) in privileges.on_server.iter() {
                 let is_routine = matches!(level, GrantLevel::Routine(_));
@@ -207,6 +207,12 @@ impl OwnAccounts {
                         .await
                         .map_err(text)?;
                 }
+            }
+            // Only now: a connection would keep the partial privileges of its login.
+            if let Some(password) = new_password {
+                shard_accounts
+                    .logins
+                    .put(name.id, (name.to_string().into(), password));
             }
             if !manager.term.has_ended()
                 && let Some(now) = self.shards.borrow_mut().get_mut(&manager.shard)

@@ -92,6 +92,11 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary_tables::authorize_temporary(s, run, refused)).await?;
     }
+    if s.client.user.is_catalog_user() && s.branches.has_other_account(s.client.class.account) {
+        // That connection may still have privileges that were revoked, so it cannot decide.
+        s.client
+            .authorize_possible(run.catalog, &run.plan.privileges)?;
+    }
     check_safe_update(&s.worker, &run.plan.changes)?;
     // A statement prepared without a database was checked at prepare time.
     if run.bound.is_none() {

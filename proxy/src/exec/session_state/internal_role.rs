@@ -54,11 +54,7 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
     // Code with SQL SECURITY INVOKER would run with the role.
     let runs_code = plan.privileges.calls_routines() || plan.flags.stored_code && !views.is_empty();
     // A held connection may still have the account from before a GRANT, which lacks the role.
-    let account = client.class.account;
-    let has_other_account = s
-        .branches
-        .iter_mut()
-        .any(|b| b.conn().is_ok_and(|c| c.class.account != account));
+    let has_other_account = s.branches.has_other_account(client.class.account);
     if runs_code
         || plan.flags.sequences
         || has_other_account

@@ -59,7 +59,7 @@ async fn table_query(
     };
     if let Some((privilege, advice)) = empty {
         if !s.client.has_global(run.catalog, privilege) {
-            let (privilege, what) = (privilege.name(), format!("reading {table}"));
+            let (privilege, what) = (privilege.name(), format!("reading {table}").to_lowercase());
             return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
         }
         let text = format!("{table} is empty, because each shard has its own; {advice}");
