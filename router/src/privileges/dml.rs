@@ -28,14 +28,17 @@ impl PrivilegeCollector<'_> {
         let verb = c.eat_one(&["INSERT", "REPLACE", "UPDATE", "DELETE"]);
         while c.eat_one(&MODIFIERS).is_some() {}
         let first_at = c.index;
+        // On MySQL, RETURNING can be an alias, which would hide the tables after it.
+        let is_ambiguous = !self.ctx.flavor.mariadb && self.has("RETURNING");
+        let changed = || targets::of(at_verb).filter(|_| !is_ambiguous);
         let (privileges, targets): (&[_], _) = match verb {
             Some("INSERT") if self.find(&["DUPLICATE", "KEY", "UPDATE"]).is_some() => {
                 (&[Insert, Update], None)
             }
             Some("INSERT") => (&[Insert], None),
             Some("REPLACE") => (&[Insert, Delete], None),
-            Some("UPDATE") => (&[Update], targets::of(at_verb)),
-            Some(_) => (&[Delete], targets::of(at_verb)),
+            Some("UPDATE") => (&[Update], changed()),
+            Some(_) => (&[Delete], changed()),
             None => (&[Insert, Update, Delete], None),
         };
         let inserts = matches!(verb, Some("INSERT" | "REPLACE"));
