@@ -99,7 +99,8 @@ struct PrivilegeCollector<'a> {
 impl<'a> PrivilegeCollector<'a> {
     fn statement(&mut self, statement: &Statement) {
         match statement {
-            Statement::Query | Statement::Do | Statement::Handler | Statement::ExplainShard(_) => self.query(),
+            Statement::Query | Statement::Do | Statement::Handler => self.query(),
+            Statement::ExplainShard(_) => self.query(),
             Statement::Insert(_) | Statement::Update | Statement::Delete => self.dml(0),
             Statement::Explain(at) if explains_read(self.text, self.tokens, *at) => self.query(),
             Statement::Explain(at) => self.dml(*at),

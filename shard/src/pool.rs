@@ -267,7 +267,10 @@ impl ShardPool {
         let (fresh, prepared_max) = (self.fresh.clone(), self.limits().prepared_max);
         let (account, started) = (class.account, Instant::now());
         let login = self.login.with_account(account);
-        let fits = |c: &ServerConn| class == ConnClass { account, ..c.class } && !c.is_stale();
+        // On MySQL, an active role survives COM_CHANGE_USER.
+        let fits = |c: &ServerConn| {
+            class == ConnClass { account, ..c.class } && !c.is_stale() && c.role.is_none()
+        };
         if let Some(earlier) = earlier.filter(|c| fits(c)) {
             let moved = earlier
                 .for_account(&login, fresh.clone(), prepared_max)

@@ -163,6 +163,43 @@ async fn random_grants_allow_and_deny_as_on_mysql() {
 }
 
 #[tokio::test]
+async fn internal_role_does_not_reach_the_next_account_of_a_connection() {
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-roles");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let small_pool = [
+        ("SHARDWRIGHT_PROXY__WORKERS", "1"),
+        ("SHARDWRIGHT_POOL__CONNECTIONS_PER_SHARD", "4"),
+    ];
+    let shards = servers.each_ref().map(shard);
+    let proxy = ProxyProcess::start_with_env("mysql-roles-proxy", &shards, &users(), &small_pool);
+    let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let schema = "CREATE DATABASE d; \
+        CREATE TABLE d.t (id INT PRIMARY KEY, v INT, UNIQUE (v)) SHARD BY HASH (id); \
+        CREATE PROCEDURE d.peek() SQL SECURITY INVOKER SELECT v FROM d.secret; CREATE TABLE d.secret (v INT)";
+    root.query_drop(schema).await.unwrap();
+    for n in 0..8 {
+        let grants = format!(
+            "CREATE USER u{n} IDENTIFIED BY 'p'; GRANT INSERT ON d.t TO u{n}; GRANT EXECUTE ON d.* TO u{n}; \
+             GRANT SELECT ON own{n}.* TO u{n}"
+        );
+        root.query_drop(grants).await.unwrap();
+        let mut c = connect_as(proxy.port, &format!("u{n}"), "p").await;
+        assert_eq!(
+            crate::harness::cluster::error_of(&mut c, "CALL d.peek()")
+                .await
+                .0,
+            1142
+        );
+        // The failed CALL has pinned its connection.
+        let mut c = connect_as(proxy.port, &format!("u{n}"), "p").await;
+        let rows = Vec::from_iter((0..8).map(|k| format!("({0}, {0})", n * 8 + k))).join(", ");
+        c.query_drop(format!("INSERT INTO d.t VALUES {rows}"))
+            .await
+            .unwrap();
+    }
+}
+
+#[tokio::test]
 async fn mysql_connections_are_reused_across_accounts() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-accounts");
     let server = MySql::start(&dir, &[]).await;

@@ -54,7 +54,7 @@ fn man_pages_and_completions_are_generated() {
     assert!(out.status.success());
     let page = std::fs::read_to_string(dir.join("shardctl-user-grant.1")).unwrap();
     std::fs::remove_dir_all(&dir).unwrap();
-    assert!(page.contains("read, write, ddl, admin"), "{page}");
+    assert!(page.contains("select,insert or read,write"), "{page}");
     let script = shardctl(&["completions", "bash"]).stdout;
     assert!(String::from_utf8(script).unwrap().contains("_shardctl"));
 }

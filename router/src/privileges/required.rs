@@ -136,7 +136,10 @@ impl RequiredPrivileges {
 
     /// True if the statement may require a privilege in another database.
     pub fn may_leave(&self, database: &str) -> bool {
-        let is_inside = |need: &_| matches!(need, RequiredPrivilege::On(_, l) if l.database() == Some(database));
+        let is_inside = |need: &RequiredPrivilege| match need {
+            RequiredPrivilege::On(_, level) => level.database() == Some(database),
+            _ => false,
+        };
         !self.all().all(is_inside)
     }
 

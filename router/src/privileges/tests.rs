@@ -104,7 +104,7 @@ fn read_privilege_allows_only_reads() {
         "do (select count(*) from information_schema.innodb_trx)",
         // A server folds these letters to I and K.
         "select * from information_schema.processl\u{130}st",
-        "select * from information_schema.innodb_loc\u{212a}s",
+        "select * from information_schema.metadata_loc\u{212a}_info",
         "select f(1)",
         "select shop.update(1)",
         // With a space before the parenthesis, these are stored functions.
