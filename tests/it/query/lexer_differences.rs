@@ -56,7 +56,7 @@ async fn comments_hide_nothing_from_routing_or_privilege_checks() {
     .await;
     let mut reads = connect_as(shared().port, &format!("reads_{db}"), "pw").await;
     for sql in [
-        format!("SELECT * FROM {db}.t WHERE id = 1 FOR/*+x*/UPDATE"),
+        format!("DELETE FROM {db}/*+x*/.t WHERE id = 1"),
         "SHOW CREATE PROCEDURE mysql/*+x*/.AddGeometryColumn".to_string(),
         "SELECT /*!999990 1 */".to_string(),
     ] {
