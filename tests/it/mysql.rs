@@ -175,7 +175,7 @@ async fn internal_role_does_not_reach_the_next_account_of_a_connection() {
     let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
     let schema = "CREATE DATABASE d; \
         CREATE TABLE d.t (id INT PRIMARY KEY, v INT, UNIQUE (v)) SHARD BY HASH (id); \
-        CREATE PROCEDURE d.peek() SQL SECURITY INVOKER SELECT v FROM d.secret; CREATE TABLE d.secret (v INT)";
+        CREATE TABLE d.secret (v INT); CREATE PROCEDURE d.peek() SQL SECURITY INVOKER SELECT v FROM d.secret";
     root.query_drop(schema).await.unwrap();
     for n in 0..8 {
         let grants = format!(

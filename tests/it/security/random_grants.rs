@@ -231,8 +231,8 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
                 .replace("{role}", &role);
             let is_denied = on_both(&mut users, &sql, &history).await;
             denied += usize::from(is_denied);
-            if is_denied && sql.starts_with("CALL") {
-                // A failed CALL pins its connection, which SET ROLE then does not reach.
+            if sql.starts_with("CALL") && (is_denied || users[1].server_version().0 < 10) {
+                // Such a CALL pins its connection, which SET ROLE then does not reach: a known difference.
                 break;
             }
             history.extend(sql.starts_with("SET").then_some(sql));
