@@ -4,13 +4,15 @@
 # - the number of shard logins for these updates, which is independent of machine load;
 # - INSERT into a table with a harmless trigger against one without, through the proxy and directly on the server.
 #
-#   benches/privileges.sh [-s seconds] [-r rounds] [-p connections to the shard]
+#   benches/privileges.sh [-s seconds] [-r rounds] [-p connections to the shard] [-t]
+#
+# With -t, the privileges are granted on tables instead of databases.
 #
 # Needs: mariadb-server, sysbench, python3, target/release/shardwright (or BIN=directory). Everything on loopback.
 set -euo pipefail
-seconds=3 rounds=5 pool=64 users=64
-while getopts s:r:p: o; do case $o in
-  s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; p) pool=$OPTARG ;;
+seconds=3 rounds=5 pool=64 users=64 object='*'
+while getopts s:r:p:t o; do case $o in
+  s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; p) pool=$OPTARG ;; t) object=sbtest1 ;;
   *) exit 2 ;; esac; done
 cd "$(dirname "$0")/.."
 bin=${BIN:-$PWD/target/release}/shardwright
@@ -33,8 +35,9 @@ for database in plain fired; do
 done
 sql fired -e "CREATE TRIGGER harmless BEFORE INSERT ON sbtest1 FOR EACH ROW SET NEW.k = NEW.k + 1"
 for i in $(seq $users); do
-  echo "CREATE DATABASE own$i; CREATE USER u$i IDENTIFIED BY 'p'; GRANT SELECT, INSERT, UPDATE, DELETE ON plain.* TO u$i;"
-  echo "GRANT SELECT ON own$i.* TO u$i;"
+  echo "CREATE DATABASE own$i; CREATE USER u$i IDENTIFIED BY 'p';"
+  [ "$object" = '*' ] || echo "CREATE TABLE own$i.$object (id INT PRIMARY KEY);"
+  echo "GRANT SELECT, INSERT, UPDATE, DELETE ON plain.$object TO u$i; GRANT SELECT ON own$i.$object TO u$i;"
 done | sql
 clients() { # test one|many: a process for each client in either case
   for i in $(seq $users); do

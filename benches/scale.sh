@@ -6,19 +6,21 @@
 # Results are means over the rounds.
 #
 #   [BIN=target/release] benches/scale.sh [-p percent of a CPU for each server] [-s seconds] [-r rounds] [-c clients for each shard]
+#                                         [-R replicas of each shard, capped like their primary]
 #
 # Needs: root, mariadb-server, sysbench, $BIN/{shardwright,shardctl}. Everything on loopback.
 set -euo pipefail
-percent=15 seconds=2 rounds=24 clients=24
-while getopts p:s:r:c: o; do case $o in
-  p) percent=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; c) clients=$OPTARG ;;
+percent=15 seconds=2 rounds=24 clients=24 replicas=0
+while getopts p:s:r:c:R: o; do case $o in
+  p) percent=$OPTARG ;; s) seconds=$OPTARG ;; r) rounds=$OPTARG ;; c) clients=$OPTARG ;; R) replicas=$OPTARG ;;
   *) exit 2 ;; esac; done
 port=23307 admin=23080
 source "$(dirname "$0")/reshard_common.sh"
 source benches/cpu_cap.sh
-trap 'for n in 1 2 3; do free s$n; done; stop' EXIT
+servers() { for server in "$dir"/q/{shards,replicas}/s*; do [ ! -d "$server" ] || echo "$server"; done; }
+trap 'for server in $(servers); do free "${server##*/}"; done; stop' EXIT
 
-quietly quickstart --shards 1 --mysql-port $port --admin-port $admin --no-demo --detach
+quietly quickstart --shards 1 --replicas "$replicas" --mysql-port $port --admin-port $admin --no-demo --detach
 bench() { # test, port, database, clients, command
   sysbench "$1" --mysql-host=127.0.0.1 --mysql-port="$2" --mysql-user=root --mysql-db="$3" --tables=1 \
     --table-size=1000 --threads="$4" --time="$seconds" "$5"
@@ -42,8 +44,8 @@ for n in 1 2 3; do
     sql "CREATE DATABASE alone$n" "$(port_of "s$i")"
     quietly bench oltp_insert "$(port_of "s$i")" alone$n 1 prepare
   done
-  cap s$n "$(cat "$dir/q/shards/s$n/pid")" "$percent"
 done
+for server in $(servers); do cap "${server##*/}" "$(cat "$server/pid")" "$percent"; done
 
 inserts() { bench oltp_insert $port "inserts$1" $((clients * $1)) run | rate; }
 pairs() { bench benches/two_inserts.lua $port "pairs$1" $((clients * $1)) run | rate; }

@@ -196,7 +196,7 @@ impl Repository {
     }
 
     /// Fails if the repository has disappeared, as when its file system is unmounted. A write would create
-    /// the directory anew, and a listing would be empty.
+    /// the directory again, and a listing would be empty.
     async fn check_present(&self) -> Result<(), BackupError> {
         match self.store.head(&IDENTITY.into()).await {
             Err(object_store::Error::NotFound { .. }) => {

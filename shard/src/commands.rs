@@ -22,6 +22,7 @@ mod sequence;
 pub mod session;
 mod session_tracking;
 pub mod status;
+mod stored_objects;
 mod table_locks;
 mod table_sizes;
 pub(crate) mod temporary_tables;

@@ -152,6 +152,8 @@ async fn random_grants_allow_and_deny_as_on_mysql() {
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-grants-proxy", &shards, &users());
     let (ports, by_tier) = ([proxy.port, servers[2].port], crate::harness::tier::by_tier);
+    let root = connect_as(proxy.port, "sha2", PASSWORD).await;
+    crate::security::revoke_in_session::check(proxy.port, root).await;
     for seed in 1..=by_tier(1, 3) {
         let roots = [
             connect_as(proxy.port, "sha2", PASSWORD).await,

@@ -72,8 +72,11 @@ fn wait(cluster: &Cluster, what: &str, condition: impl Fn(&[Value]) -> bool) {
     }
 }
 
+/// For cutovers under writes: on a busy machine, a debug build may never manage one in the default second.
+pub const LONG_PAUSE: &str = "--pause-ms-max=5000";
+
 fn start(cluster: &Cluster, what: &[&str]) {
-    let mut args = vec!["reshard", "start", "--auto", "--wait"];
+    let mut args = vec!["reshard", "start", "--auto", "--wait", LONG_PAUSE];
     args.extend(what);
     ctl_ok(cluster, &args);
 }

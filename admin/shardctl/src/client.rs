@@ -15,6 +15,8 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+/// Timeout for connecting to one endpoint.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for read requests.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for changes. It is longer because a joining metadata node receives the whole state.
@@ -103,7 +105,7 @@ impl Client {
         let endpoints = cli.endpoint.iter().map(|e| address(e.trim(), has_tls));
         let endpoints: Result<_, _> = endpoints.map(|at| at.map(String::from)).collect();
         Ok(Self {
-            http: Http::new(&token, tls)
+            http: Http::with_connect_timeout(&token, tls, CONNECT_TIMEOUT)
                 .map_err(|e| e.to_string())?
                 .on_behalf_of(&user)
                 .with_login(login),

@@ -144,6 +144,15 @@ impl Table {
         matches!(self.placement, Placement::View(_)) || self.definition.view.is_some()
     }
 
+    /// Returns a shard that has the definition of this table or view; `None` if there are no shards.
+    pub fn defining_shard(&self, catalog: &Catalog) -> Option<ShardId> {
+        match &self.placement {
+            Placement::Single(shard) | Placement::View(shard) => Some(*shard),
+            Placement::Sharded(sharding) => sharding.shards().first().copied(),
+            Placement::Reference => catalog.default_shard(None),
+        }
+    }
+
     /// Returns true if the table has a column of this name.
     pub fn has_column(&self, name: &str) -> bool {
         self.definition.column(name).is_some()

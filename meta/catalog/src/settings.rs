@@ -147,7 +147,7 @@ const SETTINGS: &[Setting] = &[
         name: "audit_dml_tables",
         kind: SettingKind::Tables,
         default: "",
-        help: "Tables whose DML is recorded by the proxies that have an audit.file, whoever runs it.",
+        help: "Tables whose DML is recorded by the proxies that have an audit.file, for all users.",
     },
     choice(
         "audit_dml_statements",

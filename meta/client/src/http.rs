@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Connect timeout.
+/// Connect timeout between nodes and proxies; short, so that they soon try another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// An HTTP client that can send requests to any node.
@@ -105,10 +105,19 @@ impl Http {
         token: &str,
         tls: Option<Arc<rustls::ClientConfig>>,
     ) -> Result<Self, HttpSetupError> {
+        Self::with_connect_timeout(token, tls, CONNECT_TIMEOUT)
+    }
+
+    /// Like [`Http::new`], with another timeout for connecting, which includes the TLS handshake.
+    pub fn with_connect_timeout(
+        token: &str,
+        tls: Option<Arc<rustls::ClientConfig>>,
+        connect_timeout: Duration,
+    ) -> Result<Self, HttpSetupError> {
         // The provider is process-wide. A second call only reports that it is already installed.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_timeout(connect_timeout)
             .tcp_nodelay(true)
             .no_proxy();
         let scheme = if let Some(tls) = tls {

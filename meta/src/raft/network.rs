@@ -25,6 +25,9 @@ pub(crate) const VOTE: &str = "/raft/vote";
 /// The HTTP path of InstallSnapshot messages.
 pub const SNAPSHOT: &str = "/raft/snapshot";
 
+/// How long a request continues after Raft has given up on it. This bounds the requests in flight to a node.
+const REQUEST_LIFETIME: Duration = Duration::from_secs(2);
+
 /// Sends a Raft message to another node and returns its response. Implemented over HTTP, and simulated in
 /// tests.
 pub trait Transport: Send + Sync {
@@ -48,9 +51,21 @@ impl Transport for Http {
     ) -> BoxFuture<Result<Vec<u8>, HttpError>> {
         let (http, to) = (self.clone(), to.to_string());
         Box::pin(async move {
-            let response: Box<serde_json::value::RawValue> =
-                http.post_bytes(&to, path, body, time).await?;
-            Ok(response.get().as_bytes().to_vec())
+            // Raft drops this future after one heartbeat interval. If that closed the connection, no message
+            // would ever arrive where a TLS handshake takes longer. Raft tolerates late messages.
+            let at = to.clone();
+            let request = tokio::spawn(async move {
+                let response: Box<serde_json::value::RawValue> = http
+                    .post_bytes(&to, path, body, time.max(REQUEST_LIFETIME))
+                    .await?;
+                Ok(response.get().as_bytes().to_vec())
+            });
+            let why = match tokio::time::timeout(time, request).await {
+                Ok(Ok(response)) => return response,
+                Ok(Err(e)) => e.to_string(),
+                Err(e) => e.to_string(),
+            };
+            Err(HttpError::NoResponse { at, why })
         })
     }
 }
@@ -184,4 +199,38 @@ pub async fn receive(raft: &Raft, path: &str, body: &[u8]) -> Option<serde_json:
         SNAPSHOT => serde_json::to_vec(&raft.install_snapshot(decode_chunk(body)?).await),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    #[tokio::test]
+    async fn messages_arrive_although_a_handshake_outlasts_their_timeout() {
+        const TIMEOUT: Duration = Duration::from_millis(200);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let to = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                tokio::spawn(async move {
+                    tokio::time::sleep(TIMEOUT * 2).await;
+                    while stream.read(&mut [0; 1024]).await.is_ok_and(|n| n > 0) {
+                        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}";
+                        let _ = stream.write_all(response).await;
+                    }
+                });
+            }
+        });
+        let http = Http::new("token", None).unwrap();
+        for _ in 0..100 {
+            if Transport::send(&http, &to, APPEND, Vec::new(), TIMEOUT)
+                .await
+                .is_ok()
+            {
+                return;
+            }
+        }
+        panic!("no message had a response");
+    }
 }

@@ -1,5 +1,6 @@
 //! The privileges that a statement requires, and their comparison with a user's grants.
 
+use catalog::routine::RoutineId;
 use catalog::{GrantLevel, Grants, Privilege, PrivilegeSet, TableName, UserName};
 use errors::{ClientError, PrivilegeError};
 
@@ -154,10 +155,17 @@ impl RequiredPrivileges {
         })
     }
 
+    /// The stored routines that the statement names.
+    pub fn routines(&self) -> impl Iterator<Item = &RoutineId> {
+        self.all().filter_map(|need| match need {
+            RequiredPrivilege::On(_, GrantLevel::Routine(id)) => Some(id),
+            _ => None,
+        })
+    }
+
     /// True if the statement calls a stored routine.
     pub fn calls_routines(&self) -> bool {
-        self.all()
-            .any(|need| matches!(need, RequiredPrivilege::On(_, GrantLevel::Routine(_))))
+        self.routines().next().is_some()
     }
 
     /// The privileges that a DDL statement requires if its tables turn out to be temporary.

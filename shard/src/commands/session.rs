@@ -32,43 +32,6 @@ impl ServerConn {
         self.plan_use_after_role();
     }
 
-    /// Returns true if the server shows this account a procedure or function.
-    pub async fn has_routine(
-        &mut self,
-        id: &catalog::routine::RoutineId,
-    ) -> Result<bool, ShardError> {
-        let hex = |text: &str| String::from_iter(text.bytes().map(|b| format!("{b:02x}")));
-        let sql = format!(
-            "SELECT CAST(COUNT(*) AS BINARY) FROM information_schema.ROUTINES WHERE ROUTINE_TYPE = '{}' \
-             AND HEX(ROUTINE_SCHEMA) = UPPER('{}') AND HEX(LOWER(ROUTINE_NAME)) = UPPER('{}') LIMIT 1",
-            id.kind.keyword(),
-            hex(&id.name.database),
-            hex(&id.name.table)
-        );
-        Ok(self
-            .run_internal(&sql)
-            .await?
-            .number()
-            .is_some_and(|count| count > 0))
-    }
-
-    /// Returns the server's error if this account, or a view's definer, may not read the view.
-    pub async fn check_view(
-        &mut self,
-        view: &catalog::TableName,
-    ) -> Result<Option<wire::reply::ErrPacket>, ShardError> {
-        match self
-            .prepare(format!("SELECT * FROM {}", view.quoted()).as_bytes())
-            .await?
-        {
-            Ok(prepared) => {
-                self.queue_close(prepared.id);
-                self.flush().await.map(|()| None)
-            }
-            Err(err) => Ok(Some(err)),
-        }
-    }
-
     fn plan_use(&mut self, section: Section, database: Rc<str>, settings: &Settings) {
         let sql = format!("USE {}", quote_name(&database));
         self.plan(section, &sql, Effect::Database(database));

@@ -70,7 +70,14 @@ async fn backfill_and_rollback_window_survive_new_primaries() {
 
     // Each stream copies one small chunk, then rests.
     let slow = ["--rows-per-second", "1", "--work-percent-max", "10"];
-    let start = ["reshard", "start", "--auto", "--rule", "shop.item"];
+    let start = [
+        "reshard",
+        "start",
+        "--auto",
+        crate::reshard::LONG_PAUSE,
+        "--rule",
+        "shop.item",
+    ];
     ctl_ok(&cluster, &[&start[..], &["SINGLE ON s2"], &slow].concat());
     let copied = || job(&cluster)["tables"][0]["copied"].as_u64();
     eventually("the backfill has begun", async || copied() >= Some(1_000)).await;

@@ -1,7 +1,7 @@
 //! Every kind of resharding job, each with an injected fault: every row must arrive exactly once.
 
 use super::ledger_workload::Ledger;
-use super::{finish, jobs, run, wait};
+use super::{LONG_PAUSE, finish, jobs, run, wait};
 use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::configured::servers_of;
@@ -111,7 +111,10 @@ async fn every_row_arrives_exactly_once_despite_faults() {
         wait(&cluster, "all shards are up", |_| {
             ctl_at(cluster.admin, &plan).0 == 0
         });
-        ctl_ok(&cluster, &[&["reshard", "start", "--auto"], what].concat());
+        ctl_ok(
+            &cluster,
+            &[&["reshard", "start", "--auto", LONG_PAUSE], what].concat(),
+        );
         // Inject the fault anywhere between the first copied row and the end of the job.
         let delay = Duration::from_millis(round as u64 * 397 % 1_900);
         tokio::time::sleep(delay).await;

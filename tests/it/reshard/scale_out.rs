@@ -61,7 +61,15 @@ async fn scale_out_to_four_shards_and_back_to_two() {
     );
     ctl_ok(
         &cluster,
-        &["shard", "remove", "s3", "s4", "--drain", "--yes"],
+        &[
+            "shard",
+            "remove",
+            "s3",
+            "s4",
+            "--drain",
+            "--yes",
+            super::LONG_PAUSE,
+        ],
     );
     let shards = json(&cluster, &["shard", "list"]);
     assert_eq!(shards.as_array().unwrap().len(), 2, "{shards}");

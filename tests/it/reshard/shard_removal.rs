@@ -1,7 +1,7 @@
 //! A shard is drained and removed while clients use it, and the cluster keeps working without it.
 
 use super::bank_workload::Load;
-use super::run;
+use super::{LONG_PAUSE, run};
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
@@ -177,7 +177,7 @@ async fn assert_works_without_shard(cluster: &Cluster, c: &mut Conn) {
     assert!(error_of(c, sharded).await.1.contains("s3"));
 }
 
-const DRAIN: [&str; 5] = ["shard", "remove", "s3", "--drain", "--yes"];
+const DRAIN: [&str; 6] = ["shard", "remove", "s3", "--drain", "--yes", LONG_PAUSE];
 
 /// Drains a shard while clients use the reference tables on it.
 async fn drain_under_load(cluster: &Cluster) {

@@ -162,6 +162,18 @@ async fn on_both([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String])
     class(&got) == Err(0)
 }
 
+/// Like [`on_both`] for a session whose pinned connection predates SET ROLE. The proxy may then deny more
+/// than a server, which is a known difference, but must not allow more.
+async fn never_more([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String]) -> bool {
+    let got = outcome(proxy, sql).await.map_err(|(code, _)| code);
+    if got.as_ref().is_err_and(|code| DENIED.contains(code)) {
+        return true;
+    }
+    let wanted = outcome(server, sql).await.map_err(|(code, _)| code);
+    assert_eq!(got, wanted, "{sql}, with {history:#?}");
+    false
+}
+
 /// Returns the grants without the password hash, which the proxy never shows.
 async fn shown_grants(c: &mut Conn, grantee: &str) -> Vec<String> {
     let rows: Vec<String> = c.query(format!("SHOW GRANTS FOR {grantee}")).await.unwrap();
@@ -213,6 +225,7 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
         if on_both(&mut users, &format!("USE {name}"), &history).await {
             continue;
         }
+        let (mut may_be_pinned, mut has_earlier_account) = (false, false);
         for _ in 0..20 {
             done += 1;
             let is_ddl = rng.below(25) == 0;
@@ -229,12 +242,15 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
                 .replace("{k}", &rng.below(6).to_string())
                 .replace("{n}", &(1_000 + done).to_string())
                 .replace("{role}", &role);
-            let is_denied = on_both(&mut users, &sql, &history).await;
+            let is_denied = if has_earlier_account {
+                never_more(&mut users, &sql, &history).await
+            } else {
+                on_both(&mut users, &sql, &history).await
+            };
             denied += usize::from(is_denied);
-            if sql.starts_with("CALL") && (is_denied || users[1].server_version().0 < 10) {
-                // Such a CALL pins its connection, which SET ROLE then does not reach: a known difference.
-                break;
-            }
+            may_be_pinned |=
+                sql.starts_with("CALL") && (is_denied || users[1].server_version().0 < 10);
+            has_earlier_account |= may_be_pinned && sql.starts_with("SET ROLE");
             history.extend(sql.starts_with("SET").then_some(sql));
         }
         for table in TABLES {

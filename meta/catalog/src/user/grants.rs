@@ -163,6 +163,13 @@ impl Grants {
         self.global.has_all(PrivilegeSet::ALL)
     }
 
+    /// Returns true if these grants allow everything that `others` allow.
+    pub fn includes(&self, others: &Self) -> bool {
+        others
+            .iter()
+            .all(|(level, set)| self.on(&level).has_all(set))
+    }
+
     /// Iterates in the order of SHOW GRANTS.
     pub fn iter(&self) -> impl Iterator<Item = (GrantLevel, PrivilegeSet)> {
         let global = (!self.global.is_empty()).then_some((GrantLevel::Global, self.global));

@@ -2,6 +2,7 @@
 //! catalog epoch tracking.
 
 use super::{cutover_buffer, replica_read};
+use crate::auth::earlier_account;
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::session_state::temporary_tables;
@@ -93,9 +94,7 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
         Box::pin(temporary_tables::authorize_temporary(s, run, refused)).await?;
     }
     if s.client.user.is_catalog_user() && s.branches.has_other_account(s.client.class.account) {
-        // That connection may still have privileges that were revoked, so it cannot decide.
-        s.client
-            .authorize_possible(run.catalog, &run.plan.privileges)?;
+        Box::pin(earlier_account::authorize(s, run)).await?;
     }
     check_safe_update(&s.worker, &run.plan.changes)?;
     // A statement prepared without a database was checked at prepare time.

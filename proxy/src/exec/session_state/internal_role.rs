@@ -5,7 +5,7 @@
 use super::statement_variables::run_with_variables;
 use crate::exec::Run;
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::{Placement, Table};
+use catalog::Table;
 use router::Operator;
 use shard::ACTIVE_ROLE;
 use shard::account::{InternalRole, is_access_denied};
@@ -72,11 +72,7 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
 
 /// Asks a server whether the user may read a view, which also depends on its definer and SQL SECURITY.
 async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
-    let shard = match &view.placement {
-        Placement::Single(shard) | Placement::View(shard) => Some(*shard),
-        Placement::Sharded(sharding) => sharding.shards().first().copied(),
-        Placement::Reference => run.catalog.default_shard(None),
-    };
+    let shard = view.defining_shard(run.catalog);
     let pool = s.worker.pool(shard.ok_or_else(router::plan::no_shards)?)?;
     let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
     let mut lease = pool.lease(s.client.class, settings, database).await?;

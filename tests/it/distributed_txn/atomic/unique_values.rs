@@ -272,9 +272,10 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
         .await;
     for (seed, rule) in [(0, "HASH (k)"), (10, "HASH (id)")] {
         under_load(&mut bed, seed, async |bed, _, victim| {
+            let start = ["reshard", "start", "--auto", crate::reshard::LONG_PAUSE];
             ctl_ok(
                 &bed.cluster,
-                &["reshard", "start", "--auto", "--rule", "bank.member", rule],
+                &[&start[..], &["--rule", "bank.member", rule]].concat(),
             );
             signal("-9", victim);
             let phase = || json(&bed.cluster, &["reshard", "status"])[0]["phase"].clone();

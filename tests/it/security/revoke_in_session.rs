@@ -1,0 +1,62 @@
+//! A privilege ends at once, also for a session whose shard connection cannot change its account.
+
+use crate::harness::cluster::{connect, connect_as, error_of};
+use crate::operation::shardctl::ctl_cluster;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+const SETUP: [&str; 12] = [
+    "CREATE DATABASE held",
+    "USE held",
+    "CREATE TABLE secret (id INT PRIMARY KEY)",
+    "INSERT INTO secret VALUES (7)",
+    "CREATE TABLE other (id INT PRIMARY KEY)",
+    "CREATE PROCEDURE as_definer() SELECT id FROM secret",
+    "CREATE PROCEDURE as_invoker() SQL SECURITY INVOKER SELECT id FROM secret",
+    "CREATE FUNCTION peek() RETURNS INT READS SQL DATA SQL SECURITY INVOKER RETURN (SELECT id FROM secret)",
+    "CREATE SQL SECURITY INVOKER VIEW window_on AS SELECT id FROM secret",
+    "CREATE USER holder IDENTIFIED BY 'p'",
+    "GRANT EXECUTE, CREATE TEMPORARY TABLES ON held.* TO holder",
+    "GRANT SELECT ON held.window_on TO holder",
+];
+const AS_INVOKER: [&str; 3] = [
+    "CALL as_invoker()",
+    "SELECT peek()",
+    "SELECT id FROM window_on",
+];
+
+async fn assert_reads(c: &mut Conn, sql: &str) {
+    assert_eq!(c.query::<u32, _>(sql).await.expect(sql), [7]);
+}
+
+/// Runs the test against the proxy at `port`, given a superuser's session.
+pub async fn check(port: u16, mut root: Conn) {
+    let mut run = async |sql: &str| root.query_drop(sql).await.expect(sql);
+    for sql in SETUP {
+        run(sql).await;
+    }
+    for holding in ["BEGIN", "CREATE TEMPORARY TABLE pin (id INT)"] {
+        run("GRANT SELECT ON held.secret TO holder").await;
+        let mut c = connect_as(port, "holder", "p").await;
+        c.query_drop(format!("USE held; {holding}")).await.unwrap();
+        assert_reads(&mut c, "SELECT id FROM secret").await;
+
+        run("GRANT SELECT ON held.other TO holder").await;
+        for sql in AS_INVOKER {
+            assert_reads(&mut c, sql).await;
+        }
+
+        run("REVOKE SELECT ON held.other FROM holder").await;
+        run("REVOKE SELECT ON held.secret FROM holder").await;
+        for sql in AS_INVOKER {
+            assert_eq!(error_of(&mut c, sql).await.0, 1227, "{sql} after {holding}");
+        }
+        assert_reads(&mut c, "CALL as_definer()").await;
+    }
+}
+
+#[tokio::test]
+async fn invoker_code_loses_revoked_privileges_on_a_held_connection() {
+    let port = ctl_cluster().port;
+    check(port, connect(port).await).await;
+}
