@@ -10,8 +10,8 @@ use std::sync::Arc;
 /// A table that is being or has been resharded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReshardedTable {
-    /// The table's name, for error messages.
-    name: Rc<str>,
+    /// The table's qualified name.
+    pub name: Rc<str>,
     /// The resharding job in progress, if any. All tables of a job are cut over together.
     pub job: Option<JobId>,
     /// Statements are being buffered: only sessions with a claim on the job's tables may use this table.

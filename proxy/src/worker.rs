@@ -14,6 +14,7 @@ pub(crate) mod replica_selection;
 mod request_handler;
 mod scheduling;
 pub(crate) mod text_caches;
+mod undo_after_cutover;
 mod undo_maintenance;
 mod undo_setup;
 mod undo_table_cache;
@@ -212,6 +213,7 @@ impl Worker {
             self.shared.ids.follow_catalog();
             let resharded = self.resharding().next(&catalog);
             self.resharding.replace(resharded.into());
+            self.note_cutovers(&catalog);
             self.shared.worker_reached(self.index, catalog.epoch);
             let flavor = self.flavor.get();
             self.flavor

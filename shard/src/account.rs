@@ -11,6 +11,7 @@ mod half_open;
 mod name;
 mod privileges;
 mod registry;
+mod routine_grants;
 mod system_tables;
 mod user_variables_view;
 
@@ -20,6 +21,7 @@ pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
 pub use privileges::{InternalRole, server_grants};
 pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
+pub use routine_grants::RoutineGrants;
 pub use system_tables::{lock_name, prepare_system};
 
 use crate::conn::{ConnClass, ServerConn};

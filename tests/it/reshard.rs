@@ -27,6 +27,7 @@ mod shard_removal;
 mod status;
 mod table_claims;
 mod time_window;
+mod undo_logs;
 mod unlogged_changes;
 mod verification;
 mod worker;

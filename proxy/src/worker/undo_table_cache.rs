@@ -1,5 +1,6 @@
 //! A worker's cache of the tables that have undo logging enabled on each shard.
 
+use super::undo_after_cutover::PendingUndoLogs;
 use catalog::{ShardId, TableName};
 use shard::ServerConn;
 use std::cell::{Cell, RefCell};
@@ -30,6 +31,7 @@ pub(crate) struct UndoTableCache {
     pub(super) filling: RefCell<HashMap<ShardId, Rc<Mutex<()>>>>,
     /// For each shard, the connection that searches its undo logs.
     pub(super) readers: RefCell<HashMap<ShardId, Rc<Mutex<UndoReader>>>>,
+    pub(super) after_cutover: RefCell<PendingUndoLogs>,
 }
 
 impl UndoTableCache {

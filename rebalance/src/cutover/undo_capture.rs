@@ -11,8 +11,8 @@ use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 /// Pause before retrying a table whose before images are still needed.
 const NEEDED_PAUSE: Duration = Duration::from_millis(5);
 
-/// Stops undo capture for the job's tables on one shard. The tables are not being written; the next
-/// transaction that needs before images starts capture again.
+/// Stops undo capture for the job's tables on one shard. The tables are not being written; the
+/// proxies start capture again after the cutover.
 pub(crate) async fn stop_capture(
     conn: &mut ServerConn,
     plan: &CopyPlan,

@@ -1,6 +1,6 @@
 //! The proxy's accounts on each shard: minimal privileges, new accounts for each start, and none left behind.
 
-use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
@@ -141,5 +141,42 @@ async fn each_start_has_a_minimal_account_and_leaves_none_behind() {
     let left = format!("SELECT COUNT(*) FROM mysql.user WHERE User LIKE '{second}%'");
     assert_eq!(shard.query_first(left).await.unwrap(), Some(0));
     drop(shard);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn routine_grants_are_repeated_only_after_the_routine_was_dropped() {
+    let cluster = Cluster::start("acc-routines", 2, &[]);
+    database(&cluster).await;
+    let (mut root, mut shard) = (
+        connect(cluster.port).await,
+        connect(cluster.shard_port).await,
+    );
+    let grant = "GRANT EXECUTE ON PROCEDURE acc_one.p TO caller";
+    let call = async || {
+        let mut c = connect_as(cluster.port, "caller", "p").await;
+        assert_eq!(c.query_first("CALL acc_one.p()").await.unwrap(), Some(2));
+    };
+    root.query_drop(format!("CREATE USER caller IDENTIFIED BY 'p'; {grant}"))
+        .await
+        .unwrap();
+    call().await;
+
+    shard
+        .query_drop("SET GLOBAL log_output = 'TABLE', general_log = ON")
+        .await
+        .unwrap();
+    root.query_drop("CREATE TABLE acc_one.unrelated (id INT PRIMARY KEY)")
+        .await
+        .unwrap();
+    call().await;
+    let repeated =
+        "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'GRANT EXECUTE ON PROC%'";
+    assert_eq!(shard.query_first(repeated).await.unwrap(), Some(0));
+
+    let again = "USE acc_one; DROP PROCEDURE p; CREATE PROCEDURE p() SELECT id + 1 FROM s";
+    root.query_drop(again).await.unwrap();
+    root.query_drop(grant).await.unwrap();
+    call().await;
     cluster.stop();
 }

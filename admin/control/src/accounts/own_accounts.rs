@@ -7,10 +7,12 @@ use catalog::{Catalog, GrantLevel, Grants};
 use meta_client::MetaService;
 use shard::Login;
 use shard::account::{
-    AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn, server_grants,
+    AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn, RoutineGrants,
+    server_grants,
 };
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +29,9 @@ struct ShardAccounts {
     password: Arc<str>,
     /// Logins of the per-privilege-set accounts.
     logins: Arc<AccountsOnShard>,
-    granted: BTreeMap<AccountId, AccountGrants>,
+    granted: BTreeMap<AccountId, Rc<AccountGrants>>,
+    /// The catalog epoch and the number of privilege sets for which nothing was missing.
+    complete_for: Option<(u64, usize)>,
 }
 
 /// The privileges of one account.
@@ -97,6 +101,7 @@ impl OwnAccounts {
     pub(crate) fn verify_again(&self, shard: &str) {
         if let Some(accounts) = self.shards.borrow_mut().get_mut(shard) {
             accounts.granted.clear();
+            accounts.complete_for = None;
         }
     }
 
@@ -113,6 +118,7 @@ impl OwnAccounts {
             password: random_string()?.into(),
             logins: Arc::default(),
             granted: BTreeMap::new(),
+            complete_for: None,
         };
         shards.insert(manager.shard.clone(), fresh.clone());
         Ok(fresh)
@@ -149,10 +155,19 @@ impl OwnAccounts {
             return Ok(());
         }
         let shard_accounts = self.on_shard(manager)?;
+        let version = Some((catalog.epoch, self.book.count()));
+        if shard_accounts.complete_for == version {
+            return Ok(());
+        }
         let mut missing = self.wanted(catalog);
-        missing
-            .retain(|(name, privileges)| shard_accounts.granted.get(&name.id) != Some(privileges));
+        missing.retain(|(name, wanted)| {
+            let granted = shard_accounts.granted.get(&name.id);
+            granted.is_none_or(|granted| **granted != *wanted)
+        });
         if missing.is_empty() {
+            if let Some(accounts) = self.shards.borrow_mut().get_mut(&manager.shard) {
+                accounts.complete_for = version;
+            }
             return Ok(());
         }
         let creation = self.make(manager, &shard_accounts, missing, meta);
@@ -188,6 +203,11 @@ impl OwnAccounts {
             ));
         }
         conn.prepare_commit_role().await.map_err(text)?;
+        let routines = if missing.iter().any(|(_, wanted)| wanted.epoch.is_some()) {
+            conn.routine_grants().await.map_err(text)?
+        } else {
+            RoutineGrants::default()
+        };
         for (name, privileges) in missing {
             let granted = shard_accounts.granted.get(&name.id);
             let mut new_password = None;
@@ -201,8 +221,8 @@ impl OwnAccounts {
                 new_password = Some(password);
             }
             for (level, set) in privileges.on_server.iter() {
-                let is_routine = matches!(level, GrantLevel::Routine(_));
-                if is_routine || granted.is_none_or(|granted| granted.on_server.at(&level) != set) {
+                let is_lost = matches!(&level, GrantLevel::Routine(id) if routines.lacks(name, id));
+                if is_lost || granted.is_none_or(|granted| granted.on_server.at(&level) != set) {
                     conn.grant(name, (&level, set), &privileges.of_users)
                         .await
                         .map_err(text)?;
@@ -217,7 +237,7 @@ impl OwnAccounts {
             if !manager.term.has_ended()
                 && let Some(now) = self.shards.borrow_mut().get_mut(&manager.shard)
             {
-                now.granted.insert(name.id, privileges);
+                now.granted.insert(name.id, Rc::new(privileges));
             }
         }
         Ok(())
@@ -253,11 +273,10 @@ impl OwnAccounts {
             return;
         };
         let incarnation = shard_accounts.incarnation;
-        let exists = |id| {
-            existing
-                .iter()
-                .any(|n| (n.incarnation, n.id) == (incarnation, id))
-        };
+        let own = existing.iter().filter(|n| n.incarnation == incarnation);
+        let own: HashSet<AccountId> = own.map(|n| n.id).collect();
+        let exists = |id| own.contains(&id);
+        shard_accounts.complete_for = None;
         shard_accounts.granted.retain(|id, _| exists(*id));
         shard_accounts.logins.retain(exists);
     }

@@ -36,21 +36,29 @@ pub(crate) fn may_proceed(
     check_snapshot(s, moving)?;
     let is_open =
         |t: &ReshardedTable| !t.is_buffering || t.job.is_some_and(|job| s.branches.has_claim(job));
-    let proceeds = moving.tables.iter().all(is_open);
+    // A session with a claim never waits, because the cutover waits for it.
+    let needs_undo_log = s.worker.pending_undo_log(moving).is_some()
+        && !moving.is_buffering()
+        && may_keep_tables(s, statement);
+    let proceeds = moving.tables.iter().all(is_open) && !needs_undo_log;
     if proceeds {
         claim_tables(s, moving, statement);
     }
     Ok(proceeds)
 }
 
+/// Returns true if the session may still have the statement's tables locked after it.
+fn may_keep_tables(s: &Session, statement: &Statement) -> bool {
+    s.branches.in_transaction()
+        || !s.client.settings.autocommit
+        || *statement == Statement::LockTables
+        || s.branches.locked().next().is_some()
+}
+
 /// Claims the tables, which blocks their cutover for the rest of the transaction or LOCK TABLES. A worker
 /// that knows of the buffering grants no claims, so a cutover that found none will not meet one later.
 fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
-    let may_last = s.branches.in_transaction()
-        || !s.client.settings.autocommit
-        || *statement == Statement::LockTables
-        || s.branches.locked().next().is_some();
-    if !may_last {
+    if !may_keep_tables(s, statement) {
         return;
     }
     for job in moving.tables.iter().filter_map(|t| t.job) {
@@ -81,8 +89,8 @@ fn check_snapshot(s: &Session, moving: &ReshardState) -> Result<(), ExecError> {
     Ok(())
 }
 
-/// Waits until none of the statement's tables is buffered, and returns its new plan. Fails after the
-/// configured timeout.
+/// Waits until none of the statement's tables is buffered or lacks its undo log, and returns the new plan.
+/// Fails after the configured timeout.
 pub(crate) async fn wait_for_cutover(
     s: &mut Session,
     moving: &ReshardState,
@@ -91,7 +99,7 @@ pub(crate) async fn wait_for_cutover(
     let worker = s.worker.clone();
     let limit_ms = worker.shared.config.cutover_wait_ms.get();
     let mut updates = worker.shared.meta.watch();
-    let client = &s.client;
+    let (session, client) = (&*s, &s.client);
     let opened = async {
         loop {
             let catalog = updates.borrow_and_update().clone();
@@ -99,7 +107,15 @@ pub(crate) async fn wait_for_cutover(
             let catalog = client.catalog(&worker);
             let (plan, lexed) = exec::replan(&worker, client, &catalog, text, lexed);
             // Another of its tables, or this one again, may be buffered by now.
-            if plan.resharding.as_ref().is_none_or(|m| !m.is_buffering()) {
+            let moved = plan.resharding.as_ref();
+            if moved.is_none_or(|m| !m.is_buffering()) {
+                if let Some(log) = moved.and_then(|m| worker.pending_undo_log(m))
+                    && may_keep_tables(session, &plan.statement)
+                {
+                    let patience = Duration::from_millis(limit_ms / 2);
+                    worker.restore_after_cutover(&log, patience).await;
+                    continue;
+                }
                 return Ok(Replanned {
                     catalog,
                     plan,
