@@ -35,8 +35,9 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 const RENEW_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// A renewal that took longer may have failed only because this process was suspended.
 const RENEW_SUSPENDED: Duration = Duration::from_millis(2_900);
-/// How long a proxy that shuts down waits to deregister.
-const DEREGISTER_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// How long a proxy that shuts down waits to deregister. This outlasts an election, as in a rolling upgrade:
+/// otherwise consistent reads and DDL would wait for the proxy until it is fenced.
+const DEREGISTER_TIMEOUT: Duration = Duration::from_secs(9);
 /// An epoch that no catalog has. Polling with it returns the whole catalog.
 const NO_EPOCH: u64 = u64::MAX;
 

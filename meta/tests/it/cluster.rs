@@ -353,6 +353,18 @@ async fn members_join_by_snapshot_and_leave_without_blocking_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_deregisters_during_an_election() {
+    let mut c = Cluster::start(3).await;
+    let remote = c.remote(None).await.unwrap();
+    assert_eq!(remote.state().await.unwrap().incarnations.len(), 1);
+    c.stop(c.leader().await).await;
+    remote.leave().await;
+    let leader = c.leader().await;
+    let state = c.node(leader).state().await.unwrap();
+    assert!(state.incarnations.is_empty(), "{:?}", state.incarnations);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fenced_proxy_registers_under_a_new_incarnation() {
     let c = Cluster::start(1).await;
     let remote = c.remote(None).await.unwrap();

@@ -331,6 +331,8 @@ def a_reinstallation_with_existing_secrets_finds_its_data():
     assert helm("template").stdout == helm("template").stdout != ""
     deploy("install")
     assert generated_secrets() == secrets
+    # The metadata nodes stopped before the proxies could deregister.
+    wait_for("the earlier proxies to be fenced", lambda: len(shardctl("proxy", "list")) == 2)
     check_balance()
     check_catalog_changes("reinstalled")
 
