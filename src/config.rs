@@ -13,6 +13,7 @@ use meta::MetaConfig;
 use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig, TracingConfig};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -184,15 +185,36 @@ pub(crate) fn load(path: &Path) -> Result<Config> {
     let mut config =
         parse(&text, std::env::vars()).map_err(|e| anyhow!("{}: {e}", path.display()))?;
     check(&config).map_err(|e| anyhow!("{}: {e}", path.display()))?;
-    let (path, table) = (path.to_path_buf(), toml::from_str(&text)?);
+    let (path, table) = (path.to_path_buf(), from_toml(&text)?);
     config.source = Some(ConfigSource { path, table });
     Ok(config)
 }
 
+/// Parses TOML. An error gives the position, but quotes neither the line nor a value: it may be a password.
+fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T> {
+    toml::from_str(text).map_err(|error: toml::de::Error| {
+        let message = error.message();
+        let message = match message.rsplit_once(", expected ") {
+            Some((found, expected))
+                if found.starts_with("invalid type:") || found.starts_with("invalid value:") =>
+            {
+                format!("invalid value, expected {expected}")
+            }
+            _ => message.to_string(),
+        };
+        let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
+            return anyhow!("{message}");
+        };
+        let line = before.matches('\n').count() + 1;
+        let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+        anyhow!("line {line}, column {column}: {message}")
+    })
+}
+
 fn parse(text: &str, env: impl Iterator<Item = (String, String)>) -> Result<Config> {
     // Parse the file by itself first, so that its errors have line numbers.
-    let from_file: Config = toml::from_str(text)?;
-    let mut table: toml::Table = toml::from_str(text)?;
+    let from_file: Config = from_toml(text)?;
+    let mut table: toml::Table = from_toml(text)?;
     let mut changed = false;
     for (name, value) in env {
         let Some(path) = name.strip_prefix(PREFIX) else {
@@ -320,6 +342,18 @@ mod tests {
         );
         let e = e.unwrap_err().to_string();
         assert!(e.contains("line 3") && e.contains("lissten"), "{e}");
+    }
+
+    #[test]
+    fn errors_do_not_quote_passwords() {
+        for (file, position) in [
+            ("[[shards]]\nmanager_password = 'hunter2", "line 2, column "),
+            ("[[shards]]\nmanager_password = hunter2", "line 2, column "),
+            ("[[users]]\npassword = 'hunter2'", "line 2, column 12: "),
+        ] {
+            let e = parse(file, env(&[]).into_iter()).unwrap_err().to_string();
+            assert!(e.starts_with(position) && !e.contains("hunter2"), "{e}");
+        }
     }
 
     #[test]

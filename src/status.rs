@@ -1,4 +1,4 @@
-//! Readiness and metrics of a running proxy, for the admin port.
+//! Readiness, metrics and the audit log of a running proxy, for the admin port.
 
 use crate::online_config::OnlineConfig;
 use control::{Cluster, ClusterGauges};
@@ -7,6 +7,8 @@ use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge}
 use prometheus_client::registry::Registry;
 use proxy::{ProxyGauges, Shared};
 use shard::HealthStatus;
+use stats::audit::AuditEvent;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -75,6 +77,10 @@ impl admin::Status for ProxyStatus {
         // Writing to a String cannot fail.
         let _ = encode_eof(&mut page);
         page
+    }
+
+    fn audit(&self, event: AuditEvent, user: &str, client: SocketAddr, text: String) {
+        self.proxy.statistics.audit_admin(event, user, client, text);
     }
 }
 

@@ -33,6 +33,7 @@ mod version;
 pub use access::ApiAccess;
 pub(crate) use reshards::reshards;
 
+use crate::login_log::LoginLog;
 use crate::passwords::Passwords;
 use axum::http::StatusCode;
 use axum::{Json, Router};
@@ -48,6 +49,7 @@ struct App {
     controller: Arc<Controller>,
     access: ApiAccess,
     passwords: Passwords,
+    login_log: LoginLog,
 }
 
 impl App {
@@ -98,12 +100,13 @@ pub(crate) fn description() -> utoipa::openapi::OpenApi {
 /// Builds the API routes, all of which require authorization.
 pub(crate) fn routes(
     controller: Arc<Controller>,
-    (access, passwords): (ApiAccess, Passwords),
+    (access, passwords, login_log): (ApiAccess, Passwords, LoginLog),
 ) -> Router {
     let app = App {
         controller,
         access,
         passwords,
+        login_log,
     };
     Router::from(resources())
         .layer(axum::middleware::from_fn_with_state(

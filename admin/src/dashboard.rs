@@ -25,6 +25,7 @@ mod topology;
 mod transactions;
 
 use crate::api::ApiAccess;
+use crate::login_log::LoginLog;
 use crate::passwords::Passwords;
 use access::Logins;
 use axum::Router;
@@ -49,6 +50,7 @@ struct DashboardState {
     controller: Arc<Controller>,
     access: ApiAccess,
     passwords: Passwords,
+    login_log: LoginLog,
     logins: Logins,
     /// True if the port accepts only TLS.
     has_tls: bool,
@@ -67,7 +69,7 @@ impl Deref for Dashboard {
 /// Builds the dashboard routes. The router is empty if no random source is available for secrets.
 pub(crate) fn routes(
     controller: Arc<Controller>,
-    (access, passwords): (ApiAccess, Passwords),
+    (access, passwords, login_log): (ApiAccess, Passwords, LoginLog),
     has_tls: bool,
 ) -> Router {
     let Some(logins) = Logins::new() else {
@@ -77,6 +79,7 @@ pub(crate) fn routes(
         controller,
         access,
         passwords,
+        login_log,
         logins,
         has_tls,
         snapshots: SnapshotCache::default(),

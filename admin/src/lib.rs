@@ -2,10 +2,10 @@
 //! the rest of the system only through [`Status`] and [`Controller`].
 
 mod api;
-mod auth_failures;
 mod caller;
 mod dashboard;
 mod host_check;
+mod login_log;
 mod openapi;
 mod passwords;
 mod role;
@@ -21,14 +21,17 @@ use axum::routing::get;
 use axum::{Json, Router};
 use control::Controller;
 use host_check::Hosts;
+use login_log::LoginLog;
 use passwords::Passwords;
+use stats::audit::AuditEvent;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The process status that the admin port reports.
+/// The process behind the admin port: the status that the port reports, and the audit log.
 pub trait Status: Send + Sync {
     /// Returns the reasons why the process is not ready; empty if it is ready.
     fn not_ready(&self) -> Vec<String>;
@@ -38,6 +41,9 @@ pub trait Status: Send + Sync {
 
     /// Returns the metrics in the OpenMetrics text format.
     fn metrics(&self) -> String;
+
+    /// Writes an event to the audit log file, if there is one.
+    fn audit(&self, event: AuditEvent, user: &str, client: SocketAddr, text: String);
 }
 
 /// Configuration of the admin port.
@@ -68,7 +74,9 @@ pub async fn serve(
         handshake: HANDSHAKE_TIMEOUT,
         head: port.head_time,
     };
-    let access = (port.access, Passwords::default());
+    let process = status.clone();
+    let audit = move |event, user: &str, client, text| process.audit(event, user, client, text);
+    let access = (port.access, Passwords::default(), LoginLog(Arc::new(audit)));
     let pages = dashboard::routes(controller.clone(), access.clone(), port.tls.is_some());
     let routes = routes(status, controller, access, Hosts::new(port.hosts), pages);
     http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
@@ -77,7 +85,7 @@ pub async fn serve(
 fn routes(
     status: SharedStatus,
     controller: Arc<Controller>,
-    access: (ApiAccess, Passwords),
+    access: (ApiAccess, Passwords, LoginLog),
     hosts: Hosts,
     pages: Router,
 ) -> Router {

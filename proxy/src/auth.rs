@@ -1,7 +1,6 @@
 //! Authentication and authorization of clients.
 
 mod account;
-pub(crate) mod earlier_account;
 pub(crate) mod handshake;
 mod login_policy;
 pub(crate) mod privileges;

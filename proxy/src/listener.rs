@@ -177,7 +177,8 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let info = entered.info.clone();
     info.set_identity("unauthenticated user", None);
     let limit = shared.config.handshake_timeout_ms.millis();
-    let login = Box::pin(handshake::log_in(&mut io, &shared, &entered));
+    let mut name = String::new();
+    let login = Box::pin(handshake::log_in(&mut io, &shared, &entered, &mut name));
     let logged_in = match tokio::time::timeout(limit, login).await {
         Ok(Ok(l)) => {
             let who = (&*l.user.name, &*info);
@@ -191,7 +192,7 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
             let why = || (error.to_string(), Some(error.code().number));
             shared
                 .statistics
-                .audit(AuditEvent::LoginRefused, ("", &info), why);
+                .audit(AuditEvent::LoginRefused, (&*name, &*info), why);
             return refuse(io, error).await;
         }
     };

@@ -130,10 +130,8 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             &show::ddl_jobs::rows(run.catalog),
             run,
         )),
-        Local::ShowGrants { of, using } => {
-            let set = show::grants::rows(s, run.catalog, of, using)?;
-            Ok(show::send_result(s, &set, run))
-        }
+        Local::ShowGrants { of, using } => show::grants::run(s, of, using, run),
+        Local::ShowCreateUser(of) => show::grants::create_user(s, of, run),
         Local::ShowOfShard { what, shard } => show::from_shard::run(s, what, shard, run).await,
         Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
         Local::ShowDiagnostics(request) => show::diagnostics::run(s, *request, run).await,

@@ -20,6 +20,7 @@ use stats::{
     DigestId, LoadHistory, LoadSecond, LoadTotals, SlowRing, SlowStatement, UtcTimestamp,
     WorkerTotals,
 };
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -53,6 +54,22 @@ fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The text and error code of an audit event.
 type AuditDetail = (String, Option<u16>);
+
+/// Returns an entry for an event that happens now. The writer links it into the hash chain.
+fn audit_entry(event: AuditEvent, user: &str, host: String, text: String) -> AuditEntry {
+    AuditEntry {
+        number: 0,
+        at: UtcTimestamp(clock::now_ms()).to_string(),
+        event,
+        user: user.to_string(),
+        host,
+        session: 0,
+        text,
+        error: None,
+        dml: None,
+        previous: String::new(),
+    }
+}
 
 /// Settings for statistics, the slow log, traces and the audit log.
 #[derive(Debug)]
@@ -161,17 +178,18 @@ impl Statistics {
         };
         let ((text, error), dml) = what();
         log.put(AuditEntry {
-            number: 0,
-            at: UtcTimestamp(clock::now_ms()).to_string(),
-            event,
-            user: who.0.to_string(),
-            host: who.1.host.clone(),
             session: who.1.id,
-            text,
             error,
             dml,
-            previous: String::new(),
+            ..audit_entry(event, who.0, who.1.host.clone(), text)
         });
+    }
+
+    /// Writes an event of the admin port, which has no SQL session, to the audit log if it is enabled.
+    pub fn audit_admin(&self, event: AuditEvent, user: &str, client: SocketAddr, text: String) {
+        if let Some(log) = &self.audit {
+            log.put(audit_entry(event, user, client.to_string(), text));
+        }
     }
 
     /// Returns recent slow statements, newest first, optionally only those of one digest.

@@ -28,6 +28,7 @@ mod verify;
 pub use job::execution::STAGE_NO_ROLLBACK;
 pub use model::table_names::MOVE_DATABASE;
 pub use server::fencing::fence_deregistered_proxies;
+pub use server::privileges::matches_grant_pattern;
 
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;

@@ -7,7 +7,7 @@ use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
 
-/// An account table of the `mysql` schema.
+/// An account table of the `mysql` schema or of `information_schema`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Accounts {
     /// `mysql.user`
@@ -24,9 +24,25 @@ pub enum Accounts {
     RolesMapping,
     /// MySQL's `mysql.role_edges`
     RoleEdges,
+    /// `information_schema.USER_PRIVILEGES`
+    UserPrivileges,
+    /// `information_schema.SCHEMA_PRIVILEGES`
+    SchemaPrivileges,
+    /// `information_schema.TABLE_PRIVILEGES`
+    TablePrivileges,
+    /// `information_schema.COLUMN_PRIVILEGES`, which is always empty.
+    ColumnPrivileges,
 }
 
 impl Accounts {
+    /// The tables of `information_schema`.
+    pub const OF_INFORMATION_SCHEMA: [Self; 4] = [
+        Self::UserPrivileges,
+        Self::SchemaPrivileges,
+        Self::TablePrivileges,
+        Self::ColumnPrivileges,
+    ];
+
     /// The unqualified table name.
     pub fn name(self) -> &'static str {
         match self {
@@ -37,6 +53,10 @@ impl Accounts {
             Accounts::Routines => "procs_priv",
             Accounts::RolesMapping => "roles_mapping",
             Accounts::RoleEdges => "role_edges",
+            Accounts::UserPrivileges => "USER_PRIVILEGES",
+            Accounts::SchemaPrivileges => "SCHEMA_PRIVILEGES",
+            Accounts::TablePrivileges => "TABLE_PRIVILEGES",
+            Accounts::ColumnPrivileges => "COLUMN_PRIVILEGES",
         }
     }
 }
@@ -104,7 +124,18 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
         RoleEdges,
     ];
     let table = |name: &str| all.into_iter().find(|t| name == t.name());
-    let found = find_names((database, "mysql"), text, tokens, table);
+    let mut found = find_names((database, "mysql"), text, tokens, table);
+    let listing = |name: &str| {
+        let mut all = Accounts::OF_INFORMATION_SCHEMA.into_iter();
+        all.find(|t| name.eq_ignore_ascii_case(t.name()))
+    };
+    found.extend(find_names(
+        (database, "information_schema"),
+        text,
+        tokens,
+        listing,
+    ));
+    found.sort_by_key(|(tokens, ..)| tokens.start);
     let named = |(tokens, table, role)| AccountTable {
         tokens,
         table,

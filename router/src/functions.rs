@@ -191,13 +191,13 @@ fn parse_header(
     };
     let (servers, since) = match words.next()? {
         "both" => ([true, true], 0),
-        "mysql" => ([false, true], 0),
         server => {
             let (name, version) = server.split_once('-').unwrap_or((server, "0"));
-            if name != "mariadb" {
+            let servers = [name == "mariadb", name == "mysql"];
+            if !servers.contains(&true) {
                 invalid.push(server);
             }
-            ([true, false], Flavor::from_version(version).version)
+            (servers, Flavor::from_version(version).version)
         }
     };
     let keyword = words.next()? == "keyword";
@@ -260,6 +260,12 @@ mod tests {
             ..MARIADB
         };
         assert_eq!(kind("uuid_v7", false, new), Some(RowScope::Row));
+        let old = Flavor {
+            version: 80_400,
+            ..MYSQL
+        };
+        assert_eq!(kind("etag", false, old), None);
+        assert_eq!(kind("etag", false, MYSQL), Some(RowScope::Row));
         assert_eq!(kind("my_function", false, MARIADB), None);
         assert_eq!(kind(&"long".repeat(30), false, MARIADB), None);
     }

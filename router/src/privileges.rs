@@ -253,7 +253,6 @@ impl<'a> PrivilegeCollector<'a> {
                 self.global(Privilege::Process, "viewing cluster state");
             }
             Show::FromShard { .. } => self.server("viewing the state of a shard's server"),
-            Show::AnyShard if self.has("USER") => self.server("viewing accounts"),
             // `SHOW EVENTS FROM database` and similar.
             Show::AnyShard => {
                 let behind = |w: &[Token]| {
@@ -281,6 +280,7 @@ impl<'a> PrivilegeCollector<'a> {
             | Show::TransactionStatus(_)
             | Show::Databases
             | Show::Grants { .. }
+            | Show::CreateUser(_)
             | Show::Diagnostics(_)
             | Show::Empty(_)
             | Show::ServerState(_) => {}

@@ -251,6 +251,14 @@ fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize) -> bool {
         t.is_some_and(|t| list.iter().any(|w| is_word(text, *t, w)))
     };
     let before = at.checked_sub(1);
+    // A name after a dot, as in `information_schema.TABLES`, is not a keyword.
+    if at >= 2
+        && tokens
+            .get(at - 2)
+            .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
+    {
+        return false;
+    }
     if word(
         before,
         &[

@@ -107,6 +107,10 @@ impl ManagementConn {
             // harmless grant only lets the account select the database.
             self.grant_if_supported("SELECT ON mysql.help_topic", &account)
                 .await?;
+            if !name.everywhere.has(catalog::Privilege::Execute) {
+                // As on a server, SELECT on *.* lists all routines. A dump would silently omit them.
+                self.grant_routine_access(&account).await?;
+            }
         }
         self.grant_commit_privileges(name).await
     }

@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use txn::recovery_service::RecoveryService;
 
-/// How long sessions may take to close once they are killed.
+/// How long sessions may take to close once they are killed, or an interrupted start to finish.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long to wait for an exiting process to release the listen address.
@@ -54,9 +54,16 @@ pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<()> {
     let (runtime, is_reshard_worker) = (runtime()?, config.is_reshard_worker);
     runtime.block_on(async {
         let mut signals = Signals::install()?;
+        let mut starting = std::pin::pin!(start(config, None));
         let mut proxy = tokio::select! {
-            proxy = start(config, None) => proxy?,
-            () = signals.termination() => return Ok(()),
+            proxy = &mut starting => proxy?,
+            () = signals.termination() => {
+                // The proxy may be registered already, and the others would wait for it until it is fenced.
+                if let Ok(Ok(proxy)) = tokio::time::timeout(SHUTDOWN_GRACE, starting).await {
+                    proxy.stop().await;
+                }
+                return Ok(());
+            }
         };
         if is_reshard_worker {
             tracing::info!("resharding worker is ready")

@@ -19,6 +19,10 @@ pub enum AuditEvent {
     Login,
     /// A refused login.
     LoginRefused,
+    /// A successful login to the dashboard.
+    AdminLogin,
+    /// A refused password or token at the dashboard or the admin API.
+    AdminLoginRefused,
     /// A statement denied for lack of privileges or by a traffic rule.
     Denied,
     /// A schema change.
@@ -46,7 +50,7 @@ pub struct AuditEntry {
     pub user: String,
     /// Address of the client.
     pub host: String,
-    /// CONNECTION_ID() of the session.
+    /// CONNECTION_ID() of the session; 0 if the event has none.
     pub session: u32,
     /// The statement without literals, or the reason why the login was refused.
     pub text: String,
@@ -136,10 +140,11 @@ impl AuditChain {
         Ok((entry, chain))
     }
 
-    /// Verifies every line of a file and returns the end of the chain.
+    /// Verifies every line of a file and returns the number of its first event and the end of the chain.
     pub fn verify(
         lines: impl Iterator<Item = io::Result<String>>,
-    ) -> Result<AuditChain, BrokenChain> {
+    ) -> Result<(u64, AuditChain), BrokenChain> {
+        let mut first = None;
         let mut chain: Option<AuditChain> = None;
         for (n, line) in lines.enumerate() {
             let broken = |why: String| BrokenChain { line: n + 1, why };
@@ -154,9 +159,10 @@ impl AuditChain {
                 let why = "preceding lines are missing or were inserted";
                 return Err(broken(why.to_string()));
             }
+            first = first.or(Some(entry.number));
             chain = Some(next);
         }
-        Ok(chain.unwrap_or_default())
+        Ok((first.unwrap_or_default(), chain.unwrap_or_default()))
     }
 }
 
@@ -182,19 +188,19 @@ mod tests {
         all.into()
     }
 
-    fn verify(lines: &[String]) -> Result<u64, usize> {
+    fn verify(lines: &[String]) -> Result<(u64, u64), usize> {
         let lines = lines.iter().map(|l| Ok(l.clone()));
         AuditChain::verify(lines)
-            .map(|c| c.last)
+            .map(|(first, end)| (first, end.last))
             .map_err(|b| b.line)
     }
 
     #[test]
     fn tampering_is_detected() {
         let good = lines();
-        assert_eq!(verify(&good), Ok(4));
-        assert_eq!(verify(&good[2..]), Ok(4), "the log was rotated");
-        assert_eq!(verify(&[]), Ok(0));
+        assert_eq!(verify(&good), Ok((1, 4)));
+        assert_eq!(verify(&good[2..]), Ok((3, 4)), "the log was rotated");
+        assert_eq!(verify(&[]), Ok((0, 0)));
         let mut changed = good.clone();
         changed[1] = changed[1].replace("\"user\":\"b\"", "\"user\":\"x\"");
         assert_eq!(verify(&changed), Err(2));

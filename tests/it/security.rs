@@ -10,6 +10,7 @@ pub mod logins;
 pub mod privilege_fuzzing;
 pub mod privileges;
 pub mod random_grants;
+mod reviewed_accounts;
 pub mod revoke_in_session;
 pub mod shard_accounts;
 pub mod shared_accounts;

@@ -30,7 +30,9 @@ const ALLOWED: &[(&str, &str)] = &[
     ("proxy/src/session/branch.rs", "LOCK TABLES"),
     ("proxy/src/session/branch.rs", "SHOW STATUS"),
     ("proxy/src/statement/dynamic_sql.rs", "DEALLOCATE PREPARE"),
+    ("proxy/src/show/grants.rs", "SHOW CREATE USER"),
     // Values in result rows sent to clients.
+    ("proxy/src/show/grants.rs", "CREATE USER for"),
     (
         "proxy/src/show/sharding_advice.rs",
         "ALTER TABLE {table} RESHARD",

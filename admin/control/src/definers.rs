@@ -89,6 +89,8 @@ async fn sync_shard(cluster: &Cluster, manager: &Login) -> Result<bool, ShardErr
         return Ok(false);
     }
     let names: BTreeSet<String> = databases(&state.catalog);
+    conn.restore_definers(|user| state.catalog.users.contains_key(user))
+        .await?;
     for definer in conn.definers().await? {
         let is_gone = !definer.from_config && !state.catalog.users.contains_key(&definer.user);
         if is_gone {

@@ -101,7 +101,7 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         verb: subcommands::cluster::Verb::Init(args),
     } = &cli.command
     {
-        return subcommands::cluster::init::run(cli.output, args).await;
+        return subcommands::cluster::init::run(cli.output, args, cli.tls_ca.as_deref()).await;
     }
     let client = Client::new(cli)?;
     match &cli.command {

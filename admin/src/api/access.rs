@@ -1,13 +1,12 @@
 //! Authentication and authorization for the admin API.
 
 use super::{ApiError, App, api_error};
-use crate::auth_failures;
 use crate::caller::{Caller, Identity};
 use crate::host_check::is_local;
 use crate::passwords::LoginRefusal;
 use crate::role::{Tokens, required_for_request};
 use axum::Json;
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -16,6 +15,7 @@ use catalog::Rejected;
 use catalog::administrator::AccessRole;
 use meta_client::MetaError;
 use meta_client::http::USER_HEADER;
+use std::net::SocketAddr;
 
 /// The access policy of the admin API and the dashboard.
 #[derive(Clone, PartialEq, Eq)]
@@ -43,10 +43,11 @@ pub(super) fn forbidden(role: AccessRole, needed: AccessRole) -> ApiError {
 /// Middleware that authorizes a request and stores its [`Caller`] in its extensions.
 pub(super) async fn authorize(
     State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<SocketAddr>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    let identity = authenticate(&app, request.headers()).await?;
+    let identity = authenticate(&app, request.headers(), client).await?;
     let caller = identity.resolve(&app.catalog());
     let caller: Caller = caller.ok_or_else(|| api_error(MetaError::Unauthorized))?;
     let needed = required_for_request(request.method(), request.uri().path());
@@ -57,10 +58,15 @@ pub(super) async fn authorize(
     Ok(next.run(request).await)
 }
 
-async fn authenticate(app: &App, headers: &HeaderMap) -> Result<Identity, ApiError> {
+async fn authenticate(
+    app: &App,
+    headers: &HeaderMap,
+    client: SocketAddr,
+) -> Result<Identity, ApiError> {
     let sent = headers.get(header::AUTHORIZATION);
     let sent = sent.and_then(|v| v.to_str().ok()).unwrap_or_default();
-    let checked = match (&app.access, basic_credentials(sent)) {
+    let credentials = basic_credentials(sent);
+    let checked = match (&app.access, &credentials) {
         (ApiAccess::Closed, _) => {
             let why = "the admin API of this process is disabled: set admin.token_file";
             return Err(invalid(why.to_string()));
@@ -72,15 +78,19 @@ async fn authenticate(app: &App, headers: &HeaderMap) -> Result<Identity, ApiErr
                 "without a token, requests must be sent to 127.0.0.1 with the header {USER_HEADER}"
             )));
         }
-        (_, Some((name, password))) => app.passwords.check(&app.catalog(), &name, &password).await,
+        (_, Some((name, password))) => app.passwords.check(&app.catalog(), name, password).await,
         (ApiAccess::Open, None) => Ok(Identity::Anonymous),
         (ApiAccess::Tokens(tokens), None) => {
             let role = sent.strip_prefix("Bearer ").and_then(|t| tokens.role_of(t));
             role.map(Identity::Token).ok_or(LoginRefusal::Invalid)
         }
     };
-    if checked.is_err() && !sent.is_empty() {
-        auth_failures::record_failure("API").await;
+    if let Err(refusal) = checked
+        && !sent.is_empty()
+    {
+        let name = credentials.as_ref().map_or("", |(name, _)| name.as_str());
+        let log = &app.login_log;
+        log.record_failure("API", (name, client), refusal).await;
     }
     checked.map_err(|refusal| match refusal {
         LoginRefusal::Invalid => api_error(MetaError::Unauthorized),

@@ -7,14 +7,13 @@
 
 use super::Dashboard;
 use crate::api::ApiAccess;
-use crate::auth_failures;
 use crate::caller::{Caller, Identity};
 use crate::host_check::is_local;
 use crate::passwords::LoginRefusal;
 use crate::role::required_for_request;
 use aws_lc_rs::{constant_time, rand};
 use axum::body::{Body, to_bytes};
-use axum::extract::{Form, Request, State};
+use axum::extract::{ConnectInfo, Form, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -23,6 +22,7 @@ use catalog::administrator::AccessRole;
 use futures_util::StreamExt;
 use serde::Deserialize;
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -230,19 +230,21 @@ pub(super) async fn form(State(dashboard): State<Dashboard>) -> Response {
 /// Verifies the submitted password or token and sets a session cookie.
 pub(super) async fn log_in(
     State(dashboard): State<Dashboard>,
+    ConnectInfo(client): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
     Form(login): Form<Login>,
 ) -> Response {
     let ApiAccess::Tokens(tokens) = &dashboard.access else {
         return Redirect::to("/").into_response();
     };
+    let (name, log) = (login.name.trim(), &dashboard.login_log);
     let checked = if !is_same_origin(&headers) {
         Err(LoginRefusal::Invalid)
     } else if login.name.is_empty() {
         let role = tokens.role_of(login.token.trim());
         role.map(Identity::Token).ok_or(LoginRefusal::Invalid)
     } else {
-        let (catalog, name) = (dashboard.current_catalog(), login.name.trim());
+        let catalog = dashboard.current_catalog();
         dashboard
             .passwords
             .check(&catalog, name, &login.password)
@@ -251,7 +253,8 @@ pub(super) async fn log_in(
     let identity = match checked {
         Ok(identity) => identity,
         Err(refusal) => {
-            auth_failures::record_failure("dashboard").await;
+            log.record_failure("dashboard", (name, client), refusal)
+                .await;
             let (status, error) = match refusal {
                 LoginRefusal::Invalid => {
                     (StatusCode::UNAUTHORIZED, "Invalid name, password or token.")
@@ -264,6 +267,10 @@ pub(super) async fn log_in(
             return (status, dashboard.login(error)).into_response();
         }
     };
+    match &identity {
+        Identity::Token(role) => log.record_success(&format!("{} token", role.name()), client),
+        Identity::Person { .. } | Identity::Anonymous => log.record_success(name, client),
+    }
     let Some(id) = dashboard.logins.add(identity) else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };

@@ -236,7 +236,7 @@ impl State {
             Err(why) => return ChangeResult::Rejected(why),
         };
         self.changes += 1;
-        if let Some(what) = p.change.audit_text() {
+        if let Some(what) = p.change.audit_text(self) {
             self.audit.push_back(AuditRecord {
                 number: self.changes,
                 at_ms: p.at_ms,
@@ -366,8 +366,8 @@ impl State {
 
 impl Change {
     /// Describes the change for the audit log. Returns `None` for routine changes such as id leases and job
-    /// steps.
-    fn audit_text(&self) -> Option<String> {
+    /// steps. `state` already includes the change.
+    fn audit_text(&self, state: &State) -> Option<String> {
         let text = match self {
             Change::Catalog(c) => c.audit_text()?,
             Change::LeaseIds { .. } | Change::ClaimSequence(_) | Change::ReturnIds { .. } => {
@@ -382,11 +382,9 @@ impl Change {
                 incarnation,
                 draining,
             } => {
-                if *draining {
-                    format!("started draining incarnation {incarnation}")
-                } else {
-                    format!("stopped draining incarnation {incarnation}")
-                }
+                let verb = if *draining { "started" } else { "stopped" };
+                let name = &state.incarnations.get(incarnation)?.name;
+                format!("{verb} draining proxy {name} (incarnation {incarnation})")
             }
             Change::Fence(f) if f.has_ended => {
                 format!("incarnation {} shut down: {}", f.incarnation, f.why)
@@ -482,6 +480,13 @@ mod tests {
             proposal(&n.to_string(), change)
         };
         assert_eq!(s.apply(&register(1)), ChangeResult::Incarnation(1));
+        let drain = Change::Drain {
+            incarnation: 1,
+            draining: true,
+        };
+        s.apply(&proposal("d", drain));
+        let what = &s.audit.back().unwrap().what;
+        assert_eq!(what, "started draining proxy p (incarnation 1)");
         let fence = Change::Fence(Fence::new(1, "test"));
         assert_eq!(
             s.apply(&proposal("f", fence.clone())),

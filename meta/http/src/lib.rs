@@ -5,12 +5,15 @@
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::Request;
+use axum::extract::{ConnectInfo, Request};
 use axum::middleware::map_request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use hyper_util::service::TowerToHyperService;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -36,7 +39,8 @@ pub struct Limits {
     pub head: Duration,
 }
 
-/// Serves until `stopping` completes, then gives in-flight requests a short grace period.
+/// Serves until `stopping` completes, then gives in-flight requests a short grace period. Each request
+/// carries the client's address as `ConnectInfo<SocketAddr>`.
 pub async fn serve(
     listener: TcpListener,
     routes: Router,
@@ -56,11 +60,12 @@ pub async fn serve(
             let Ok(permit) = permits.clone().acquire_owned().await else {
                 return;
             };
-            let Ok((stream, _)) = listener.accept().await else {
+            let Ok((stream, peer)) = listener.accept().await else {
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
             let accepted = Accepted {
+                peer,
                 routes: routes.clone(),
                 watcher: graceful.watcher(),
                 limits,
@@ -79,6 +84,7 @@ pub async fn serve(
 
 /// An accepted connection.
 struct Accepted {
+    peer: SocketAddr,
     routes: Router,
     watcher: Watcher,
     limits: Limits,
@@ -102,13 +108,15 @@ impl Accepted {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
+        let (routes, peer) = (TowerToHyperService::new(self.routes.clone()), self.peer);
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(ConnectInfo(peer));
+            routes.call(request)
+        });
         let served = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(self.limits.head)
-            .serve_connection(
-                TokioIo::new(stream),
-                TowerToHyperService::new(self.routes.clone()),
-            );
+            .serve_connection(TokioIo::new(stream), service);
         if let Err(error) = self.watcher.watch(served).await {
             tracing::debug!(%error, "HTTP connection closed with an error");
         }
@@ -120,7 +128,7 @@ mod tests {
     use super::*;
     use axum::routing::get;
     use std::io::{Read, Write};
-    use std::net::{SocketAddr, TcpStream};
+    use std::net::TcpStream;
 
     const LIMITS: Limits = Limits {
         connections: 2,

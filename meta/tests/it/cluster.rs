@@ -257,7 +257,11 @@ async fn without_a_majority_changes_are_refused_and_the_snapshot_stays() {
     assert_eq!(remote.watch().borrow().shards.len(), 1);
     let failed = tokio::time::timeout(DEADLINE, remote.submit("dba", put("s2"), None));
     let failed = failed.await.unwrap().unwrap_err();
-    assert!(matches!(failed, MetaError::Unavailable(_)), "{failed}");
+    // The outcome is unknown if the request went out on a connection that a node was closing.
+    assert!(
+        matches!(failed, MetaError::Unavailable(_) | MetaError::Unknown(_)),
+        "{failed}"
+    );
     // A proxy that starts now uses the cached catalog. Without a cache, it fails to start.
     let second = c.remote(Some(file.clone())).await.unwrap();
     assert_eq!(second.watch().borrow().epoch, 1);
@@ -356,7 +360,7 @@ async fn members_join_by_snapshot_and_leave_without_blocking_changes() {
 async fn a_proxy_deregisters_during_an_election() {
     let mut c = Cluster::start(3).await;
     let remote = c.remote(None).await.unwrap();
-    assert_eq!(remote.state().await.unwrap().incarnations.len(), 1);
+    eventually("registered", || remote.holds_lease()).await;
     c.stop(c.leader().await).await;
     remote.leave().await;
     let leader = c.leader().await;

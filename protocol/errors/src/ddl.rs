@@ -37,11 +37,12 @@ area! {
         "CREATE TABLE ... SELECT with foreign keys or parameters is not supported for {table}, which would \
          be stored on multiple shards; create the table, then use INSERT ... SELECT";
 
-    /// The statement runs under a shard account that can access rows in every database where the user has the
-    /// `ddl` privilege. A view or stored function could use that account to bypass the user's own privileges.
+    /// The statement runs under a shard account that can access rows in every database where the user has a
+    /// DDL privilege. A view or stored function could use that account to bypass the user's own privileges.
     SelectNeedsPrivileges = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "CREATE TABLE ... SELECT cannot use views or stored functions if the user has the ddl privilege \
-         without read and write on any database; create the table, then use INSERT ... SELECT";
+        "CREATE TABLE ... SELECT cannot use views or stored functions unless the user has SELECT, INSERT, \
+         CREATE, ALTER and DROP on every database where it has a DDL privilege; create the table, then use \
+         INSERT ... SELECT";
 
     /// The proxy derives the new table's columns from a temporary table, and temporary tables cannot be
     /// partitioned.
@@ -212,6 +213,11 @@ area! {
     TemporaryTableShard = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "A temporary table is created on its database's default shard and cannot take the name or the rows \
          of a table stored on other shards; use a different name, and fill it with INSERT ... VALUES";
+
+    /// MariaDB writes RENAME TABLE of a temporary table to the binlog, so replicas would stop or rename a
+    /// permanent table. Its ALTER TABLE form needs privileges that the session's connection lacks.
+    TemporaryTableRename = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A temporary table cannot be renamed; copy it with CREATE TEMPORARY TABLE ... SELECT instead";
 
     /// Permanent objects are created on a separate connection, which cannot see the session's temporary
     /// tables.

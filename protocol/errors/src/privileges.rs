@@ -17,11 +17,10 @@ area! {
         = ER_PROCACCESS_DENIED_ERROR, Denied, No:
         "{privilege} command denied to user {account} for routine '{routine}'";
 
-    /// The session lost a privilege, by REVOKE or SET ROLE, while it had a transaction or a pinned connection.
-    /// The shard would still grant that privilege to a routine or view with SQL SECURITY INVOKER.
-    InvokerAfterRevoke { object: String } = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
-        "Access denied to {object}, which has SQL SECURITY INVOKER: the session has lost privileges during \
-         a transaction or with a pinned connection; end the transaction, or else reconnect";
+    /// The session's account on a shard has more privileges than its user, and a routine or view with SQL
+    /// SECURITY INVOKER could use them.
+    InvokerUnchecked { object: String, why: &'static str } = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
+        "Access denied to {object}, which has SQL SECURITY INVOKER: {why}";
 
     /// The operation requires a global privilege. `ALL PRIVILEGES` stands for a superuser.
     GlobalPrivilegeDenied { privilege: &'static str, what: String }

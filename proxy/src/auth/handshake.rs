@@ -105,11 +105,13 @@ fn greeting(shared: &Shared, id: u32, nonce: [u8; 20]) -> Greeting {
     }
 }
 
-/// Performs the handshake, up to and including the OK packet.
+/// Performs the handshake, up to and including the OK packet. Sets `name` to the user name that the client
+/// sends, even if the login fails.
 pub(crate) async fn log_in(
     io: &mut ClientIo,
     shared: &Shared,
     entered: &SessionRegistration,
+    name: &mut String,
 ) -> Result<LoggedIn, LoginFailure> {
     let nonce = nonce()?;
     let greeting = greeting(shared, entered.info.id, nonce);
@@ -128,6 +130,7 @@ pub(crate) async fn log_in(
     let FirstPacket::Response(response) = FirstPacket::decode(&first).map_err(malformed)? else {
         return Err(malformed(wire::Malformed("duplicate TLS request")));
     };
+    name.clone_from(&response.user);
     io.capabilities = response.capabilities & greeting.capabilities;
     if shared.config.require_tls && !over_tls {
         return Err(Some(LoginError::InsecureTransport.into()));

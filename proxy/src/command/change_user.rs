@@ -39,7 +39,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
             if let Some(error) = refused {
                 let why = || (error.to_string(), Some(error.code().number));
                 let refused = AuditEvent::LoginRefused;
-                shared.statistics.audit(refused, ("", &info), why);
+                let who = (&*response.user, &*info);
+                shared.statistics.audit(refused, who, why);
                 s.io.put_err(&err_packet(&error));
                 let _ = s.io.flush().await;
             }

@@ -158,7 +158,8 @@ fn check_sources(s: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> 
 }
 
 /// Prevents privilege escalation in CREATE TABLE ... SELECT. The query runs with the DDL account, which can
-/// access rows wherever the user has `ddl`, so a view or function could reach rows that the user may not.
+/// access rows wherever the user has a DDL privilege, so a view or function could reach rows that the user
+/// may not.
 fn check_indirect_access(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
     let database = s.client.database.name();
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);

@@ -1,20 +1,18 @@
-//! SHOW GRANTS, built from the users in the catalog.
+//! SHOW GRANTS and SHOW CREATE USER, built from the users in the catalog.
 
-use crate::session::{ExecError, Session};
-use catalog::{Catalog, Privilege};
+use super::send_result;
+use crate::exec::Run;
+use crate::session::{ExecError, ExecResult, Session};
+use catalog::user::LoginPolicy;
+use catalog::{Catalog, Privilege, UserName};
 use errors::PrivilegeError;
 use router::accounts::{account_name, chosen_roles, show_grants};
 use sql::account::{NamedUser, RoleChoice};
 use wire::resultset::ResultSet;
 
-/// Lists the grants of the account `of`, with the privileges of the roles `using`.
-pub(crate) fn rows(
-    s: &Session,
-    catalog: &Catalog,
-    of: &NamedUser,
-    using: &[NamedUser],
-) -> Result<ResultSet, ExecError> {
-    let (own, mariadb) = (s.client.user.account(), s.worker.flavor.get().mariadb);
+/// Returns the account that a statement names, if the session may see it.
+fn visible_account(s: &Session, catalog: &Catalog, of: &NamedUser) -> Result<UserName, ExecError> {
+    let own = s.client.user.account();
     let (account, grants) = (account_name(of, &own), s.client.privileges(catalog)?);
     let key = account.key();
     let own_roles = catalog
@@ -32,6 +30,40 @@ pub(crate) fn rows(
         let (account, other) = (own.to_string(), account.to_string());
         return Err(PrivilegeError::ShowGrantsDenied { account, other }.into());
     }
+    Ok(account)
+}
+
+/// Sends the statement that creates the account `of`, without its password.
+pub(crate) fn create_user(s: &mut Session, of: &NamedUser, run: Run<'_>) -> ExecResult {
+    let account = visible_account(s, run.catalog, of)?;
+    let policy = match run.catalog.user(&account).filter(|user| !user.is_role) {
+        _ if s.worker.shared.users.is_config_user(&account.key()) => LoginPolicy::default(),
+        Some(user) => user.policy.clone(),
+        None => {
+            return Err(PrivilegeError::UserOperationFailed {
+                operation: "SHOW CREATE USER",
+                account: account.to_string(),
+                why: "the user does not exist".into(),
+            }
+            .into());
+        }
+    };
+    let title = format!("CREATE USER for {}@{}", account.name, account.host);
+    let mut set = ResultSet::with_text_columns(&[title.as_str()]);
+    set.row([show_grants::create_user(&account, &policy)]);
+    Ok(send_result(s, &set, run))
+}
+
+/// Sends the grants of the account `of`, with the privileges of the roles `using`.
+pub(crate) fn run(
+    s: &mut Session,
+    of: &NamedUser,
+    using: &[NamedUser],
+    run: Run<'_>,
+) -> ExecResult {
+    let (catalog, mariadb) = (run.catalog, s.worker.flavor.get().mariadb);
+    let account = visible_account(s, catalog, of)?;
+    let key = account.key();
     let user = catalog.user(&account);
     let rows = match user {
         _ if s.worker.shared.users.is_config_user(&key) => {
@@ -61,5 +93,5 @@ pub(crate) fn rows(
     };
     let mut set = ResultSet::with_text_columns(&[title.as_str()]);
     rows.into_iter().for_each(|row| set.row([row]));
-    Ok(set)
+    Ok(send_result(s, &set, run))
 }

@@ -4,23 +4,13 @@
 //! used the table. Transactions that went ahead would block the triggers that they need, and fail.
 
 use super::Worker;
+use super::undo_table_cache::PendingUndoLog;
 use crate::resharded_tables::ReshardState;
-use catalog::{Catalog, TableName};
-use std::collections::HashMap;
+use catalog::Catalog;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use txn::undo::policy::is_set_up_ahead;
-
-/// A table that was cut over, and whose undo log this worker has not checked since.
-pub(crate) struct PendingUndoLog {
-    table: TableName,
-    /// Set by the first session that needs the table; the others wait for it.
-    restored: OnceCell<()>,
-}
-
-/// Pending undo logs by qualified table name.
-pub(super) type PendingUndoLogs = HashMap<String, Rc<PendingUndoLog>>;
 
 impl Worker {
     /// Notes the tables that were cut over between the worker's catalog and `next`.

@@ -1,13 +1,12 @@
 //! A worker's cache of the tables that have undo logging enabled on each shard.
 
-use super::undo_after_cutover::PendingUndoLogs;
 use catalog::{ShardId, TableName};
 use shard::ServerConn;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Instant;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 /// A shard on which undo logging is enabled for a table.
 #[derive(Clone, Copy)]
@@ -16,6 +15,13 @@ pub(super) struct UndoTable {
     pub(super) since: Instant,
     /// The average row length, as estimated by the server.
     pub(super) row_bytes: u64,
+}
+
+/// A table that was cut over, and whose undo log this worker has not checked since.
+pub(crate) struct PendingUndoLog {
+    pub(super) table: TableName,
+    /// Set by the first session that needs the table; the others wait for it.
+    pub(super) restored: OnceCell<()>,
 }
 
 /// A connection of the management account, with the catalog epoch at which it was opened.
@@ -31,7 +37,8 @@ pub(crate) struct UndoTableCache {
     pub(super) filling: RefCell<HashMap<ShardId, Rc<Mutex<()>>>>,
     /// For each shard, the connection that searches its undo logs.
     pub(super) readers: RefCell<HashMap<ShardId, Rc<Mutex<UndoReader>>>>,
-    pub(super) after_cutover: RefCell<PendingUndoLogs>,
+    /// By qualified table name.
+    pub(super) after_cutover: RefCell<HashMap<String, Rc<PendingUndoLog>>>,
 }
 
 impl UndoTableCache {

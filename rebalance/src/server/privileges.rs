@@ -42,7 +42,12 @@ fn name(text: &str) -> Option<(Option<String>, &str)> {
     }
 }
 
-/// Matches a database name against the LIKE pattern of a grant.
+/// Returns true if the LIKE `pattern` of a grant on databases matches the name `database`.
+pub fn matches_grant_pattern(pattern: &str, database: &str) -> bool {
+    let chars = |text: &str| text.chars().collect::<Vec<_>>();
+    is_like(&chars(pattern), &chars(database))
+}
+
 fn is_like(pattern: &[char], name: &[char]) -> bool {
     match (pattern, name) {
         ([], _) => name.is_empty(),
@@ -72,10 +77,9 @@ impl<'l> Grant<'l> {
 
     /// True if the grant covers the table, or the whole database if `table` is `None`.
     fn covers(&self, database: &str, table: Option<&str>) -> bool {
-        let chars = |text: &str| text.chars().collect::<Vec<_>>();
         match (&self.database, &self.table) {
             (None, _) => true,
-            (Some(pattern), None) => is_like(&chars(pattern), &chars(database)),
+            (Some(pattern), None) => matches_grant_pattern(pattern, database),
             (Some(d), Some(t)) => d == database && Some(t.as_str()) == table,
         }
     }

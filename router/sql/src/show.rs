@@ -52,6 +52,8 @@ pub enum Show {
         /// The roles named after USING.
         using: Vec<NamedUser>,
     },
+    /// `SHOW CREATE USER user`.
+    CreateUser(NamedUser),
     /// SHOW STATUS.
     Status {
         /// GLOBAL: the status of the servers rather than of the session.
@@ -354,6 +356,12 @@ fn create(c: &mut Cursor<'_>) -> Option<Show> {
     if c.eat_one(&["PROCEDURE", "FUNCTION", "PACKAGE"]).is_some() {
         c.eat("BODY");
         return Some(Show::Routine(c.object_name()?.database));
+    }
+    if c.eat("USER") {
+        let named = (!c.at_end()).then(|| named_user(c).ok());
+        return named
+            .unwrap_or(Some(NamedUser::default()))
+            .map(Show::CreateUser);
     }
     if c.eat_one(&["TRIGGER", "EVENT", "SEQUENCE"]).is_some() {
         return Some(Show::Database(c.object_name()?.database));

@@ -1,4 +1,4 @@
-//! The rows of SHOW GRANTS, as MariaDB or MySQL prints them, except for password hashes.
+//! The rows of SHOW GRANTS and SHOW CREATE USER, as MariaDB or MySQL prints them, without password hashes.
 
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
@@ -72,6 +72,28 @@ pub fn of_user(
     let default = |role| format!("SET DEFAULT ROLE {} FOR {}", name(role), name(key));
     rows.extend(user.default_roles.iter().map(default));
     rows
+}
+
+/// Returns a CREATE USER statement with the login options that differ from the defaults.
+pub fn create_user(account: &UserName, policy: &LoginPolicy) -> String {
+    let number = |name: &str, n: u32| (n > 0).then(|| format!("{name} {n}"));
+    let options = [
+        policy.requires_tls.then(|| "REQUIRE SSL".to_string()),
+        number("WITH MAX_USER_CONNECTIONS", policy.connections_max),
+        number("PASSWORD EXPIRE INTERVAL", policy.lifetime_days).map(|option| option + " DAY"),
+        policy.is_expired.then(|| "PASSWORD EXPIRE".to_string()),
+        policy.is_locked.then(|| "ACCOUNT LOCK".to_string()),
+        number("FAILED_LOGIN_ATTEMPTS", policy.failed_logins_max),
+        match policy.lock_days {
+            u32::MAX => Some("PASSWORD_LOCK_TIME UNBOUNDED".to_string()),
+            days => number("PASSWORD_LOCK_TIME", days),
+        },
+    ];
+    let start = format!("CREATE USER {}", quoted(account));
+    options
+        .into_iter()
+        .flatten()
+        .fold(start, |sql, option| sql + " " + &option)
 }
 
 fn quoted(account: &UserName) -> String {

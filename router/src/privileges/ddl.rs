@@ -2,6 +2,7 @@
 //! of these are certain.
 
 use super::{PrivilegeCollector, RequiredPrivilege};
+use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
 use catalog::Privilege::{self, *};
 use catalog::routine::RoutineKind;
@@ -95,7 +96,15 @@ impl PrivilegeCollector<'_> {
         t.foreign_keys
             .iter()
             .for_each(|key| self.references(&key.table));
-        self.reads_as_ddl(t.query.unwrap_or(self.tokens.len())..self.tokens.len());
+        let query = t.query.unwrap_or(self.tokens.len())..self.tokens.len();
+        self.reads_as_ddl(query.clone());
+        if !t.temporary {
+            // The DDL account could also read a table that was created directly on a shard.
+            let unknown = self.table_names(query).into_iter().filter(|t| !t.exists);
+            for table in unknown.filter(|t| t.is_certain && !is_system_schema(&t.name.database)) {
+                self.on(Select, GrantLevel::Table(table.name));
+            }
+        }
         self.other_tables();
     }
 
@@ -200,6 +209,11 @@ impl PrivilegeCollector<'_> {
             Some(kind) => {
                 if creates {
                     self.on_database_of(CreateRoutine, name);
+                    // If this server version lacks the built-in function, calls would escape the checks.
+                    let built_in = crate::functions::find(&name.name, false, self.ctx.flavor);
+                    if kind == "FUNCTION" && built_in.is_some() {
+                        self.server("a stored function with the name of a built-in function");
+                    }
                 }
                 match kind {
                     _ if creates && !replaces => {}

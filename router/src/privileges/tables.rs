@@ -138,7 +138,9 @@ impl PrivilegeCollector<'_> {
             };
             (0..self.tokens.len()).any(|i| defines(i) && name_of(self.text, self.tokens[i]) == name)
         };
-        (is_table_position(self.text, self.tokens, at) || at == 1 && is(0, "HANDLER"))
+        // `.t` is a table of the current database.
+        let start = at - usize::from(at > 0 && self.is_op(at - 1, Op::Dot));
+        (is_table_position(self.text, self.tokens, start) || at == 1 && is(0, "HANDLER"))
             && !keywords.iter().any(|word| is(at, word))
             && !self.is_op(at + 1, Op::LParen)
             && !(self.has("WITH") && is_cte())

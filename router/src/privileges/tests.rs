@@ -122,7 +122,6 @@ fn read_privilege_allows_only_reads() {
         "set global max_connections = 1",
         "show shards",
         "show instances",
-        "show create user root",
         "select * from shop_t into outfile '/x'",
         "select load_file('/etc/passwd')",
         "select `load_file` ('/etc/passwd')",
@@ -286,4 +285,21 @@ fn statement_lexed_with_stale_name_case_is_refused() {
     let stale = plan(Flavor::default());
     assert!(matches!(&stale.plan, crate::Plan::Refuse(why) if why.code().number == 1615));
     assert!(!stale.is_cacheable);
+}
+
+#[test]
+fn information_schema_tables_is_not_a_keyword() {
+    for sql in [
+        "select 1 from information_schema.tables where table_schema = 'shop'",
+        "select t.table_name from information_schema.TABLES t",
+    ] {
+        assert!(may(&[("shop.shop_t", "insert")], sql), "{sql}");
+    }
+}
+
+#[test]
+fn function_named_like_a_built_in_one_needs_a_superuser() {
+    let author = [("shop", "create routine")];
+    assert!(may(&author, "create function total() returns int return 1"));
+    assert!(!may(&author, "create function md5() returns int return 1"));
 }

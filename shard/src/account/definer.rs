@@ -15,6 +15,8 @@ use sql::ident::{quote_name, quote_string};
 const CLUSTER_USER_HOST: &str = "shardwright_user";
 /// Host part for users from a configuration file, who are superusers regardless of the catalog.
 const CONFIG_USER_HOST: &str = "shardwright_file";
+/// Host part of the accounts that mark dropped definers, whose objects may remain.
+const DROPPED_HOST: &str = "shardwright_dropped";
 /// Named lock that serializes changes to definer privileges.
 const LOCK: &str = "definers";
 /// Timeout for that lock, in seconds.
@@ -122,6 +124,12 @@ impl ManagementConn {
                 .without(Privilege::DeleteHistory.into());
             let same = wanted.iter().find(|(level, _)| target(level) == on);
             let gone = all.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
+            if let GrantLevel::Routine(_) = level {
+                // A replica grants a definer privileges on its routines by itself. After a failover, the
+                // REVOKE would stop the replication of a server that has no such grant.
+                self.grant_to(&account, &level, Privilege::AlterRoutine.into())
+                    .await?;
+            }
             self.revoke(&format!("REVOKE {gone} ON {on} FROM {account}"))
                 .await?;
         }
@@ -188,7 +196,33 @@ impl ManagementConn {
 
     /// Drops a definer account. The objects it defined then fail with error 1449, as on a single server.
     pub async fn drop_definer(&mut self, definer: &Definer) -> Result<(), ShardError> {
+        let marker = dropped_marker(&definer.user);
+        let sql = format!("CREATE USER IF NOT EXISTS {marker} ACCOUNT LOCK");
+        self.conn.run_write(&sql).await?;
         let sql = format!("DROP USER IF EXISTS {definer}");
         self.conn.run_write(&sql).await.map(drop)
     }
+
+    /// Recreates, without privileges, the dropped definer accounts whose user `exists` again.
+    pub async fn restore_definers(
+        &mut self,
+        exists: impl Fn(&str) -> bool,
+    ) -> Result<(), ShardError> {
+        let sql = format!("SELECT User FROM mysql.user WHERE Host = '{DROPPED_HOST}'");
+        for user in self.column(&sql).await? {
+            if exists(&user) {
+                let (marker, from_config) = (dropped_marker(&user), false);
+                let definer = Definer { user, from_config };
+                self.put_definer(&definer, &Grants::default()).await?;
+                self.conn
+                    .run_write(&format!("DROP USER IF EXISTS {marker}"))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn dropped_marker(user: &str) -> String {
+    format!("{}@`{DROPPED_HOST}`", quote_name(user))
 }

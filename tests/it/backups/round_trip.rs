@@ -46,8 +46,8 @@ async fn quickstart_restores_a_time_before_a_table_was_dropped() {
             "--force",
         ],
     );
-    let has_joined = async || json(&cluster, &["reshard", "status"]) == serde_json::json!([]);
-    eventually("the shard has joined", has_joined).await;
+    let jobs = json(&cluster, &["reshard", "status"]);
+    assert_eq!(jobs, serde_json::json!([]), "shard add waits for its job");
     ctl_ok(
         &cluster,
         &[

@@ -44,7 +44,12 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
     let cluster = Cluster::start("switchover", 2, &["--replicas", "1"]);
     let mut c = connect(cluster.port).await;
     let table = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
-    run(&mut c, &["CREATE DATABASE bank", "USE bank", table]).await;
+    let routine = "CREATE PROCEDURE p() SELECT 1";
+    run(
+        &mut c,
+        &["CREATE DATABASE bank", "USE bank", table, routine],
+    )
+    .await;
     let [a, b] = keys(&mut c).await;
     let state = (
         Arc::new(AtomicU64::new(1)),
@@ -69,6 +74,8 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
         .await;
         ctl_ok(&cluster, &["shard", "switchover", "s1", "--yes"]);
         assert_eq!(primary_of(&cluster, "s1"), expected);
+        // This updates the routine's definer, which must not stop the former primary's replication.
+        run(&mut c, &["CREATE USER passing", "DROP USER passing"]).await;
     }
     state.1.store(true, Ordering::Relaxed);
     for client in clients {

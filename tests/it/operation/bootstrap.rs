@@ -31,7 +31,11 @@ async fn cluster_init_bootstraps_once_and_adds_missing_nodes() {
     assert!(nodes.get(1, "/v1/state").starts_with("HTTP/1.1 401"));
 
     assert_eq!(nodes.init(&[1, 2])["changed"], true);
-    assert_eq!(nodes.init(&[1, 2])["changed"], false);
+    let again = nodes.init_args(&[1, 2]);
+    let with_tls_ca = again.replace("--cluster-ca", "--tls-ca");
+    assert_eq!(json_in(&nodes.dir, &with_tls_ca)["changed"], false);
+    let without_ca = again.replace("--cluster-ca ca.pem", "--wait 0s");
+    assert_refused(&nodes, &without_ca, "if it uses TLS, pass --cluster-ca");
     nodes.start(3).await;
     let grown = nodes.init(&[1, 2, 3]);
     assert_eq!(grown["bootstrapped"], json!(null));
@@ -93,7 +97,10 @@ fn pki_init_writes_only_what_is_missing_or_outdated() {
     }
     assert_eq!(init(names)["changed"], false);
     assert_eq!(init("--name a b=b.example")["written"], json!(["b.pem"]));
-    assert_eq!(init("--name a --renew")["written"], json!(["a.pem"]));
+    assert_eq!(init("--name b --renew")["written"], json!(["b.pem"]));
+    for same_names in ["--name b=b.example", "--name b"] {
+        assert_eq!(init(same_names)["changed"], false, "{same_names}");
+    }
     // A lost CA certificate is rebuilt from its key, and the certificates stay valid.
     std::fs::remove_file(dir.join("pki/ca.pem")).unwrap();
     assert_eq!(init("--name a")["written"], json!(["ca.pem"]));

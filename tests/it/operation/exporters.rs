@@ -431,10 +431,11 @@ async fn audit_log_tampering_is_detected() {
     let events: Vec<_> = lines.iter().map(|l| l["event"].as_str().unwrap()).collect();
     assert_eq!(events, ["login_refused", "login", "ddl", "account"]);
     assert_eq!(lines[0]["error"], 1045);
+    assert_eq!(lines[0]["user"], "native");
     assert_eq!(lines[3]["text"], "CREATE USER audited IDENTIFIED BY ?");
     let cluster = shared();
     let verified = ctl_ok(cluster, &["audit", "verify", name]);
-    assert!(verified.contains("up to event 4"), "{verified}");
+    assert!(verified.contains("from event 1 to 4"), "{verified}");
     std::fs::write(&file, text().replace("CREATE DATABASE", "DROP DATABASE")).unwrap();
     refused(
         cluster,

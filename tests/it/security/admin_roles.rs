@@ -20,11 +20,14 @@ const TOKENS: [(&str, &str); 3] = [
 ];
 
 /// Starts a proxy with one token per role. Returns it and the token files, in the order of [`TOKENS`].
+/// Its audit log is `audit.log` in `dir`.
 pub fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
     let file = |(name, token): &(&str, &str)| secret_file(dir, name, token);
     let files: Vec<_> = TOKENS.iter().map(file).collect();
     let settings = TOKENS.iter().zip(&files);
-    let settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
+    let mut settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
+    let audit = dir.join("audit.log");
+    settings.push(("SHARDWRIGHT_AUDIT__FILE", audit.to_str().unwrap()));
     let servers = servers_of(shared(), 2);
     let proxy =
         ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), &settings);

@@ -3,7 +3,7 @@
 use super::admin_roles::with_roles;
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::{TestDir, secret_file};
-use crate::harness::wait::DEADLINE;
+use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::admin_api::{csrf_token, form, http};
 use crate::operation::shardctl::ctl_at;
 use serde_json::Value;
@@ -74,6 +74,14 @@ impl AdminPortBed {
             .into()
     }
 
+    /// Waits until the proxy's audit log has an event of a user at a loopback address.
+    async fn assert_audited(&self, event: &str, user: &str) {
+        let line = format!(r#""event":"{event}","user":"{user}","host":"127.0.0.1:"#);
+        let text = || std::fs::read_to_string(self.dir.join("audit.log")).unwrap();
+        let what = format!("the audit log has {line}");
+        eventually(&what, async || text().contains(&line)).await;
+    }
+
     fn log_in(&self, name: &str, password: &str) -> String {
         form(
             self.proxy.admin,
@@ -95,14 +103,15 @@ impl AdminPortBed {
     }
 }
 
-#[test]
-fn shardctl_acts_as_the_authenticated_person() {
+#[tokio::test]
+async fn shardctl_acts_as_the_authenticated_person() {
     let bed = AdminPortBed::with("people", &[("ann", "admin"), ("bob", "viewer")]);
     bed.by("bob", &["admin", "list"], (0, "ann"));
     bed.by("bob", &SETTING, (1, "requires the role admin"));
     let promote = ["admin", "set", "bob", "--role", "admin"];
     bed.by("bob", &promote, (1, "requires the role admin"));
     bed.by("nobody", &["shard", "list"], (1, "password is wrong"));
+    bed.assert_audited("admin_login_refused", "nobody").await;
     bed.by("ann", &SETTING, (0, ""));
     assert_eq!(bed.last_change_by(), "administrator ann");
 
@@ -138,10 +147,11 @@ fn shardctl_acts_as_the_authenticated_person() {
     bed.by("bob", &["shard", "list"], (1, "password is wrong"));
 }
 
-#[test]
-fn changes_apply_to_open_dashboard_sessions() {
+#[tokio::test]
+async fn changes_apply_to_open_dashboard_sessions() {
     let bed = AdminPortBed::with("sessions", &[("ann", "admin")]);
     let cookie = bed.cookie("ann");
+    bed.assert_audited("admin_login", "ann").await;
     let page = bed.page("/settings", &cookie);
     assert!(page.contains("Log out ann"), "{page}");
     let fields = format!("secret={}&name={}&value=5", csrf_token(&page), SETTING[2]);
@@ -173,8 +183,8 @@ fn changes_apply_to_open_dashboard_sessions() {
     assert!(bed.page("/", &cookie).starts_with("HTTP/1.1 303"));
 }
 
-#[test]
-fn concurrent_guesses_are_throttled() {
+#[tokio::test]
+async fn concurrent_guesses_are_throttled() {
     let bed = AdminPortBed::with("guesses", &[("ann", "admin")]);
     let mut statuses = std::thread::scope(|scope| {
         let guess = || scope.spawn(|| bed.log_in("ann", "wrong")[9..12].to_string());
@@ -186,5 +196,6 @@ fn concurrent_guesses_are_throttled() {
         statuses.len() <= 5 && statuses.iter().all(|s| s == "401"),
         "{statuses:?}"
     );
+    bed.assert_audited("admin_login_refused", "ann").await;
     bed.by_token(&["shard", "list"]);
 }

@@ -146,6 +146,11 @@ async fn database_import_brings_users_along() {
         "GRANT SELECT ON adopted.t TO veterans",
         "GRANT veterans TO veteran@'127.%'",
         "SET DEFAULT ROLE veterans FOR veteran@'127.%'",
+        "CREATE USER certified IDENTIFIED BY 'old' REQUIRE X509",
+        "GRANT SELECT ON adopted.* TO certified",
+        "CREATE USER patterned IDENTIFIED BY 'old', global_reader IDENTIFIED BY 'old'",
+        "GRANT SELECT ON `adop%`.* TO patterned",
+        "GRANT SELECT ON *.* TO global_reader",
     ];
     run(
         &mut crate::harness::cluster::connect(ctl.shard_port).await,
@@ -156,6 +161,19 @@ async fn database_import_brings_users_along() {
         ctl,
         &["database", "import", "adopted", "--from", "s1", "--users"],
     );
+    for (user, outcome, reason) in [
+        ("veterans", ": imported", "in adopted"),
+        ("certified", ": NOT imported", "client certificates"),
+        ("patterned", ": NOT imported", "`adop%`.*"),
+        ("global_reader", ": NOT imported", "*.*"),
+    ] {
+        let lines = Vec::from_iter(notes.lines().filter(|line| line.contains(user)));
+        assert!(
+            matches!(lines[..], [line] if line.contains(outcome) && line.contains(reason)),
+            "{user}: {notes}"
+        );
+    }
+    assert!(!notes.contains("bystander"), "{notes}");
     let mut c = log_in("veteran", "old", "adopted").await.expect(&notes);
     c.query_drop("SELECT * FROM t").await.unwrap();
     assert_eq!(error_of(&mut c, "INSERT INTO t VALUES (1)").await.0, 1142);

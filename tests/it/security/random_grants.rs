@@ -120,13 +120,25 @@ fn account_statement(rng: &mut Rng, name: &str) -> String {
     }
 }
 
-async fn outcome(c: &mut Conn, sql: &str) -> Result<Vec<String>, (u16, String)> {
+type Outcome = Result<Vec<String>, (u16, String)>;
+
+async fn outcome(c: &mut Conn, sql: &str) -> Outcome {
     let text = |row: Row| Vec::from_iter(row.unwrap().iter().map(|v| v.as_sql(true))).join(",");
     match c.query_map(sql, text).await {
         Ok(rows) => Ok(rows),
         Err(mysql_async::Error::Server(e)) => Err((e.code, e.message)),
         Err(e) => panic!("{sql}: {e}"),
     }
+}
+
+/// MySQL overlooks SELECT on a table if UPDATE or DELETE comes from a higher level.
+fn overlooks_select(server: &Conn, result: &Outcome, history: &[String]) -> bool {
+    let Err((1143, text)) = result else {
+        return false;
+    };
+    let table = format!(".`{}` ", text.rsplit('\'').nth(1).unwrap());
+    let is_granted = |grant: &String| grant.contains("SELECT") && grant.contains(&table);
+    server.server_version().0 < 10 && history.iter().any(is_granted)
 }
 
 /// Runs a statement on the proxy and on the server. Returns true if both denied it.
@@ -136,20 +148,11 @@ async fn on_both([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String])
     if matches!(wanted, Err((1141 | 1147 | 1403, _))) && server.server_version().0 < 10 {
         return false;
     }
-    // MySQL overlooks SELECT on a table if UPDATE or DELETE comes from a higher level.
-    if let Err((1143, text)) = &wanted
-        && let Some(table) = text
-            .rsplit('\'')
-            .nth(1)
-            .filter(|_| server.server_version().0 < 10)
-        && history
-            .iter()
-            .any(|g| g.contains("SELECT") && g.contains(&format!(".`{table}` ")))
-    {
+    if overlooks_select(server, &wanted, history) {
         return true;
     }
     let got = outcome(proxy, sql).await;
-    let class = |result: &Result<Vec<String>, (u16, String)>| {
+    let class = |result: &Outcome| {
         result
             .clone()
             .map_err(|(code, _)| if DENIED.contains(&code) { 0 } else { code })
@@ -164,13 +167,25 @@ async fn on_both([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String])
 
 /// Like [`on_both`] for a session whose pinned connection predates SET ROLE. The proxy may then deny more
 /// than a server, which is a known difference, but must not allow more.
-async fn never_more([proxy, server]: &mut [Conn; 2], sql: &str, history: &[String]) -> bool {
+async fn never_more(
+    [proxy, server]: &mut [Conn; 2],
+    root: &mut Conn,
+    sql: &str,
+    history: &[String],
+) -> bool {
     let got = outcome(proxy, sql).await.map_err(|(code, _)| code);
     if got.as_ref().is_err_and(|code| DENIED.contains(code)) {
         return true;
     }
-    let wanted = outcome(server, sql).await.map_err(|(code, _)| code);
-    assert_eq!(got, wanted, "{sql}, with {history:#?}");
+    let mut wanted = outcome(server, sql).await;
+    if overlooks_select(server, &wanted, history) {
+        wanted = outcome(root, sql).await;
+    }
+    assert_eq!(
+        got,
+        wanted.map_err(|(code, _)| code),
+        "{sql}, with {history:#?}"
+    );
     false
 }
 
@@ -243,7 +258,7 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
                 .replace("{n}", &(1_000 + done).to_string())
                 .replace("{role}", &role);
             let is_denied = if has_earlier_account {
-                never_more(&mut users, &sql, &history).await
+                never_more(&mut users, &mut roots[1], &sql, &history).await
             } else {
                 on_both(&mut users, &sql, &history).await
             };

@@ -5,12 +5,13 @@ use crate::operation::shardctl::ctl_cluster;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-const SETUP: [&str; 12] = [
+const SETUP: [&str; 14] = [
     "CREATE DATABASE held",
     "USE held",
     "CREATE TABLE secret (id INT PRIMARY KEY)",
     "INSERT INTO secret VALUES (7)",
     "CREATE TABLE other (id INT PRIMARY KEY)",
+    "CREATE TABLE indexed (id INT PRIMARY KEY, v INT, UNIQUE (v)) SHARD BY HASH (id)",
     "CREATE PROCEDURE as_definer() SELECT id FROM secret",
     "CREATE PROCEDURE as_invoker() SQL SECURITY INVOKER SELECT id FROM secret",
     "CREATE FUNCTION peek() RETURNS INT READS SQL DATA SQL SECURITY INVOKER RETURN (SELECT id FROM secret)",
@@ -18,6 +19,7 @@ const SETUP: [&str; 12] = [
     "CREATE USER holder IDENTIFIED BY 'p'",
     "GRANT EXECUTE, CREATE TEMPORARY TABLES ON held.* TO holder",
     "GRANT SELECT ON held.window_on TO holder",
+    "GRANT INSERT ON held.indexed TO holder",
 ];
 const AS_INVOKER: [&str; 3] = [
     "CALL as_invoker()",
@@ -35,7 +37,10 @@ pub async fn check(port: u16, mut root: Conn) {
     for sql in SETUP {
         run(sql).await;
     }
-    for holding in ["BEGIN", "CREATE TEMPORARY TABLE pin (id INT)"] {
+    for (n, holding) in ["BEGIN", "CREATE TEMPORARY TABLE pin (id INT)"]
+        .iter()
+        .enumerate()
+    {
         run("GRANT SELECT ON held.secret TO holder").await;
         let mut c = connect_as(port, "holder", "p").await;
         c.query_drop(format!("USE held; {holding}")).await.unwrap();
@@ -45,6 +50,9 @@ pub async fn check(port: u16, mut root: Conn) {
         for sql in AS_INVOKER {
             assert_reads(&mut c, sql).await;
         }
+        // An unrelated GRANT does not take away the access to the global index.
+        let insert = format!("INSERT INTO indexed VALUES ({n}, {n}), (1{n}, 1{n}), (2{n}, 2{n})");
+        c.query_drop(insert).await.unwrap();
 
         run("REVOKE SELECT ON held.other FROM holder").await;
         run("REVOKE SELECT ON held.secret FROM holder").await;

@@ -3,8 +3,9 @@
 use super::target::VerifyError;
 use crate::Cluster;
 use crate::connection::connect;
-use catalog::{ChangeResult, Command, Grants, UserName, Verifiers};
+use catalog::{ChangeResult, Command, GrantLevel, Grants, UserName, Verifiers};
 use meta_client::MetaError;
+use rebalance::matches_grant_pattern;
 use router::accounts::{AccountPlan, AccountSession, account_name};
 use shard::{Login, ServerConn, ShardError};
 use sql::account::{AccountStatement, GrantTarget, Secret, UserList};
@@ -98,19 +99,73 @@ fn is_relevant(sql: &str, database: &str, imported: &BTreeSet<UserName>) -> bool
     }
 }
 
-/// Returns the accounts that have privileges in `database`, directly or through roles.
-fn with_privileges(all: &[ServerAccount], database: &str) -> BTreeSet<UserName> {
+/// Returns the level of a grant that reaches `database` without naming it, and so is not copied: `*.*` or a
+/// pattern.
+fn wider_level<'a>(sql: &'a str, database: &str) -> Option<&'a str> {
+    // The parser refuses patterns, and the authentication options that MariaDB adds to a global grant.
+    let (privileges, rest) = sql.strip_prefix("GRANT ")?.split_once(" ON ")?;
+    let (level, _) = rest.split_once(" TO ")?;
+    let is_wider = if level == "*.*" {
+        let of_database = GrantLevel::Database(database.to_string()).all_privileges();
+        let applies =
+            |name: &str| name == "ALL PRIVILEGES" || of_database.iter().any(|p| p.name() == name);
+        privileges.split(", ").any(applies)
+    } else {
+        let pattern = level.strip_prefix('`')?.strip_suffix("`.*")?;
+        matches_grant_pattern(pattern, database) && !is_relevant(sql, database, &BTreeSet::new())
+    };
+    is_wider.then_some(level)
+}
+
+/// Returns the accounts that have a grant for which `counts` holds, given the accounts found so far.
+fn with_grant(
+    all: &[ServerAccount],
+    counts: impl Fn(&str, &BTreeSet<UserName>) -> bool,
+) -> BTreeSet<UserName> {
     let mut found = BTreeSet::new();
     while let Some(next) = all.iter().find(|account| {
-        !found.contains(&account.name)
-            && account
-                .grants
-                .iter()
-                .any(|sql| is_relevant(sql, database, &found))
+        !found.contains(&account.name) && account.grants.iter().any(|sql| counts(sql, &found))
     }) {
         found.insert(next.name.clone());
     }
     found
+}
+
+impl ServerAccount {
+    /// Lists the levels of the grants that reach `database` without naming it.
+    fn wider_levels(&self, database: &str) -> String {
+        let grants = self.grants.iter();
+        let levels = grants.filter_map(|sql| wider_level(sql, database));
+        Vec::from_iter(levels).join(" and ")
+    }
+}
+
+/// Notes the accounts that can use `database` on the server, but are not `imported`.
+fn note_omitted(
+    all: &[ServerAccount],
+    database: &str,
+    imported: &BTreeSet<UserName>,
+    notes: &mut Vec<String>,
+) {
+    let with_access = with_grant(all, |sql, found| {
+        is_relevant(sql, database, found) || wider_level(sql, database).is_some()
+    });
+    for account in all {
+        let name = &account.name;
+        // MySQL's own accounts, such as mysql.infoschema, serve no application.
+        let is_internal = name.name.starts_with("mysql.");
+        if is_internal || !with_access.contains(name) || imported.contains(name) {
+            continue;
+        }
+        let source = match account.wider_levels(database).as_str() {
+            "" => "a role that is not imported".to_string(),
+            levels => format!("a grant on {levels}"),
+        };
+        notes.push(format!(
+            "{name}: NOT imported: its privileges in {database} come only from {source}; if it is needed, \
+             create it and grant them"
+        ));
+    }
 }
 
 /// Moves MySQL's DEFAULT ROLE clause to a statement of its own, which runs once the roles exist.
@@ -130,22 +185,33 @@ fn take_default_roles(create: &mut UserList) -> Option<AccountStatement> {
     })
 }
 
-/// Returns the statements that recreate the accounts with privileges in `database`, creations first.
-fn statements(
+/// The statements that import one account.
+struct AccountImport<'a> {
+    account: &'a ServerAccount,
+    /// `None` if the cluster has the account already.
+    create: Option<AccountStatement>,
+    /// The account is a user whose password cannot be copied.
+    needs_password: bool,
+    /// The grants and default roles.
+    grants: Vec<AccountStatement>,
+}
+
+/// Returns the statements that recreate the accounts with privileges in `database`.
+fn statements<'a>(
     cluster: &Cluster,
-    all: &[ServerAccount],
+    all: &'a [ServerAccount],
     database: &str,
     notes: &mut Vec<String>,
-) -> Vec<(UserName, AccountStatement)> {
-    let imported = with_privileges(all, database);
-    let (catalog, mut out, mut later) = (cluster.catalog(), Vec::new(), Vec::new());
+) -> Vec<AccountImport<'a>> {
+    let imported = with_grant(all, |sql, found| is_relevant(sql, database, found));
+    note_omitted(all, database, &imported, notes);
+    let (catalog, mut out) = (cluster.catalog(), Vec::new());
     for account in all
         .iter()
         .filter(|account| imported.contains(&account.name))
     {
         let (name, mut create) = (&account.name, parse(&account.create));
-        let mut default_roles = None;
-        let mut hash = None;
+        let (mut default_roles, mut hash, mut needs_password) = (None, None, false);
         if let AccountStatement::Create {
             list, are_roles, ..
         } = &mut create
@@ -156,42 +222,78 @@ fn statements(
                     |secret| !matches!(secret, Secret::Hash(hash) if hash.starts_with('*')),
                 );
                 hash = secret.clone();
-                if hash.is_none() && !*are_roles {
-                    notes.push(format!(
-                        "{name}: only mysql_native_password hashes can be copied; set a password"
-                    ));
-                }
             }
+            needs_password = hash.is_none() && !*are_roles;
         }
         let is_same = |user: &catalog::User| match &hash {
             Some(Secret::Hash(hash)) => user.password.0.contains(hash),
             _ => user.is_role,
         };
-        match catalog.user(name) {
+        let create = match catalog.user(name) {
             Some(user) if !is_same(user) => {
                 notes.push(format!(
-                    "{name}: skipped, because the cluster has such a user with another password"
+                    "{name}: NOT imported: the cluster has such a user, whose password may differ; grant \
+                     the privileges yourself"
                 ));
                 continue;
             }
-            Some(_) => {}
-            None => out.push((name.clone(), create)),
-        }
+            Some(_) => None,
+            None => Some(create),
+        };
         let is_kept = |sql: &&String| {
             is_relevant(sql, database, &imported) || sql.starts_with("SET DEFAULT ROLE")
         };
-        later.extend(
-            account
-                .grants
-                .iter()
-                .filter(is_kept)
-                .map(|sql| (name.clone(), parse(sql))),
-        );
-        later.extend(default_roles.map(|statement| (name.clone(), statement)));
-        notes.push(format!("{name}: imported, without global privileges"));
+        let grants = account.grants.iter().filter(is_kept).map(|sql| parse(sql));
+        out.push(AccountImport {
+            account,
+            create,
+            needs_password,
+            grants: grants.chain(default_roles).collect(),
+        });
     }
-    out.extend(later);
     out
+}
+
+/// Adds the imports to `plan`, and notes the outcome for each account.
+fn add_to_plan(
+    (plan, session): (&mut AccountPlan, &AccountSession<'_>),
+    mut imports: Vec<AccountImport<'_>>,
+    (database, dry_run): (&str, bool),
+    notes: &mut Vec<String>,
+) {
+    // Roles must exist before they are granted.
+    imports.retain(|import| {
+        let create = import.create.as_ref();
+        let error = create.and_then(|create| plan.add(session, create).err());
+        if let Some(error) = &error {
+            notes.push(format!("{}: NOT imported: {error}", import.account.name));
+        }
+        error.is_none()
+    });
+    let done = if dry_run {
+        "would be imported"
+    } else {
+        "imported"
+    };
+    for import in &imports {
+        let name = &import.account.name;
+        notes.push(match import.account.wider_levels(database).as_str() {
+            "" => format!("{name}: {done}, with its privileges in {database} only"),
+            levels => format!("{name}: {done}, without its privileges on {levels}"),
+        });
+        if import.needs_password {
+            notes.push(format!(
+                "{name}: only mysql_native_password hashes can be copied; set a password"
+            ));
+        }
+        for statement in &import.grants {
+            // In a dry run, the tables are not in the catalog yet.
+            let error = plan.add(session, statement).err();
+            if let Some(error) = error.filter(|e| !dry_run || e.code().number != 1146) {
+                notes.push(format!("{name}: skipped a grant or default role: {error}"));
+            }
+        }
+    }
 }
 
 /// Imports the accounts of `database`; `who` is `None` for a dry run. What cannot be imported is noted.
@@ -202,7 +304,7 @@ pub(super) async fn import(
     notes: &mut Vec<String>,
 ) -> Result<Option<ChangeResult>, MetaError> {
     let (all, mariadb) = read(login).await.map_err(VerifyError::from)?;
-    let statements = statements(cluster, &all, database, notes);
+    let imports = statements(cluster, &all, database, notes);
     let changes = {
         let verifiers = |secret: &Secret| match secret {
             Secret::Hash(hash) => Verifiers(vec![hash.clone()]),
@@ -217,16 +319,12 @@ pub(super) async fn import(
             verifiers: &verifiers,
         };
         let mut plan = AccountPlan::new(&cluster.catalog());
-        for (name, statement) in &statements {
-            // In a dry run, the tables are not in the catalog yet.
-            if let Some(error) = plan
-                .add(&session, statement)
-                .err()
-                .filter(|e| who.is_some() || e.code().number != 1146)
-            {
-                notes.push(format!("{name}: skipped a statement: {error}"));
-            }
-        }
+        add_to_plan(
+            (&mut plan, &session),
+            imports,
+            (database, who.is_none()),
+            notes,
+        );
         notes.extend(plan.warnings.iter().map(ToString::to_string));
         plan.changes
     };

@@ -25,14 +25,25 @@ pub(crate) enum Verb {
 fn verify(format: Format, file: &Path) -> CliResult {
     let named = |e: &dyn Display| format!("{}: {e}", file.display());
     let opened = File::open(file).map_err(|e| named(&e))?;
-    let end = AuditChain::verify(BufReader::new(opened).lines()).map_err(|e| named(&e))?;
+    let (first, end) = AuditChain::verify(BufReader::new(opened).lines()).map_err(|e| named(&e))?;
     if end.last == 0 {
         return Err(format!("{} contains no audit events", file.display()).into());
     }
     if format == Format::Json {
-        return json(&serde_json::json!({ "last_event": end.last, "hash": end.hash }));
+        let (last, hash) = (end.last, &end.hash);
+        return json(
+            &serde_json::json!({ "first_event": first, "last_event": last, "hash": hash }),
+        );
     }
-    println!("The audit log is intact up to event {}.", end.last);
+    println!(
+        "The audit log is intact from event {first} to {}.",
+        end.last
+    );
+    if first > 1 {
+        println!(
+            "The events before {first} are not in this file: they were rotated out or removed."
+        );
+    }
     println!("Hash of the last line: {}", end.hash);
     Ok(0)
 }

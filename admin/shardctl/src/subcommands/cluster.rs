@@ -44,7 +44,7 @@ pub(crate) enum Verb {
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let change = match verb {
         Verb::Status => return show_cluster(client.format, &client.get("/v1/cluster").await?),
-        Verb::Init(args) => return init::run(client.format, args).await,
+        Verb::Init(args) => return init::run(client.format, args, None).await,
         Verb::Add { id, address } => MemberChange::Add {
             id: *id,
             address: address.clone(),

@@ -33,7 +33,8 @@ pub(crate) struct PkiArgs {
     /// Directory for the files.
     #[arg(long)]
     dir: PathBuf,
-    /// A certificate, with the DNS names, wildcards and IP addresses that it is valid for [default: NAME].
+    /// A certificate, with the DNS names, wildcards and IP addresses that it is valid for [default: those of
+    /// the existing certificate, or NAME].
     #[arg(long = "name", value_name = "NAME[=SAN,...]", num_args = 1.., value_parser = subject)]
     subjects: Vec<CertificateSubject>,
     /// Reissue the listed certificates. Their keys and the CA stay the same.
@@ -54,6 +55,8 @@ struct CertificateSubject {
     name: String,
     /// The subject alternative names, normalized.
     hosts: BTreeSet<String>,
+    /// False if `hosts` is only the default for a new certificate.
+    has_explicit_hosts: bool,
 }
 
 fn subject(text: &str) -> Result<CertificateSubject, String> {
@@ -68,6 +71,7 @@ fn subject(text: &str) -> Result<CertificateSubject, String> {
     Ok(CertificateSubject {
         name: name.to_string(),
         hosts: hosts.split(',').map(host).collect::<Result<_, _>>()?,
+        has_explicit_hosts: text.contains('='),
     })
 }
 

@@ -5,6 +5,7 @@ mod history;
 mod progress;
 mod start;
 
+pub(crate) use progress::wait_until_finished;
 pub(crate) use start::start_and_wait;
 
 use crate::CliResult;
@@ -404,7 +405,8 @@ async fn set_limits(
     client.execute(command, options, None).await
 }
 
-async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::CliError> {
+/// Returns the unfinished resharding jobs.
+pub(crate) async fn list(client: &Client) -> Result<Vec<ReshardView>, crate::CliError> {
     client.get("/v1/reshards").await
 }
 

@@ -24,6 +24,8 @@ pub(crate) enum Verb {
     },
     /// Add a shard or an external server, or change its address; the server is checked first.
     ///
+    /// Waits until a new shard has the reference tables and can be used.
+    ///
     /// An external server is of the other flavor (MySQL or MariaDB), and is used only to migrate tables.
     #[command(
         after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
@@ -44,6 +46,9 @@ pub(crate) enum Verb {
         /// from and to it, but are not served while they are on it.
         #[arg(long)]
         external: bool,
+        /// Do not wait for the job that copies the reference tables to a new shard.
+        #[arg(long)]
+        no_wait: bool,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -97,6 +102,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             port,
             force,
             external,
+            no_wait,
             options,
         } => {
             let command = AdminCommand::PutShard {
@@ -107,21 +113,13 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 external: *external,
             };
             let known: Vec<ShardView> = client.get("/v1/shards").await?;
-            let moves = known.iter().find(|s| s.name == *name);
-            let question = moves.map(|s| {
-                format!(
-                    "This changes the address of shard {name} from {}:{} to {host}:{port}; its data must \
-                     already be there.",
-                    s.host, s.port
-                )
-            });
-            let summary = match moves {
-                Some(_) => Summary::address_change(name, host, *port),
-                None => Summary::of(&command),
-            };
-            client
-                .execute_as(summary, command, options, question.as_deref())
-                .await
+            match known.iter().find(|s| s.name == *name) {
+                Some(shard) => change_address(client, command, shard, (host, *port), options).await,
+                None if *external || options.dry_run => {
+                    client.execute(command, options, None).await
+                }
+                None => add(client, command, name, !*no_wait, options).await,
+            }
         }
         Verb::Remove {
             names,
@@ -143,6 +141,57 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 .await
         }
     }
+}
+
+async fn change_address(
+    client: &Client,
+    command: AdminCommand,
+    shard: &ShardView,
+    (host, port): (&str, u16),
+    options: &ChangeOptions,
+) -> CliResult {
+    let question = format!(
+        "This changes the address of shard {} from {}:{} to {host}:{port}; its data must already be there.",
+        shard.name, shard.host, shard.port
+    );
+    let summary = Summary::address_change(&shard.name, host, port);
+    client
+        .execute_as(summary, command, options, Some(&question))
+        .await
+}
+
+/// Adds a new shard, which exists only once a job has copied the reference tables to it, if there are any.
+async fn add(
+    client: &Client,
+    command: AdminCommand,
+    name: &str,
+    wait: bool,
+    options: &ChangeOptions,
+) -> CliResult {
+    let mut message = Summary::of(&command).message(false);
+    let response = client.submit(command, options, None).await?;
+    if client.format == Format::Table {
+        response.notes.iter().for_each(|n| println!("note: {n}"));
+    }
+    // Shards join one at a time.
+    let jobs = reshard::list(client).await?;
+    if let Some(job) = jobs.iter().find(|r| r.adds_shard).map(|r| r.job) {
+        let copying = format!("Job {job} is copying the reference tables to shard {name}");
+        if wait {
+            if client.format == Format::Table {
+                eprintln!("{copying}; it continues if you interrupt this command.");
+            }
+            reshard::wait_until_finished(client, job).await?;
+        } else {
+            message =
+                format!("{copying}, which can be used afterwards; see `shardctl reshard status`.");
+        }
+    }
+    if client.format == Format::Json {
+        return json(&response);
+    }
+    println!("{message}");
+    Ok(0)
 }
 
 /// Checks that all named shards can be removed, before any of them is.

@@ -86,14 +86,18 @@ impl AccountChange {
             AccountAction::SetOption(LoginOption::Blocked, _) => {
                 format!("blocked user {name} after failed logins")
             }
-            AccountAction::SetOption(option, _) => format!("set {option:?} for user {name}"),
+            AccountAction::SetOption(option, _) => format!("set {option} for user {name}"),
             AccountAction::Grant(level, set) => format!("granted {set} on {level} to {name}"),
             AccountAction::Revoke(level, set) => format!("revoked {set} on {level} from {name}"),
             AccountAction::RevokeAll => format!("revoked all privileges from {name}"),
             AccountAction::GrantRole(role, _) => format!("granted role {role} to {name}"),
             AccountAction::RevokeRole(role) => format!("revoked role {role} from {name}"),
+            AccountAction::SetDefaultRoles(roles) if roles.is_empty() => {
+                format!("set the default roles of {name} to NONE")
+            }
             AccountAction::SetDefaultRoles(roles) => {
-                format!("set the default roles of {name} to {roles:?}")
+                let roles = Vec::from_iter(roles.iter().map(String::as_str)).join(", ");
+                format!("set the default roles of {name} to {roles}")
             }
         }
     }
@@ -235,5 +239,35 @@ impl User {
             | AccountAction::Rename(_) => {}
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audit_text_uses_the_words_of_sql() {
+        let text = |action| {
+            let account = UserName::new("ann", None);
+            AccountChange { account, action }.audit_text()
+        };
+        for (option, clause) in [
+            (LoginOption::Locked(false), "ACCOUNT UNLOCK"),
+            (LoginOption::RequiresTls(true), "REQUIRE SSL"),
+            (LoginOption::Lifetime(90), "PASSWORD EXPIRE INTERVAL 90 DAY"),
+            (
+                LoginOption::LockTime(u32::MAX),
+                "PASSWORD_LOCK_TIME UNBOUNDED",
+            ),
+        ] {
+            let expected = format!("set {clause} for user ann");
+            assert_eq!(text(AccountAction::SetOption(option, 0)), expected);
+        }
+        for (roles, listed) in [(vec!["a", "b"], "a, b"), (vec![], "NONE")] {
+            let roles = roles.into_iter().map(String::from).collect();
+            let expected = format!("set the default roles of ann to {listed}");
+            assert_eq!(text(AccountAction::SetDefaultRoles(roles)), expected);
+        }
     }
 }

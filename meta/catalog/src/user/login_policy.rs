@@ -1,6 +1,7 @@
 //! The conditions under which a user may log in.
 
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -49,6 +50,27 @@ pub enum LoginOption {
     ConnectionsMax(u32),
     /// Too many logins have failed.
     Blocked,
+}
+
+impl fmt::Display for LoginOption {
+    /// Writes the clause of ALTER USER.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use LoginOption::*;
+        match *self {
+            RequiresTls(true) => f.write_str("REQUIRE SSL"),
+            RequiresTls(false) => f.write_str("REQUIRE NONE"),
+            Locked(true) => f.write_str("ACCOUNT LOCK"),
+            Locked(false) => f.write_str("ACCOUNT UNLOCK"),
+            Expired => f.write_str("PASSWORD EXPIRE"),
+            Lifetime(0) => f.write_str("PASSWORD EXPIRE NEVER"),
+            Lifetime(days) => write!(f, "PASSWORD EXPIRE INTERVAL {days} DAY"),
+            FailedLoginsMax(count) => write!(f, "FAILED_LOGIN_ATTEMPTS {count}"),
+            LockTime(u32::MAX) => f.write_str("PASSWORD_LOCK_TIME UNBOUNDED"),
+            LockTime(days) => write!(f, "PASSWORD_LOCK_TIME {days}"),
+            ConnectionsMax(count) => write!(f, "MAX_USER_CONNECTIONS {count}"),
+            Blocked => f.write_str("a block after failed logins"),
+        }
+    }
 }
 
 impl LoginPolicy {

@@ -5,13 +5,12 @@ use super::{create_select, create_select_session};
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::backend::request::Request;
 use crate::exec::session_state::temporary_tables::{definition, existing_tables, owning_shards};
 use crate::exec::transaction::control;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
-use router::plan::ddl::text::{NewTable, rename_table};
+use router::plan::ddl::text::NewTable;
 use sql::ddl::{AlterAction, CreateTable, Ddl};
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
@@ -83,17 +82,13 @@ async fn run_if_temporary<'t>(
     if temporary.is_empty() {
         return Ok(None);
     }
-    control::commit_all(s).await?;
-    if let Ddl::AlterTable { table, actions, .. } = ddl
-        && let [AlterAction::RenameTo(to)] = &actions[..]
-        && s.worker.flavor.get().mariadb
-    {
-        let text = rename_table(&table.quoted(), &to.quoted());
-        let request = Request::Query(text.as_bytes().into());
-        return Ok(Some(
-            leased::run_request(s, shard, (request, None, run.plan.flags), run).await,
-        ));
+    let is_rename = |action: &AlterAction| matches!(action, AlterAction::RenameTo(_));
+    let renames = matches!(ddl, Ddl::RenameTable { .. })
+        || matches!(ddl, Ddl::AlterTable { actions, .. } if actions.iter().any(is_rename));
+    if renames && s.worker.flavor.get().mariadb {
+        return Err(DdlError::TemporaryTableRename.into());
     }
+    control::commit_all(s).await?;
     if permanent.is_empty() {
         return Ok(Some(leased::run(s, shard, None, run).await));
     }

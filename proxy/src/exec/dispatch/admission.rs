@@ -2,10 +2,9 @@
 //! catalog epoch tracking.
 
 use super::{cutover_buffer, replica_read};
-use crate::auth::earlier_account;
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
-use crate::exec::session_state::temporary_tables;
+use crate::exec::session_state::{inexact_account, temporary_tables};
 use crate::session::{ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
@@ -93,8 +92,8 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary_tables::authorize_temporary(s, run, refused)).await?;
     }
-    if s.client.user.is_catalog_user() && s.branches.has_other_account(s.client.class.account) {
-        Box::pin(earlier_account::authorize(s, run)).await?;
+    if inexact_account::is_possible(s) {
+        Box::pin(inexact_account::authorize(s, run)).await?;
     }
     check_safe_update(&s.worker, &run.plan.changes)?;
     // A statement prepared without a database was checked at prepare time.

@@ -2,6 +2,7 @@
 //! UPDATE that moves rows deletes and inserts them, and an INSERT reads and writes index tables
 //! (docs/decisions/shard-accounts.md).
 
+use super::inexact_account::held_privileges;
 use super::statement_variables::run_with_variables;
 use crate::exec::Run;
 use crate::session::{ExecError, ExecResult, Session};
@@ -53,11 +54,14 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
     let views = Vec::from_iter(tables.filter(|t| t.is_view()));
     // Code with SQL SECURITY INVOKER would run with the role.
     let runs_code = plan.privileges.calls_routines() || plan.flags.stored_code && !views.is_empty();
-    // A held connection may still have the account from before a GRANT, which lacks the role.
-    let has_other_account = s.branches.has_other_account(client.class.account);
+    // A held connection may still have the account from before a GRANT, which may lack the role.
+    let lacks_role = s.branches.has_other_account(client.class.account)
+        && held_privileges(s)
+            .iter()
+            .any(|(_, held)| held.as_ref().is_none_or(|held| !role.is_needed_by(held)));
     if runs_code
         || plan.flags.sequences
-        || has_other_account
+        || lacks_role
         || views.iter().any(|v| Some(&v.name) == written)
     {
         return Ok(None);

@@ -1,16 +1,17 @@
 //! Queries on `mysql.user` and the other grant tables, served from the catalog and the configuration file.
 
+use super::privilege_tables;
 use super::table_substitution::{Substitution, substitute_tables};
 use crate::exec::Run;
 use crate::session::Session;
 use catalog::user::LoginPolicy;
-use catalog::{Catalog, GrantLevel, Privilege, PrivilegeSet, User, UserName};
+use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
 use router::account_tables::{AccountTable, Accounts};
 use router::listing;
 use sql::ident::quote_string;
 
 /// Column names with their values as text.
-type Row = Vec<(String, String)>;
+pub(super) type Row = Vec<(String, String)>;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
 pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
@@ -24,8 +25,26 @@ pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -
     substitute_tables(names.iter().map(substitution).collect(), run)
 }
 
-/// Builds a query that returns the rows of an account table.
-fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
+/// Returns the rows of a table of `information_schema`, which shows other accounts only to a user who may
+/// read the grant tables.
+fn privilege_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
+    let (own, from_config) = (s.client.user.account(), &s.worker.shared.users);
+    let grants = s.client.privileges(catalog).unwrap_or_default();
+    let sees_all = grants.on_database("mysql").has(Privilege::Select);
+    let superusers = from_config.config_user_names();
+    let superusers = superusers.map(|name| (UserName::new(name, None), Grants::everything()));
+    let users = catalog
+        .users
+        .iter()
+        .filter(|(key, _)| !from_config.is_config_user(key));
+    let all = superusers.chain(users.map(|(key, user)| (user.name(key), user.grants())));
+    all.filter(|(account, _)| sees_all || *account == own)
+        .flat_map(|(account, grants)| privilege_tables::rows(table, &account, &grants))
+        .collect()
+}
+
+/// Returns the rows of a table of the `mysql` schema.
+fn grant_table_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
     let (mut rows, from_config) = (Vec::new(), &s.worker.shared.users);
     if table == Accounts::Users {
         let all = PrivilegeSet::ALL.with(Privilege::GrantOption.into());
@@ -65,6 +84,17 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
             }
         }
     }
+    rows
+}
+
+/// Builds a query that returns the rows of an account table.
+fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
+    let lists_privileges = Accounts::OF_INFORMATION_SCHEMA.contains(&table);
+    let rows = if lists_privileges {
+        privilege_rows(s, catalog, table)
+    } else {
+        grant_table_rows(s, catalog, table)
+    };
     let query = |row: Row| {
         listing::row(Vec::from_iter(row.into_iter().map(|(n, v)| {
             (
@@ -82,6 +112,9 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
     }
     let (nobody, nothing) = (UserName::new("", None), PrivilegeSet::default());
     let columns = match table {
+        _ if lists_privileges => {
+            privilege_tables::privilege_row(table, (&nobody, &GrantLevel::Global), "", false)
+        }
         Accounts::Users => user_row(&nobody, nothing, None),
         Accounts::RolesMapping | Accounts::RoleEdges => role_row(table, &nobody, &nobody, false),
         _ => grant_row(table, &nobody, (GrantLevel::Global, nothing)),
@@ -89,7 +122,7 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
     format!("{} LIMIT 0", query(columns))
 }
 
-fn row(columns: &[(&str, &str)]) -> Row {
+pub(super) fn row(columns: &[(&str, &str)]) -> Row {
     columns
         .iter()
         .map(|(name, value)| (name.to_string(), value.to_string()))

@@ -64,8 +64,3 @@ impl NewTable {
 pub fn alter_table(name: &str, clauses: &str) -> String {
     format!("ALTER TABLE {name} {clauses}")
 }
-
-/// Builds a RENAME TABLE. Unlike ALTER TABLE ... RENAME, it needs no DROP privilege for a temporary table.
-pub fn rename_table(from: &str, to: &str) -> String {
-    format!("RENAME TABLE {from} TO {to}")
-}

@@ -102,6 +102,8 @@ pub enum Local {
         /// The roles whose privileges are included.
         using: Vec<sql::account::NamedUser>,
     },
+    /// SHOW CREATE USER.
+    ShowCreateUser(sql::account::NamedUser),
     /// SHOW ... FROM SHARD: the state of one server.
     ShowOfShard {
         /// The keywords after SHOW.
@@ -160,9 +162,7 @@ impl Local {
                 let names = names.collect::<Vec<_>>().join(", ");
                 format!("lock {names} on their shards until UNLOCK TABLES")
             }
-            Local::UnlockTables => {
-                "unlock the tables, on the connection that holds the locks".into()
-            }
+            Local::UnlockTables => "unlock the tables, on the connection that locked them".into(),
             Local::Rule(rule) => describe_rule(rule),
             Local::Account(_) => "update the users in the catalog".into(),
             Local::Prepare(_) => {
@@ -175,6 +175,7 @@ impl Local {
             | Local::ShowInstances
             | Local::ShowShardedTables
             | Local::ShowGlobalIndexes(_)
+            | Local::ShowCreateUser(_)
             | Local::ShowDdlJobs
             | Local::ShowReshardJobs => "read from the catalog".into(),
             Local::AccountTables(_) => {
@@ -330,6 +331,7 @@ pub(crate) fn show(show: &Show) -> Option<Plan> {
             of: of.clone(),
             using: using.clone(),
         },
+        Show::CreateUser(of) => Local::ShowCreateUser(of.clone()),
         Show::Empty(listing) => Local::ShowEmpty(*listing),
         Show::Diagnostics(asked) => Local::ShowDiagnostics(*asked),
         Show::FromShard { what, shard } => Local::ShowOfShard {

@@ -11,7 +11,7 @@ use clap::Args;
 use meta_client::http::{Http, HttpError};
 use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Timeout for reading the state of a node.
@@ -35,7 +35,8 @@ pub(crate) struct InitArgs {
     /// File with the cluster token.
     #[arg(long, value_name = "FILE")]
     cluster_token_file: PathBuf,
-    /// PEM file with the CA of the nodes' certificates. Enables TLS; required for remote hosts.
+    /// PEM file with the CA of the nodes' certificates. Enables TLS; required for remote hosts [default:
+    /// --tls-ca].
     #[arg(long, value_name = "FILE")]
     cluster_ca: Option<PathBuf>,
     /// How long to wait for unreachable nodes and for a leader.
@@ -116,13 +117,16 @@ struct InitOutcome {
 struct Initializer<'a> {
     args: &'a InitArgs,
     http: Http,
+    has_tls: bool,
     outcome: InitOutcome,
 }
 
-pub(crate) async fn run(format: Format, args: &InitArgs) -> CliResult {
+pub(crate) async fn run(format: Format, args: &InitArgs, tls_ca: Option<&Path>) -> CliResult {
+    let ca = args.cluster_ca.as_deref().or(tls_ca);
     let mut init = Initializer {
         args,
-        http: client(args)?,
+        http: client(args, ca)?,
+        has_tls: ca.is_some(),
         outcome: InitOutcome::default(),
     };
     let (started, mut reported) = (Instant::now(), String::new());
@@ -147,7 +151,7 @@ pub(crate) async fn run(format: Format, args: &InitArgs) -> CliResult {
 }
 
 /// Checks the arguments, and builds the client for the nodes.
-fn client(args: &InitArgs) -> Result<Http, CliError> {
+fn client(args: &InitArgs, ca: Option<&Path>) -> Result<Http, CliError> {
     for (n, node) in args.nodes.iter().enumerate() {
         let mut earlier = args.nodes[..n].iter();
         if let Some(other) = earlier.find(|o| o.id == node.id || o.address == node.address) {
@@ -155,7 +159,7 @@ fn client(args: &InitArgs) -> Result<Http, CliError> {
             let text = format!("{one} and {other} have the same id or address");
             return Err(CliError { text, code: 2 });
         }
-        if args.cluster_ca.is_none() && !is_loopback(&node.address) {
+        if ca.is_none() && !is_loopback(&node.address) {
             let at = &node.address;
             return Err(format!(
                 "refusing to send the token unencrypted to {at}, which is not a loopback address: pass \
@@ -166,7 +170,7 @@ fn client(args: &InitArgs) -> Result<Http, CliError> {
     }
     let file = &args.cluster_token_file;
     let token = std::fs::read_to_string(file).map_err(|e| format!("{}: {e}", file.display()))?;
-    let tls = args.cluster_ca.as_deref().map(tls::client_config);
+    let tls = ca.map(tls::client_config);
     let tls = tls.transpose().map_err(|e| e.to_string())?;
     Ok(Http::new(token.trim(), tls).map_err(|e| e.to_string())?)
 }
@@ -228,7 +232,13 @@ impl<'a> Initializer<'a> {
 
     async fn view(&self, node: &ListedNode, path: &str) -> Result<ClusterView, Obstacle> {
         let view = self.http.get(&node.address, path, READ_TIMEOUT).await;
-        view.map_err(|error| node.obstacle(error))
+        view.map_err(|error| match error {
+            HttpError::NoResponse { why, .. } if !self.has_tls => Obstacle::Transient(format!(
+                "{} did not respond ({why}); if it uses TLS, pass --cluster-ca",
+                node.label()
+            )),
+            other => node.obstacle(other),
+        })
     }
 
     /// Returns the view of the leader, which need not be a listed node.

@@ -16,6 +16,8 @@ const CA_DAYS: u16 = 20 * 365;
 
 /// Creates the CA if there is none, and issues the certificates that are missing, outdated or to be renewed.
 pub(super) fn issue_missing(dir: &mut PkiDirectory, args: &PkiArgs) -> Result<(), String> {
+    let subjects = args.subjects.iter().map(|s| with_existing_hosts(dir, s));
+    let subjects = subjects.collect::<Result<Vec<_>, _>>()?;
     let ca = match dir.read("ca.pem")? {
         Some(pem) => pem,
         None => {
@@ -24,7 +26,7 @@ pub(super) fn issue_missing(dir: &mut PkiDirectory, args: &PkiArgs) -> Result<()
             let pem = ca.map_err(|e| dir.error("ca.pem", e))?.pem();
             dir.write("ca.pem", &pem)?;
             if args.dry_run {
-                let mut subjects = args.subjects.iter();
+                let mut subjects = subjects.iter();
                 return subjects.try_for_each(|s| issue(dir, s, &key, args.days));
             }
             pem
@@ -32,13 +34,29 @@ pub(super) fn issue_missing(dir: &mut PkiDirectory, args: &PkiArgs) -> Result<()
     };
     let ca = CertificateFields::from_pem(&ca);
     let ca = ca.ok_or_else(|| dir.error("ca.pem", "the file contains no valid certificate"))?;
-    for subject in &args.subjects {
+    for subject in &subjects {
         if args.renew || !is_current(dir, subject, &ca)? {
             let ca_key = ca_key(dir, &ca)?;
             issue(dir, subject, &ca_key, args.days)?;
         }
     }
     Ok(())
+}
+
+/// Keeps the hosts of the subject's existing certificate unless others were given: clients verify them.
+fn with_existing_hosts(
+    dir: &PkiDirectory,
+    subject: &CertificateSubject,
+) -> Result<CertificateSubject, String> {
+    let mut subject = subject.clone();
+    if !subject.has_explicit_hosts
+        && let Some(pem) = dir.read(&format!("{}.pem", subject.name))?
+        && let Some(existing) = CertificateFields::from_pem(&pem)
+        && !existing.names.is_empty()
+    {
+        subject.hosts = existing.names;
+    }
+    Ok(subject)
 }
 
 /// True if the subject has a valid certificate from this CA, for its key and exactly its hosts.

@@ -117,6 +117,20 @@ pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> CliRes
     watch_with_cancelled(client, (jobs, &[]), until).await
 }
 
+/// Shows the progress of a job until it has finished, and prints no result. Fails if it was cancelled.
+pub(crate) async fn wait_until_finished(client: &Client, job: u64) -> Result<(), CliError> {
+    let mut bars = Bars::new()?;
+    loop {
+        let now = list(client).await?;
+        let Some(running) = now.iter().find(|r| r.job == job) else {
+            bars.all.values().for_each(ProgressBar::finish_and_clear);
+            return check_completed(client, vec![job]).await;
+        };
+        bars.show(running);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// Fails unless each of the given finished jobs completed its move.
 async fn check_completed(client: &Client, finished: Vec<u64>) -> Result<(), CliError> {
     if finished.is_empty() {

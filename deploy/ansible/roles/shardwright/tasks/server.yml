@@ -1,6 +1,6 @@
 - name: Add {{ sw_host }} to shard {{ sw_shard }}
   ansible.builtin.command: >-
-    shardctl {{ 'shard add' if sw_is_new_shard else 'instance add --yes' }}
+    shardctl {{ 'shard add --no-wait' if sw_is_new_shard else 'instance add --yes' }}
     {{ sw_shard | quote }} {{ sw_host }} --port {{ sw_port }}
   environment: "{{ sw_shardctl_environment }}"
   changed_when: true

@@ -1,0 +1,66 @@
+//! The rows of `information_schema.USER_PRIVILEGES` and the tables like it, which list one privilege per row.
+
+use super::account_tables::{Row, row};
+use catalog::{GrantLevel, Grants, Privilege, UserName};
+use router::account_tables::Accounts;
+
+/// Returns an account's rows in one of these tables.
+pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<Row> {
+    let below = grants
+        .iter()
+        .filter(|(level, _)| *level != GrantLevel::Global);
+    let mut out = Vec::new();
+    for (level, granted) in [(GrantLevel::Global, grants.global())]
+        .into_iter()
+        .chain(below)
+    {
+        let listed_in = match level {
+            GrantLevel::Global => Accounts::UserPrivileges,
+            GrantLevel::Database(_) => Accounts::SchemaPrivileges,
+            GrantLevel::Table(_) => Accounts::TablePrivileges,
+            GrantLevel::Routine(_) => continue,
+        };
+        if listed_in != table {
+            continue;
+        }
+        let privileges = granted.without(Privilege::GrantOption.into());
+        let names = privileges.iter().map(Privilege::name);
+        let names = names.chain(privileges.is_empty().then_some("USAGE"));
+        let is_grantable = granted.has(Privilege::GrantOption);
+        out.extend(names.map(|name| privilege_row(table, (account, &level), name, is_grantable)));
+    }
+    out
+}
+
+/// Builds one row of `table`.
+pub(super) fn privilege_row(
+    table: Accounts,
+    (account, level): (&UserName, &GrantLevel),
+    privilege: &str,
+    is_grantable: bool,
+) -> Row {
+    let grantee = format!("'{}'@'{}'", account.name, account.host);
+    let name = match level {
+        GrantLevel::Table(name) => name.table.as_str(),
+        _ => "",
+    };
+    let object = [
+        ("TABLE_SCHEMA", level.database().unwrap_or_default()),
+        ("TABLE_NAME", name),
+        ("COLUMN_NAME", ""),
+    ];
+    let depth = match table {
+        Accounts::SchemaPrivileges => 1,
+        Accounts::TablePrivileges => 2,
+        Accounts::ColumnPrivileges => 3,
+        _ => 0,
+    };
+    let mut out = row(&[("GRANTEE", &grantee), ("TABLE_CATALOG", "def")]);
+    out.extend(row(&object[..depth]));
+    let is_grantable = if is_grantable { "YES" } else { "NO" };
+    out.extend(row(&[
+        ("PRIVILEGE_TYPE", privilege),
+        ("IS_GRANTABLE", is_grantable),
+    ]));
+    out
+}
