@@ -8,4 +8,5 @@ pub(crate) mod schema_tables;
 pub(crate) mod server_tables;
 pub(crate) mod table_sizes;
 pub(crate) mod table_substitution;
+mod text_row;
 pub(crate) mod virtual_tables;

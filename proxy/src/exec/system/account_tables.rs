@@ -2,6 +2,7 @@
 
 use super::privilege_tables;
 use super::table_substitution::{Substitution, substitute_tables};
+use super::text_row::{Row, row};
 use crate::exec::Run;
 use crate::session::Session;
 use catalog::user::LoginPolicy;
@@ -9,9 +10,6 @@ use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserNa
 use router::account_tables::{AccountTable, Accounts};
 use router::listing;
 use sql::ident::quote_string;
-
-/// Column names with their values as text.
-pub(super) type Row = Vec<(String, String)>;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
 pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
@@ -120,13 +118,6 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
         _ => grant_row(table, &nobody, (GrantLevel::Global, nothing)),
     };
     format!("{} LIMIT 0", query(columns))
-}
-
-pub(super) fn row(columns: &[(&str, &str)]) -> Row {
-    columns
-        .iter()
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
 }
 
 fn flag(is_set: bool) -> &'static str {

@@ -1,6 +1,6 @@
 //! The rows of `information_schema.USER_PRIVILEGES` and the tables like it, which list one privilege per row.
 
-use super::account_tables::{Row, row};
+use super::text_row::{Row, row};
 use catalog::{GrantLevel, Grants, Privilege, UserName};
 use router::account_tables::Accounts;
 
