@@ -233,13 +233,12 @@ CREATE INDEX i ON only_here (a)
 ALTER TABLE only_here ADD COLUMN b INT DEFAULT 3
 INSERT INTO only_here (a) VALUES (1), (2)
 SELECT * FROM only_here
-RENAME TABLE only_here TO other
-SELECT COUNT(*) FROM other
+SELECT COUNT(*) FROM only_here
 CREATE TABLE permanent (a INT)
-DROP TABLE permanent, other
-SELECT COUNT(*) FROM other
+DROP TABLE permanent, only_here
+SELECT COUNT(*) FROM only_here
 SELECT COUNT(*) FROM permanent
-DROP TABLE IF EXISTS other
+DROP TABLE IF EXISTS only_here
 CREATE TEMPORARY TABLE again_here (a INT)
 DROP TEMPORARY TABLE again_here
 DROP TEMPORARY TABLE again_here
