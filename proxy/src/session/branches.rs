@@ -153,8 +153,8 @@ impl Branches {
         locked.map(|b| b.shard)
     }
 
-    /// Returns true if the session held named locks on a removed shard or a former primary. Others may hold
-    /// them by now.
+    /// Returns true if the session held named locks on a removed shard or a former primary: others may hold
+    /// them by now. Also if it had temporary tables on a removed shard, whose names now mean other tables.
     pub(crate) fn has_lost_locks(&self, catalog: &Catalog) -> bool {
         let term = |b: &Branch| b.lease.pool().login.term.number();
         let is_gone = |b: &Branch| {
@@ -163,7 +163,10 @@ impl Branches {
                 .get(&b.shard)
                 .is_none_or(|s| s.term != term(b))
         };
-        self.list.iter().any(|b| b.pins.named_locks && is_gone(b))
+        self.list.iter().any(|b| {
+            b.pins.named_locks && is_gone(b)
+                || b.pins.temporary_tables && !catalog.shards.contains_key(&b.shard)
+        })
     }
 
     /// Closes connections that are pinned only by HANDLER, because DDL on another connection would wait for

@@ -112,10 +112,12 @@ async fn definitions_are_evaluated_with_the_users_privileges() {
             &format!("USE {db}"),
             "CREATE TABLE log (who VARCHAR(80))",
             &format!("CREATE FUNCTION f () {logs}"),
-            &format!("CREATE FUNCTION `rank`() {logs}"),
         ],
     )
     .await;
+    let like_built_in = format!("CREATE FUNCTION `rank`() {logs}");
+    assert_eq!(error_of(&mut c, &like_built_in).await.0, 1227);
+    run(&mut root, &[&like_built_in]).await;
     assert_eq!(error_of(&mut c, "SET rand_seed1 = f()").await.0, 1235);
     for sql in [
         "CREATE VIEW v AS SELECT 'a' LIKE f/*+x*/() AS x",

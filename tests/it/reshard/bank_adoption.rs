@@ -194,10 +194,7 @@ async fn bank_is_adopted_and_sharded_under_load() {
     let rules = cluster.dir.join("bank-rules.sql");
     std::fs::write(&rules, RULES).unwrap();
     let rules = rules.to_str().unwrap();
-    start(
-        &cluster,
-        &["bank", "--rules", rules, "--pause-ms-max", "5000"],
-    );
+    start(&cluster, &["bank", "--rules", rules]);
     let mut public = states(&cluster);
     public.retain(|state| state != "PRIMARY:sequence");
     assert_eq!(

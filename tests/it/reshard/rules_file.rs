@@ -147,10 +147,7 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
     );
     assert_eq!(json(&cluster, &["version"]), epoch);
 
-    start(
-        &cluster,
-        &["bank", "--rules", &file, "--pause-ms-max", "10000"],
-    );
+    start(&cluster, &["bank", "--rules", &file]);
     assert_eq!(jobs(&cluster).len(), 1);
     check_sharded_bank(&cluster, &mut c).await;
     finish(&cluster);

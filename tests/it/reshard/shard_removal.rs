@@ -189,6 +189,13 @@ async fn drain_under_load(cluster: &Cluster) {
         client.until_more_rounds(10).await;
     }
 
+    let mut idle = connect(port).await;
+    run(
+        &mut idle,
+        &["USE home", "CREATE TEMPORARY TABLE own (id INT)"],
+    )
+    .await;
+
     // The removal waits for a transaction that has written to a reference table.
     let mut writer = connect(port).await;
     let change = ["BEGIN", "UPDATE home.city SET name = 'Roma' WHERE id = 2"];
@@ -207,6 +214,8 @@ async fn drain_under_load(cluster: &Cluster) {
     let (code, text) = removal.await.unwrap();
     assert_eq!(code, 0, "{text}");
 
+    // A session that was idle during the removal must not go on without its temporary table.
+    assert!(idle.query_drop("SELECT 1").await.is_err());
     temporary.stop().await;
     for client in clients {
         client.until_more_rounds(3).await;
