@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the overhead of observability. Each round runs sysbench point selects through two proxies on the same server:
-# one with digest statistics, a slow log and a metrics request, and one without. Prints the throughput of each round
-# and the median ratio, which must be at least 0.98.
+# one with digest statistics, history, sampling, a slow log and a metrics request, and one without.
+# Prints the throughput of each round and the median ratio, which must be at least 0.98.
 #
 #   benches/observability.sh [-c "16 64"] [-s seconds] [-r rounds] [-o other binary for the baseline]
 #
@@ -48,10 +48,14 @@ TOML
   pids+=($!)
 }
 proxy on "$bin" 24308 24081 "[slow_log]
-file = \"$dir/slow.log\""
+file = \"$dir/slow.log\"
+[history]
+dir = \"$dir/history\""
 if [ -n "$other" ]; then proxy off "$other" 24309 24082 ""; else
   proxy off "$bin" 24309 24082 "[statistics]
-digests = false"
+digests = false
+[slow_log]
+samples_per_second_max = 0"
 fi
 sleep 2
 run() { # port command threads

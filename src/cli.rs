@@ -32,6 +32,7 @@ pub(crate) enum Command {
     /// Start a local cluster: MariaDB shards, a proxy and a demo database.
     #[command(
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
+        shardwright quickstart --load\n  \
         shardwright quickstart --replicas 2\n  \
         shardwright quickstart --add-shards 2 --spread\n  \
         shardwright quickstart --dir drill --restore /mnt/backups --mysql-port 3407 --admin-port 8180\n  \
@@ -125,6 +126,13 @@ pub(crate) struct QuickstartArgs {
     /// Do not create the demo database.
     #[arg(long)]
     pub(crate) no_demo: bool,
+    /// Run a light workload on the demo database, with slow queries, lock waits and deadlocks for the
+    /// dashboard to show.
+    #[arg(long, conflicts_with_all = ["no_demo", "restore", "stop", "add_shards", "start_servers"])]
+    pub(crate) load: bool,
+    /// Maximum samples of running statements per second, for the diagnosis of slow ones; 0 takes none.
+    #[arg(long, default_value_t = 10, value_name = "N")]
+    pub(crate) samples_per_second: u64,
     /// PEM file with a TLS certificate chain.
     #[arg(long, requires = "tls_key")]
     pub(crate) tls_cert: Option<PathBuf>,

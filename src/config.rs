@@ -47,6 +47,9 @@ pub(crate) struct Config {
     /// Statement statistics.
     #[serde(default)]
     pub(crate) statistics: StatisticsConfig,
+    /// The statement history.
+    #[serde(default)]
+    pub(crate) history: stats::config::HistoryConfig,
     /// The slow query log.
     #[serde(default)]
     pub(crate) slow_log: SlowLogConfig,
@@ -264,6 +267,9 @@ fn check(c: &Config) -> Result<()> {
             "nobody could log in: add a [[users]] entry, or set admin.token_file so that `shardctl user \
              add` can create users"
         );
+    }
+    if c.history.days == 0 || c.history.disk_bytes < 16 << 20 {
+        bail!("history.days must be at least 1, and history.disk_bytes at least 16777216");
     }
     for (i, s) in c.shards.iter().enumerate() {
         if c.shards[..i].iter().any(|o| o.name == s.name) {

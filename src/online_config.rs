@@ -49,6 +49,7 @@ fn online_keys(config: &Config) -> OnlineKeys {
         transactions.undo_open_s_max,
         slow_log.threshold_ms,
         slow_log.per_second_max,
+        slow_log.samples_per_second_max,
         alerts.pending_period_s,
         alerts.error_percent,
         alerts.slow_per_minute,

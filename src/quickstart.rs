@@ -2,6 +2,7 @@
 
 mod certificate;
 mod demo;
+mod load;
 mod meta_nodes;
 mod replicas;
 mod restore;
@@ -20,7 +21,7 @@ use meta_nodes::Nodes;
 use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use servers::Server;
-use stats::config::{SlowLogConfig, StatisticsConfig};
+use stats::config::{HistoryConfig, SlowLogConfig, StatisticsConfig};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Slow log threshold. It is low because the demo has no really slow statements.
 const SLOW_MS: u64 = 100;
+/// Slow log threshold with `--load`, between the workload's fast and slow statements.
+const LOAD_SLOW_MS: u64 = 200;
 /// Timeout for stopping.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -96,7 +99,7 @@ fn still_running(dir: &Path) -> Option<i32> {
 
 fn remove(dir: &Path) -> Result<()> {
     // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
-    for name in ["shards", "replicas", "meta"] {
+    for name in ["shards", "replicas", "meta", "history"] {
         let path = dir.join(name);
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
@@ -217,7 +220,8 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             role::proxy::start(config(args, dir, &servers, &nodes.endpoints), tls).await?;
         let admin = format!("127.0.0.1:{}", args.admin_port);
         let instances = replicas::attach(dir, &admin, &replicas, print_line).await?;
-        if !args.no_demo && !servers::is_restored(dir) {
+        let has_demo = !args.no_demo && !servers::is_restored(dir);
+        if has_demo {
             demo::create(proxy.address, print_line).await?;
         }
         let mut signals = role::Signals::install()?;
@@ -229,9 +233,11 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
         }
         print_line(&text);
         print_line("ready");
+        let workload = load::run(proxy.address);
         let served = tokio::select! {
             served = proxy.serve_until(&mut signals) => served,
             () = role::stdin_closed(), if args.until_stdin_closes => Ok(()),
+            () = workload, if args.load && has_demo => Ok(()),
         };
         print_line("stopping");
         proxy.stop().await;
@@ -286,9 +292,9 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
             ..Default::default()
         },
         statistics: StatisticsConfig::default(),
-        slow_log: SlowLogConfig {
-            threshold_ms: SLOW_MS.into(),
-            file: Some(dir.join("slow.log")),
+        slow_log: slow_log(args, dir),
+        history: HistoryConfig {
+            dir: Some(dir.join("history")),
             ..Default::default()
         },
         alerts: Default::default(),
@@ -315,6 +321,16 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
     }
 }
 
+fn slow_log(args: &QuickstartArgs, dir: &Path) -> SlowLogConfig {
+    let threshold_ms = if args.load { LOAD_SLOW_MS } else { SLOW_MS };
+    SlowLogConfig {
+        threshold_ms: threshold_ms.into(),
+        samples_per_second_max: args.samples_per_second.into(),
+        file: Some(dir.join("slow.log")),
+        ..Default::default()
+    }
+}
+
 fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> String {
     let mut out = String::new();
     let mut line = |s: &str| {
@@ -332,6 +348,9 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     ));
     line("               (user root, no password, this machine only)");
     line("  dashboard    http://127.0.0.1:ADMIN/");
+    if args.load && has_demo {
+        line("               (a demo workload is running, with some slow queries)");
+    }
     for s in servers {
         line(&format!(
             "  shard {:<6} mariadb --host 127.0.0.1 --port {} --user root     (behind the proxy)",

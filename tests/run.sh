@@ -117,7 +117,7 @@ case $1 in
   test-mysql)
     for version in 8.0 8.4; do
       on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move \
-        mysql::backups::dump
+        mysql::backups::dump mysql::diagnosis
     done ;;
   soak)
     [ "${2:-}" != list ] || exec echo "$parts"

@@ -3,7 +3,8 @@
 
 // A section is not replaced while one of its controls is hovered or focused.
 const controls = ["input", "button", "a", "select", "textarea"];
-const isInUse = (part) => part.querySelector(controls.flatMap((c) => [`${c}:focus`, `${c}:hover`]).join(", ")) !== null;
+const inUse = [...controls.flatMap((c) => [`${c}:focus`, `${c}:hover`]), ".plot:hover"].join(", ");
+const isInUse = (part) => part.querySelector(inUse) !== null;
 
 const subscribe = (part) => {
   let source = null;

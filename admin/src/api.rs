@@ -11,6 +11,7 @@ mod cluster;
 mod commands;
 mod counters;
 mod databases;
+mod history;
 mod indexes;
 mod inspection;
 mod instances;
@@ -80,6 +81,7 @@ fn resources() -> OpenApiRouter<App> {
         .merge(counters::routes())
         .merge(transactions::routes())
         .merge(statistics::routes())
+        .merge(history::routes())
         .merge(alerts::routes())
         .merge(traffic::routes())
         .merge(users::routes())

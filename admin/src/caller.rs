@@ -69,13 +69,13 @@ impl Caller {
     }
 
     /// Returns the role that the caller needs for a command. Everybody may change their own password.
-    pub(crate) fn role_needed_for(&self, command: &AdminCommand) -> AccessRole {
+    pub(crate) fn role_needed_for(&self, command: &AdminCommand, catalog: &Catalog) -> AccessRole {
         match command {
             AdminCommand::Administrator(AdministratorCommand::SetAdministratorPassword {
                 name,
                 ..
             }) if self.person() == Some(name) => AccessRole::Viewer,
-            other => required_for_command(other),
+            other => required_for_command(other, catalog),
         }
     }
 }

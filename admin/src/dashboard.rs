@@ -4,25 +4,33 @@
 //! Each page has a module here and a template of the same name in `templates/`.
 
 mod access;
+mod action_form;
+mod actions;
 mod alerts;
 mod assets;
 mod audit;
 mod backups;
 mod charts;
+mod comparison;
 mod digest;
-mod formatting;
-mod hints;
+mod heat_map;
+mod inspection;
 mod jobs;
 mod live;
+mod locks;
 mod overview;
 mod page;
 mod partitions;
 mod rules;
 mod running;
 mod settings;
+mod slow_log;
 mod statements;
+mod time_range;
 mod topology;
+mod topology_diagram;
 mod transactions;
+mod trends;
 
 use crate::api::ApiAccess;
 use crate::login_log::LoginLog;
@@ -30,11 +38,12 @@ use crate::passwords::Passwords;
 use access::Logins;
 use axum::Router;
 use axum::http::{HeaderValue, header};
-use axum::middleware::{from_fn_with_state, map_response};
+use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::{get, post};
 use control::Controller;
 use live::SnapshotCache;
+use stats::formatting;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -56,6 +65,8 @@ struct DashboardState {
     has_tls: bool,
     /// The latest cluster snapshot, shared by all open pages.
     snapshots: SnapshotCache,
+    previews: actions::Previews,
+    last_inspection: inspection::LastInspection,
 }
 
 impl Deref for Dashboard {
@@ -83,10 +94,17 @@ pub(crate) fn routes(
         logins,
         has_tls,
         snapshots: SnapshotCache::default(),
+        previews: actions::Previews::default(),
+        last_inspection: inspection::LastInspection::default(),
     }));
     Router::new()
         .route("/", get(overview::show))
         .route("/live/overview", get(overview::live))
+        .route("/live/trends", get(trends::live))
+        .route("/slow", get(slow_log::show))
+        .route("/compare", get(comparison::show))
+        .route("/locks", get(locks::show))
+        .route("/live/locks", get(locks::live))
         .route("/statements", get(statements::show))
         .route("/statements/{digest}", get(digest::show))
         .route("/running", get(running::show))
@@ -98,13 +116,17 @@ pub(crate) fn routes(
         .route("/alerts/unsilence", post(alerts::unsilence))
         .route("/topology", get(topology::show))
         .route("/partitions", get(partitions::show))
-        .route("/jobs", get(jobs::show).post(jobs::update))
+        .route("/jobs", get(jobs::show))
         .route("/live/jobs", get(jobs::live))
         .route("/backups", get(backups::show))
+        .route("/inspection", get(inspection::show))
+        .route("/actions/preview", post(actions::preview))
+        .route("/actions/confirm", post(actions::confirm))
         .route("/transactions", get(transactions::show))
         .route("/settings", get(settings::show).post(settings::change))
         .route("/audit", get(audit::show))
         .route("/logout", post(access::log_out))
+        .layer(from_fn(time_range::scope))
         .layer(from_fn_with_state(dashboard.clone(), access::check))
         .route("/login", get(access::form).post(access::log_in))
         .route("/assets/page.css", get(assets::style))

@@ -15,7 +15,7 @@ pub use catalog::administrator::AccessRole;
 pub use role::{SharedToken, Tokens};
 
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
@@ -124,7 +124,6 @@ fn readiness(reasons: Vec<String>) -> (StatusCode, String) {
     )
 }
 
-async fn metrics(State(status): State<SharedStatus>) -> impl IntoResponse {
-    const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, OPEN_METRICS)], status.metrics())
+async fn metrics(State(status): State<SharedStatus>, headers: HeaderMap) -> impl IntoResponse {
+    http_listener::metrics::response(&headers, status.metrics())
 }

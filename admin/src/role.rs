@@ -1,14 +1,22 @@
 //! What each role may do on the admin port, and the token of each role.
 
+use admin_types::backup::BackupCommand;
 use admin_types::command::AdminCommand;
 use admin_types::instance::ReplicationCommand;
+use admin_types::reshard::ReshardOperation;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
+use catalog::Catalog;
 use catalog::administrator::AccessRole;
 
 /// Returns the role required to execute an admin command.
-pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
+pub(crate) fn required_for_command(command: &AdminCommand, catalog: &Catalog) -> AccessRole {
     match command {
+        AdminCommand::Reshard {
+            operation,
+            external,
+            ..
+        } if external.is_empty() && only_moves_rows(operation, catalog) => AccessRole::Operator,
         AdminCommand::ControlJob {
             request: admin_types::job::JobRequest::ForceCancel,
             ..
@@ -22,6 +30,10 @@ pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
                 ..
             },
         )
+        // Another destination would let an operator copy the data to a place of their choice.
+        | AdminCommand::Backup(BackupCommand::CreateBackup {
+            destination: None, ..
+        })
         | AdminCommand::Traffic(_)
         | AdminCommand::Silence(_)
         | AdminCommand::Drain { .. }
@@ -31,14 +43,30 @@ pub(crate) fn required_for_command(command: &AdminCommand) -> AccessRole {
     }
 }
 
+/// Returns true if a resharding operation can do nothing but move rows between the cluster's shards.
+fn only_moves_rows(operation: &ReshardOperation, catalog: &Catalog) -> bool {
+    match operation {
+        ReshardOperation::Spread { .. }
+        | ReshardOperation::Move { .. }
+        | ReshardOperation::Slots { .. }
+        | ReshardOperation::Key { .. } => true,
+        // These can also move tables off an external server.
+        ReshardOperation::Drain { .. } | ReshardOperation::Rules { .. } => {
+            catalog.external_servers.is_empty()
+        }
+        // A rules file also declares rules for future tables.
+        ReshardOperation::Remove { .. } | ReshardOperation::RulesFile { .. } => false,
+    }
+}
+
 /// Returns the role required for a page or API path. Admin commands are checked individually afterwards.
 pub(crate) fn required_for_request(method: &Method, path: &str) -> AccessRole {
     match (method, path) {
         (&Method::GET | &Method::HEAD, _) | (_, "/logout" | "/v1/commands") => AccessRole::Viewer,
         (
             _,
-            "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/jobs"
-            | "/alerts" | "/alerts/unsilence",
+            "/v1/log" | "/v1/advice" | "/running/kill" | "/rules" | "/rules/drop" | "/alerts"
+            | "/alerts/unsilence" | "/actions/preview" | "/actions/confirm",
         ) => AccessRole::Operator,
         _ => AccessRole::Admin,
     }
@@ -92,6 +120,32 @@ mod tests {
         assert_eq!(tokens.role_of("y"), Some(AccessRole::Viewer));
         assert_eq!(tokens.role_of("xy"), None);
         assert_eq!(tokens.role_of(""), None);
+    }
+
+    #[test]
+    fn operators_reshard_and_back_up_only_within_the_cluster() {
+        let of = |command: &str, catalog: &Catalog| {
+            let command: AdminCommand = serde_json::from_str(command).unwrap();
+            required_for_command(&command, catalog)
+        };
+        let drain = r#"{"reshard": {"operation": {"drain": {"shards": ["old"]}}}}"#;
+        let catalog = Catalog::default();
+        for command in [drain, r#"{"create_backup": {}}"#] {
+            assert_eq!(of(command, &catalog), AccessRole::Operator, "{command}");
+        }
+        for command in [
+            r#"{"reshard": {"operation": {"remove": {"shard": "s1"}}}}"#,
+            r#"{"reshard": {"operation": {"rules_file": {"database": "d", "text": ""}}}}"#,
+            r#"{"reshard": {"operation": {"rules": {"tables": []}}, "external": {"to_external": true}}}"#,
+            r#"{"create_backup": {"destination": {"location": "/elsewhere"}}}"#,
+            r#"{"delete_backup": {"backup": "b"}}"#,
+        ] {
+            assert_eq!(of(command, &catalog), AccessRole::Admin, "{command}");
+        }
+        let (id, mut catalog) = (catalog::ShardId(1), catalog);
+        let server = catalog::Shard::new(id, "old", catalog::InstanceId(1), ("host", 3306));
+        catalog.external_servers.insert(id, server);
+        assert_eq!(of(drain, &catalog), AccessRole::Admin);
     }
 
     #[test]

@@ -46,6 +46,16 @@ proxy:
     targetCPUUtilization: 60
   # Used only without autoscaling.
   replicas: 2
+  # Storage for the statement history that the dashboard shows.
+  persistence:
+    # true: a StatefulSet with a volume per proxy. false: a Deployment, whose pods lose their history when they
+    # are replaced.
+    enabled: false
+    # Per proxy, in Mi, Gi or Ti. The history uses at most half. While persistence is enabled, neither this nor
+    # storageClass can change.
+    size: 2Gi
+    # Default: the cluster's default StorageClass.
+    storageClass: ""
   # The Service for MySQL clients.
   service:
     type: ClusterIP

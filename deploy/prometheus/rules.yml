@@ -57,12 +57,12 @@ groups:
           summary: "A transaction was committed on only some of its shards"
           description: "This can happen in best_effort mode. The log of proxy {{ $labels.instance }} identifies the transaction; repair the missing changes manually."
       - alert: ShardwrightTransactionsInDoubt
-        expr: shardwright_prepared_branches_oldest_ms > 5000
+        expr: shardwright_prepared_branches_oldest_seconds > 5
         for: 30s
         labels:
           severity: warning
         annotations:
-          summary: "A distributed transaction has been in doubt for {{ $value }} ms"
+          summary: "A distributed transaction has been in doubt for {{ $value | humanizeDuration }}"
           description: "Its coordinator shard is unavailable. The rows stay locked until it returns."
       - alert: ShardwrightTransactionsBlocked
         expr: shardwright_blocked_branches > 0

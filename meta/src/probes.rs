@@ -3,14 +3,12 @@
 use crate::node::MetaNode;
 use axum::Router;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use meta_client::MemberRole;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Builds the routes.
 pub(crate) fn routes(node: MetaNode) -> Router {
@@ -29,7 +27,7 @@ async fn ready(State(node): State<MetaNode>) -> (StatusCode, String) {
     }
 }
 
-async fn metrics(State(node): State<MetaNode>) -> Response {
+async fn metrics(State(node): State<MetaNode>, headers: HeaderMap) -> Response {
     let is_ready = node.readiness().await.is_ok();
     let (view, info) = (node.view(), node.own_info());
     let mut registry = Registry::with_prefix("shardwright_meta");
@@ -59,7 +57,7 @@ async fn metrics(State(node): State<MetaNode>) -> Response {
     }
     let mut text = String::new();
     match prometheus_client::encoding::text::encode(&mut text, &registry) {
-        Ok(()) => ([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response(),
+        Ok(()) => http_listener::metrics::response(&headers, text),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }

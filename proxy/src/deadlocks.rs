@@ -8,12 +8,12 @@
 //! shard does not reply, no statement is killed for it, and innodb_lock_wait_timeout ends the wait.
 
 use crate::worker::Worker;
-use crate::worker::lock_waits::address;
 use catalog::ShardId;
 use errors::AvailabilityError;
-use peers::call::{AbortVictim, Contender, ContendersRequest};
+use peers::call::{AbortVictim, Contender, ContendersRequest, ServerThread};
 use shard::commands::lock_waits::{LockBlocker, ServerLockWait};
 use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardError};
+use stats::history::Deadlock;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,6 +43,7 @@ pub(crate) async fn watch(worker: Rc<Worker>) {
             worker: worker.clone(),
             conns: HashMap::new(),
             before: WaitSnapshot::default(),
+            victims: Vec::new(),
             has_warned: false,
         };
         while let Next::PollAfter(pause) = detector.poll().await {
@@ -60,6 +61,8 @@ struct Detector {
     /// Shard connections, cached until the detector goes back to sleep.
     conns: HashMap<ShardId, ServerConn>,
     before: WaitSnapshot,
+    /// The victims of the previous poll.
+    victims: Vec<StatementId>,
     has_warned: bool,
 }
 
@@ -100,10 +103,17 @@ impl Detector {
             .flat_map(|(proxy, (_, list))| list.iter().map(|c| statement(*proxy, c)))
             .collect();
         let snapshot = WaitSnapshot { statements, waits };
-        for victim in snapshot.unchanged_since(&before).victims() {
+        let confirmed = snapshot.unchanged_since(&before);
+        let (victims, earlier) = (confirmed.victims(), std::mem::take(&mut self.victims));
+        for &victim in &victims {
+            // The sessions are described before the victim moves on to its next statement.
+            if !earlier.contains(&victim) {
+                self.record(&confirmed, victim).await;
+            }
             let number = proxies.get(&victim.proxy).map(|(number, _)| *number);
             self.kill_victim(victim, number, own).await;
         }
+        self.victims = victims;
         let pause = if snapshot.victims().is_empty() {
             interval
         } else {
@@ -128,7 +138,7 @@ impl Detector {
                 continue;
             };
             // Skip a shard whose address has changed, and an unresponsive one, which would delay the others.
-            if address(&pool.login) == server && pool.health.status() == HealthStatus::Up {
+            if pool.login.address() == server && pool.health.status() == HealthStatus::Up {
                 let conn = self.conns.remove(&shard).filter(|c| !c.is_stale());
                 pending.spawn_local(query_shard(shard, server, pool.login.clone(), conn));
             }
@@ -152,6 +162,38 @@ impl Detector {
             }
         }
         Some(all)
+    }
+
+    /// Adds a deadlock to the history.
+    async fn record(&self, snapshot: &WaitSnapshot, victim: StatementId) {
+        let is_waiting = |thread: &&Thread| snapshot.waits.iter().any(|w| w.thread == **thread);
+        let cycle = snapshot.cycle_of(victim).into_iter();
+        let waiting = cycle.filter_map(|s| s.connections.iter().find(is_waiting));
+        let threads = Vec::from_iter(waiting.map(|thread| ServerThread {
+            server: thread.server.to_string(),
+            id: thread.id,
+        }));
+        let shared = &self.worker.shared;
+        let mut clients = sampling::describe_threads(&shared.peers, threads.clone()).await;
+        let handles = shared.shards();
+        let involved = handles
+            .iter()
+            .filter(|(_, h)| threads.iter().any(|t| t.server == h.login.address()));
+        let shards = BTreeSet::from_iter(involved.map(|(name, _)| name.clone()));
+        let client = |thread: &ServerThread| {
+            clients
+                .remove(thread)
+                .unwrap_or(stats::evidence::LockClient {
+                    thread: thread.id,
+                    ..Default::default()
+                })
+        };
+        shared.statistics.add_deadlock(Deadlock {
+            at_ms: meta_client::clock::now_ms(),
+            shards: shards.into_iter().collect(),
+            indexes: Vec::new(),
+            clients: threads.iter().map(client).collect(),
+        });
     }
 
     async fn kill_victim(&self, victim: StatementId, number: Option<u16>, own: u64) {

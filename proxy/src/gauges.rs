@@ -3,11 +3,12 @@
 use crate::process_state::Shared;
 use crate::statistics::durations::Durations;
 use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use shard::PoolCounts;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 type Number = Gauge<u64, AtomicU64>;
 
@@ -20,9 +21,9 @@ pub struct ProxyGauges {
     connections: Family<[(&'static str, String); 2], Number>,
     waiting: Family<[(&'static str, String); 1], Number>,
     prepared: Number,
-    prepared_ms: Number,
+    oldest_prepared: Gauge<f64, AtomicU64>,
     blocked: Number,
-    recovered: Number,
+    recovered: Counter,
     durations: Durations,
     registry: Registry,
 }
@@ -40,13 +41,16 @@ impl Default for ProxyGauges {
         let epoch = gauge("workers_epoch", help);
         let help = "Prepared transaction branches on all shards, as of the last recovery scan";
         let prepared = gauge("prepared_branches", help);
-        let help = "Age of the oldest prepared branch that is not blocked";
-        let prepared_ms = gauge("prepared_branches_oldest_ms", help);
         let help = "Branches whose rows were changed by another transaction and that need RESOLVE \
             TRANSACTION";
         let blocked = gauge("blocked_branches", help);
-        let help = "Branches resolved by recovery since startup";
-        let recovered = gauge("recovered_branches", help);
+        let oldest_prepared = Gauge::<f64, AtomicU64>::default();
+        let name = "prepared_branches_oldest_seconds";
+        let help = "Age of the oldest prepared branch that is not blocked";
+        registry.register(name, help, oldest_prepared.clone());
+        let recovered: Counter = Counter::default();
+        let help = "Branches resolved by this proxy's recovery";
+        registry.register("recovered_branches", help, recovered.clone());
         let (connections, waiting) = (Family::default(), Family::default());
         let help = "Pooled shard connections, by shard and state";
         registry.register("pool_connections", help, connections.clone());
@@ -61,7 +65,7 @@ impl Default for ProxyGauges {
             connections,
             waiting,
             prepared,
-            prepared_ms,
+            oldest_prepared,
             blocked,
             recovered,
             registry,
@@ -76,9 +80,11 @@ impl ProxyGauges {
         self.epoch.set(proxy.min_worker_epoch());
         let (prepared, oldest_ms) = proxy.recovery.in_doubt();
         self.prepared.set(prepared);
-        self.prepared_ms.set(oldest_ms);
+        self.oldest_prepared.set(oldest_ms as f64 / 1_000.0);
         self.blocked.set(proxy.recovery.blocked());
-        self.recovered.set(proxy.recovery.recovered());
+        // The maximum keeps the counter monotonic when scrapes overlap.
+        let recovered = self.recovered.inner();
+        recovered.fetch_max(proxy.recovery.recovered(), Ordering::Relaxed);
         let statistics = &proxy.statistics;
         self.durations
             .set(statistics.totals(), statistics.dropped());

@@ -134,10 +134,11 @@ async fn serve(
     // The sessions were killed; give them a moment to send their final error.
     for _ in 0..100 {
         if shared.registry.count() == 0 {
-            return;
+            break;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    worker.recorder.hand_over(&worker.catalog());
 }
 
 async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {

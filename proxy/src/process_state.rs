@@ -9,7 +9,7 @@ use crate::registry::Registry;
 use crate::statistics::Statistics;
 use crate::traffic::TrafficStates;
 use crate::users::Users;
-use crate::worker_request::WorkerRequest;
+use crate::worker_request::{WORKER_TIMEOUT, WorkerRequest};
 use catalog::TableName;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use peers::Peers;
@@ -19,7 +19,8 @@ use shard::{ShardDirectory, ShardMap};
 use sql::Flavor;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 use txn::TransactionConfig;
 use txn::commit_gate::CommitGate;
 use txn::cut::ProxyMembership;
@@ -114,6 +115,27 @@ impl Shared {
     /// Returns the unused AUTO_INCREMENT values to the metadata service. No ids are generated afterwards.
     pub async fn return_ids(&self) {
         self.ids.close((self.incarnation)()).await;
+    }
+
+    /// Sends a request to every worker and returns the replies that arrive in time.
+    pub(crate) async fn ask_workers<T>(
+        &self,
+        request: impl Fn(oneshot::Sender<T>) -> WorkerRequest,
+    ) -> Vec<T> {
+        let ask = |worker: &mpsc::Sender<WorkerRequest>| {
+            let (reply, response) = oneshot::channel();
+            let sent = worker.try_send(request(reply));
+            sent.ok().map(|()| response)
+        };
+        let pending: Vec<_> = self.worker_queues.iter().filter_map(ask).collect();
+        let until = Instant::now() + WORKER_TIMEOUT;
+        let mut out = Vec::new();
+        for response in pending {
+            if let Ok(Ok(response)) = timeout_at(until, response).await {
+                out.push(response);
+            }
+        }
+        out
     }
 
     /// Returns the current shards by name.

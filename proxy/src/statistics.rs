@@ -1,7 +1,8 @@
-//! Process-wide statement statistics: totals, recent load history and slow statements. Digest statistics stay
-//! with the workers and are requested from them.
+//! Process-wide statement statistics: totals, recent load, slow statements and the history. Workers count
+//! by digest on their own, and hand their counts over at the end of each minute and before each query.
 
 mod audit_log;
+mod collected;
 pub(crate) mod durations;
 pub(crate) mod recorder;
 mod slow_log_file;
@@ -10,24 +11,44 @@ mod traces;
 pub use traces::Traces;
 
 use self::audit_log::AuditLog;
+use self::collected::{Batch, Collected};
 use self::slow_log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
 use crate::start_error::StartError;
+use history::History;
 use meta_client::clock;
+use peers::call::DigestsRequest;
+use sampling::Literals;
 use stats::audit::{AuditEntry, AuditEvent, DmlDetail};
-use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig};
+use stats::config::{AuditConfig, HistoryConfig, SlowLogConfig, StatisticsConfig};
+use stats::evidence::LockClient;
+use stats::history::{Deadlock, Interval, Marker};
 use stats::{
-    DigestId, LoadHistory, LoadSecond, LoadTotals, SlowRing, SlowStatement, UtcTimestamp,
-    WorkerTotals,
+    DIGEST_BYTES, DigestId, DigestReport, LoadHistory, LoadSecond, LoadTotals, PartitionKey,
+    PartitionLoad, SlowRing, SlowStatement, UtcTimestamp, WorkerTotals,
 };
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// Sampling interval of the load history.
 const SECOND: Duration = Duration::from_secs(1);
+/// Batches that wait for the next collection, which is at most a minute away.
+const BATCHES_MAX: usize = 2_048;
+
+/// A statement that has failed with a deadlock error.
+#[derive(Debug)]
+pub(crate) struct DeadlockVictim {
+    /// When it failed, in Unix milliseconds.
+    pub at_ms: u64,
+    pub client: LockClient,
+    /// The shard names and thread ids of its requests.
+    pub threads: Vec<(String, u64)>,
+}
 
 /// Statement statistics shared by all workers.
 #[derive(Debug)]
@@ -37,7 +58,12 @@ pub struct Statistics {
     /// The `[slow_log]` settings.
     pub slow: SlowLogConfig,
     totals: Vec<WorkerTotals>,
-    history: Mutex<LoadHistory>,
+    seconds: Mutex<LoadHistory>,
+    batches: Mutex<Vec<Batch>>,
+    collected: Mutex<Collected>,
+    pub(crate) history: History,
+    /// The latest victim whose deadlock has not been read from its server.
+    victim: (Mutex<Option<DeadlockVictim>>, Notify),
     ring: Mutex<SlowRing>,
     file: Option<LogFile>,
     pub(crate) traces: Option<Traces>,
@@ -76,6 +102,8 @@ fn audit_entry(event: AuditEvent, user: &str, host: String, text: String) -> Aud
 pub struct ObservabilityOptions {
     /// The `[statistics]` settings.
     pub statistics: StatisticsConfig,
+    /// The `[history]` settings.
+    pub history: HistoryConfig,
     /// The slow log's thresholds and file.
     pub slow_log: SlowLogConfig,
     /// The destination of traced statements, if tracing is enabled.
@@ -89,6 +117,7 @@ impl Statistics {
     pub(crate) fn new(options: ObservabilityOptions, workers: usize) -> Result<Self, StartError> {
         let ObservabilityOptions {
             statistics: config,
+            history,
             slow_log: slow,
             traces,
             audit,
@@ -113,15 +142,23 @@ impl Statistics {
                 Some(opened.map_err(|e| cannot_write("slow_log.file", path, e))?)
             }
         };
+        let now_ms = clock::now_ms();
         Ok(Self {
             totals: (0..workers).map(|_| WorkerTotals::default()).collect(),
-            history: Mutex::default(),
+            seconds: Mutex::default(),
+            batches: Mutex::default(),
+            collected: Mutex::new(Collected::new(
+                config.digests_bytes / 2 / DIGEST_BYTES,
+                now_ms,
+            )),
+            history: History::start(history, now_ms / 1_000),
+            victim: Default::default(),
             ring: Mutex::new(SlowRing::new(slow.entries_max)),
             file,
             traces,
             audit,
             dropped,
-            start_ms: AtomicU64::new(clock::now_ms()),
+            start_ms: AtomicU64::new(now_ms),
             config,
             slow,
         })
@@ -129,7 +166,85 @@ impl Statistics {
 
     /// Returns the memory limit for one worker's digests.
     fn digests_bytes(&self) -> usize {
-        self.config.digests_bytes / self.totals.len().max(1)
+        self.config.digests_bytes / 2 / self.totals.len().max(1)
+    }
+
+    /// Whether statements are displayed with their literals.
+    pub fn literals(&self) -> Literals {
+        if self.slow.values {
+            Literals::Shown
+        } else {
+            Literals::Hidden
+        }
+    }
+
+    /// Queues statistics for the next collection.
+    fn add_batch(&self, at_s: u64, interval: Interval) {
+        let mut batches = lock(&self.batches);
+        if batches.len() < BATCHES_MAX {
+            batches.push(Batch { at_s, interval });
+        }
+    }
+
+    /// Adds an event to the last batch if that is of the same minute, so that events cannot fill the queue.
+    fn add_event(&self, at_ms: u64, event: Interval) {
+        let mut batches = lock(&self.batches);
+        match batches
+            .last_mut()
+            .filter(|last| last.at_s / 60 == at_ms / 60_000)
+        {
+            Some(last) if last.interval.digests.iter().len() == 0 => last.interval.merge(event),
+            _ => {
+                drop(batches);
+                self.add_batch(at_ms / 1_000, event);
+            }
+        }
+    }
+
+    pub(crate) fn add_marker(&self, marker: Marker) {
+        let (at_ms, mut event) = (marker.at_ms, Interval::default());
+        event.summary.markers.push(marker);
+        self.add_event(at_ms, event);
+    }
+
+    pub(crate) fn add_deadlock(&self, deadlock: Deadlock) {
+        let (at_ms, mut event) = (deadlock.at_ms, Interval::default());
+        event.deadlocks.push(deadlock);
+        self.add_event(at_ms, event);
+    }
+
+    /// Reports a victim, replacing one that is still waiting: a server only tells its latest deadlock.
+    pub(crate) fn report_deadlock_victim(&self, victim: DeadlockVictim) {
+        *lock(&self.victim.0) = Some(victim);
+        self.victim.1.notify_one();
+    }
+
+    pub(crate) async fn next_deadlock_victim(&self) -> DeadlockVictim {
+        loop {
+            if let Some(victim) = lock(&self.victim.0).take() {
+                return victim;
+            }
+            self.victim.1.notified().await;
+        }
+    }
+
+    /// Adds the queued batches to the totals and the history. `proxies` are the registered proxies.
+    pub(crate) fn collect(&self, proxies: BTreeSet<String>) {
+        // The lock keeps the order of concurrent calls.
+        let mut collected = lock(&self.collected);
+        let batches = std::mem::take(&mut *lock(&self.batches));
+        self.history
+            .add(collected.add(batches, &proxies, clock::now_ms()));
+    }
+
+    /// Returns the collected digest statistics since startup.
+    pub(crate) fn digests(&self, request: &DigestsRequest) -> DigestReport {
+        lock(&self.collected).digests(request)
+    }
+
+    /// Returns the collected load by partition since startup.
+    pub(crate) fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
+        lock(&self.collected).partitions.all()
     }
 
     /// Returns the statement totals since startup.
@@ -144,12 +259,13 @@ impl Statistics {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    /// Stores a slow statement and queues it for the log file, without blocking.
-    pub(crate) fn log_slow(&self, statement: SlowStatement) {
+    /// Numbers and stores a slow statement, and queues it for the log file, without blocking.
+    fn log_slow(&self, statement: SlowStatement) -> Arc<SlowStatement> {
         let stored = lock(&self.ring).add(statement);
-        if self.file.as_ref().is_some_and(|f| !f.put(stored)) {
+        if self.file.as_ref().is_some_and(|f| !f.put(stored.clone())) {
             self.count_dropped();
         }
+        stored
     }
 
     pub(crate) fn count_dropped(&self) {
@@ -215,7 +331,7 @@ impl Statistics {
 
     /// Returns the load samples after the second `at_s`.
     pub(crate) fn seconds_after(&self, at_s: u64) -> Vec<LoadSecond> {
-        lock(&self.history).after(at_s)
+        lock(&self.seconds).after(at_s)
     }
 
     /// Samples the load once a second, for the lifetime of the runtime.
@@ -231,7 +347,7 @@ impl Statistics {
                 Ordering::Relaxed,
             );
             let (totals, sessions) = (self.totals(), registry.count() as u64);
-            lock(&self.history).note(at_s, totals, sessions);
+            lock(&self.seconds).note(at_s, totals, sessions);
             supervisor::succeeded();
         }
     }

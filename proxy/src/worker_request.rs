@@ -2,14 +2,17 @@
 
 use catalog::{Job, JobLease, TableName};
 use jobs::JobError;
+use peers::call::Contender;
 use peers::call::epochs::{LaggingWorker, StaleStatement};
-use peers::call::{Contender, DigestsRequest};
-use stats::{DigestReport, PartitionKey, PartitionLoad};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Capacity of a worker's request queue.
 const WAITING_MAX: usize = 64;
+
+/// A worker that does not reply within this time counts as lagging.
+pub(crate) const WORKER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A request to a worker, with the channel for its reply.
 pub(crate) enum WorkerRequest {
@@ -17,10 +20,8 @@ pub(crate) enum WorkerRequest {
     CheckEpoch(EpochCheck, oneshot::Sender<WorkerLag>),
     /// Lists the statements that may be part of a cross-shard deadlock.
     Contenders(oneshot::Sender<Vec<Contender>>),
-    /// Returns the statistics by digest.
-    Digests(DigestsRequest, oneshot::Sender<DigestReport>),
-    /// Returns the load of each partition.
-    Partitions(oneshot::Sender<Vec<(PartitionKey, PartitionLoad)>>),
+    /// Hands the statistics counted so far to the process.
+    HandOverStatistics(oneshot::Sender<()>),
     /// Kills the statement with this number as a deadlock victim. Replies false if it has already finished.
     KillVictim(u64, oneshot::Sender<bool>),
     /// Resumes or cancels a DDL job in a session of its own.

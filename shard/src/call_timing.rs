@@ -1,4 +1,4 @@
-//! Per-shard wait times of a statement, which identify the slow shard in a cross-shard statement.
+//! Per-shard response times of a statement, which identify the slow shard in a cross-shard statement.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 /// Maximum calls recorded per statement; those with the shortest waits are evicted.
 const CALLS_MAX: usize = 64;
+/// The kernel's receive times are only accurate to a scheduler tick.
+const TICK: Duration = Duration::from_millis(10);
 
 /// The phase of a statement or commit that a shard call belongs to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -45,16 +47,24 @@ pub struct ShardCall {
     pub step: CallStep,
     /// When the first request was queued.
     pub started: Instant,
-    /// When the last response was read.
+    /// When the last response arrived.
     pub finished: Instant,
-    /// Time spent blocked on the shard. A response that has already arrived when the statement first polls
-    /// for it adds nothing.
+    /// Time from each request until its response arrived, plus the waits for the rest of that response. Time
+    /// in which a response lay unread does not count.
     pub waited: Duration,
+    /// Bytes received.
+    pub bytes: u64,
+    /// The server's thread id of the last request.
+    pub thread_id: u32,
 }
 
 /// The shard calls of a session's current statement.
 #[derive(Debug, Default)]
 pub struct ShardCalls {
+    /// CONNECTION_ID() of the session.
+    pub session: Cell<u32>,
+    /// Time in which the statement was queued for a connection.
+    pub pool_wait: Cell<Duration>,
     step: Cell<CallStep>,
     all: RefCell<Vec<ShardCall>>,
 }
@@ -63,6 +73,11 @@ impl ShardCalls {
     /// Attributes subsequent calls to `step`.
     pub fn begin_step(&self, step: CallStep) {
         self.step.set(step);
+    }
+
+    /// Adds time in which the statement was queued for a connection.
+    pub fn add_pool_wait(&self, time: Duration) {
+        self.pool_wait.set(self.pool_wait.get() + time);
     }
 
     /// Returns the calls recorded so far.
@@ -74,6 +89,7 @@ impl ShardCalls {
     pub fn clear(&self) {
         self.all.borrow_mut().clear();
         self.step.set(CallStep::Statement);
+        self.pool_wait.take();
     }
 
     fn note(&self, call: ShardCall) {
@@ -82,6 +98,8 @@ impl ShardCalls {
         if let Some(known) = all.iter_mut().find(same) {
             known.finished = call.finished;
             known.waited += call.waited;
+            known.bytes += call.bytes;
+            known.thread_id = call.thread_id;
         } else if all.len() < CALLS_MAX {
             all.push(call);
         } else if let Some(least) = all.iter_mut().min_by_key(|c| c.waited)
@@ -97,6 +115,7 @@ impl ShardCalls {
 pub(crate) struct CallTimer {
     calls: Rc<ShardCalls>,
     shard: u32,
+    thread_id: u32,
     /// When the request was queued, until its response starts to arrive.
     started: Option<Instant>,
     /// Start of the current wait for data.
@@ -104,10 +123,11 @@ pub(crate) struct CallTimer {
 }
 
 impl CallTimer {
-    pub(crate) fn new(calls: Rc<ShardCalls>, shard: u32) -> Self {
+    pub(crate) fn new(calls: Rc<ShardCalls>, shard: u32, thread_id: u32) -> Self {
         Self {
             calls,
             shard,
+            thread_id,
             started: None,
             pending: None,
         }
@@ -125,19 +145,26 @@ impl CallTimer {
         }
     }
 
-    /// Records that response data arrived.
-    pub(crate) fn on_data(&mut self) {
-        let (started, pending) = (self.started.take(), self.pending.take());
-        let Some(started) = started.or(pending) else {
-            return;
-        };
+    /// Records that `bytes` of a response were read. `received_ago` asks the kernel when they arrived: the
+    /// statement may have been waiting for another shard since.
+    pub(crate) fn on_data(
+        &mut self,
+        bytes: usize,
+        received_ago: impl FnOnce() -> Option<Duration>,
+    ) {
         let now = Instant::now();
+        let started = self.started.take().or(self.pending.take()).unwrap_or(now);
+        let elapsed = now - started;
+        let unread = (elapsed > TICK).then(received_ago).flatten();
+        let waited = elapsed.saturating_sub(unread.filter(|ago| *ago > TICK).unwrap_or_default());
         self.calls.note(ShardCall {
             shard: self.shard,
             step: self.calls.step.get(),
             started,
-            finished: now,
-            waited: pending.map_or(Duration::ZERO, |since| now - since),
+            finished: started + waited,
+            waited,
+            bytes: bytes as u64,
+            thread_id: self.thread_id,
         });
     }
 }
@@ -146,7 +173,7 @@ impl Drop for CallTimer {
     /// Records an abandoned wait as lasting until now.
     fn drop(&mut self) {
         if self.pending.is_some() {
-            self.on_data();
+            self.on_data(0, || None);
         }
     }
 }
@@ -169,6 +196,8 @@ mod tests {
                 started,
                 finished,
                 waited,
+                bytes: 0,
+                thread_id: 0,
             });
         };
         (1..=100).for_each(|shard| call(shard, u64::from(shard)));
@@ -190,19 +219,15 @@ mod tests {
     }
 
     #[test]
-    fn ready_response_adds_no_wait_time() {
-        let calls = Rc::new(ShardCalls::default());
-        let mut clock = CallTimer::new(calls.clone(), 1);
-        clock.on_request();
-        clock.on_data();
-        assert_eq!(calls.all()[0].waited, Duration::ZERO);
-        // More data of the same response is not a new call.
-        clock.on_data();
-        clock.on_request();
-        clock.on_pending();
-        drop(clock);
+    fn time_in_which_a_response_lay_unread_does_not_count() {
+        let (calls, second) = (Rc::new(ShardCalls::default()), Duration::from_secs(1));
+        for (shard, unread) in [(1, Duration::ZERO), (2, 1_000 * second)] {
+            let mut timer = CallTimer::new(calls.clone(), shard, 0);
+            timer.started = Some(Instant::now() - second);
+            timer.on_data(5, || Some(unread));
+        }
         let all = calls.all();
-        assert_eq!(all.len(), 1);
-        assert!(all[0].waited > Duration::ZERO && all[0].finished > all[0].started);
+        assert!(all[0].waited >= second);
+        assert_eq!((all[1].waited, all[1].bytes), (Duration::ZERO, 5));
     }
 }

@@ -2,6 +2,7 @@
 //! request is planned as a prefix and sent with it ([`crate::ServerConn::confirm`] sends it alone). All
 //! others run immediately.
 
+pub mod activity;
 pub mod clock;
 pub mod collation;
 pub mod ddl_validation;

@@ -17,6 +17,7 @@ use crate::health::InstanceHealth;
 use crate::login::{Challenge, LoggedIn, Login};
 use crate::net::NetStream;
 use crate::open_threads::OpenThread;
+use crate::pooled_threads::ThreadEntry;
 use crate::prepared::PreparedStatements;
 use crate::read_buffer::with_scratch;
 use crate::settings::Settings;
@@ -111,6 +112,8 @@ pub struct ServerConn {
     health: Option<Arc<InstanceHealth>>,
     /// Times the requests of the session that leases the connection.
     calls: Option<CallTimer>,
+    /// Set for a pooled connection.
+    pub(crate) pooled: Option<ThreadEntry>,
 }
 
 impl ServerConn {
@@ -229,6 +232,7 @@ impl ServerConn {
             health: None,
             is_external: false,
             calls: None,
+            pooled: None,
         }
     }
 
@@ -316,7 +320,6 @@ impl ServerConn {
                         return Poll::Pending;
                     }
                 };
-                self.calls.iter_mut().for_each(CallTimer::on_data);
                 if !self.due.is_empty() {
                     self.carry.extend_from_slice(&buf[..n]);
                     self.take_due()?;
@@ -324,12 +327,15 @@ impl ServerConn {
                         continue;
                     }
                 } else if self.carry.is_empty() {
+                    self.time_response(n);
                     let (taken, r) = f(&mut buf[..n]);
                     self.carry.extend_from_slice(&buf[taken..n]);
                     return Poll::Ready(Ok(r));
                 } else {
                     self.carry.extend_from_slice(&buf[..n]);
                 }
+                // The responses to prefixes arrive early, and say nothing about the request's time.
+                self.time_response(n);
                 let (taken, r) = f(&mut self.carry);
                 self.carry.drain(..taken);
                 return Poll::Ready(Ok(r));
@@ -337,14 +343,29 @@ impl ServerConn {
         })
     }
 
+    fn time_response(&mut self, bytes: usize) {
+        if let Some(timer) = &mut self.calls {
+            timer.on_data(bytes, || self.stream.received_ago());
+        }
+    }
+
+    /// Records which session has the connection to itself; 0 for none.
+    pub(crate) fn set_owner(&self, session: u32) {
+        self.pooled
+            .iter()
+            .for_each(|entry| entry.set_owner(session));
+    }
+
     /// Records the wait times of this connection in `calls` under `shard`, until [`ServerConn::stop_timing`].
     pub(crate) fn start_timing(&mut self, calls: &Rc<ShardCalls>, shard: u32) {
-        self.calls = Some(CallTimer::new(calls.clone(), shard));
+        self.calls = Some(CallTimer::new(calls.clone(), shard, self.thread_id));
+        self.set_owner(calls.session.get());
     }
 
     /// Stops recording wait times.
     pub(crate) fn stop_timing(&mut self) {
         self.calls = None;
+        self.set_owner(0);
     }
 
     /// Records the status flags of a successful response, if its kind carries them.

@@ -136,6 +136,11 @@ impl Login {
         }
     }
 
+    /// Returns the server's `host:port`, which identifies it to all proxies.
+    pub fn address(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+
     /// Returns false until the account has been created on this shard.
     pub fn has_account(&self, account: AccountId) -> bool {
         let accounts = self.accounts.as_ref();

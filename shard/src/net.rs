@@ -76,6 +76,11 @@ impl NetStream {
         }
     }
 
+    /// Returns how long ago the kernel last received data, to a few milliseconds; `None` if it does not say.
+    pub(crate) fn received_ago(&self) -> Option<Duration> {
+        received_ago(self.socket()?)
+    }
+
     /// Inspects the receive buffer without consuming it. Returns `None` if nothing has arrived.
     pub fn peek(&self) -> Option<Peek> {
         let Some(s) = self.socket() else {
@@ -90,6 +95,28 @@ impl NetStream {
             Poll::Pending => None,
         }
     }
+}
+
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn received_ago(socket: &TcpStream) -> Option<Duration> {
+    use std::os::fd::AsRawFd;
+    let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
+    // SAFETY: `tcp_info` consists of integers, and the kernel writes at most `length` bytes to it.
+    let (status, info) = unsafe {
+        let mut info: libc::tcp_info = std::mem::zeroed();
+        let (fd, to) = (socket.as_raw_fd(), (&raw mut info).cast());
+        (
+            libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, to, &mut length),
+            info,
+        )
+    };
+    (status == 0).then(|| Duration::from_millis(info.tcpi_last_data_recv.into()))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn received_ago(_: &TcpStream) -> Option<Duration> {
+    None
 }
 
 /// Unanswered keepalive probes before a connection counts as broken.

@@ -14,6 +14,7 @@ use crate::health::{HealthStatus, InstanceHealth};
 use crate::latency_baseline::LatencyBaseline;
 use crate::login::Login;
 use crate::pipeline::Pipeline;
+use crate::pooled_threads::ThreadEntry;
 use crate::profile::Profile;
 use crate::settings::Settings;
 use errors::AvailabilityError;
@@ -253,6 +254,8 @@ impl ShardPool {
             let conn = Box::pin(self.log_in(profile.class, lease.take_conn())).await;
             let mut conn = conn.map_err(|e| self.down().unwrap_or(e))?;
             conn.watch(self.health.clone());
+            let login = self.login.with_account(profile.class.account);
+            conn.pooled = Some(ThreadEntry::new(login, conn.thread_id));
             lease.put_conn(Box::new(conn));
         }
         Ok(lease)
@@ -315,7 +318,10 @@ impl ShardPool {
         self.poll_waiters();
         self.waits.set(self.waits.get() + 1);
         match tokio::time::timeout(self.limits().wait, receiver).await {
-            Ok(Ok(lease)) => Ok(lease),
+            Ok(Ok(mut lease)) => {
+                lease.queued = started.elapsed();
+                Ok(lease)
+            }
             // The instance went down, or the wait timed out.
             _ => {
                 if let Some(down) = self.down() {

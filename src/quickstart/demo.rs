@@ -37,8 +37,8 @@ const ROWS: [&str; 6] = [
     "INSERT INTO notes (body) VALUES ('unsharded tables live on one shard')",
 ];
 
-/// Creates the demo database unless it already exists.
-pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()> {
+/// Connects to the quickstart's proxy as root.
+pub(crate) async fn connect(proxy: SocketAddr) -> Result<ServerConn> {
     let login = Login {
         shard: "proxy".into(),
         host: "127.0.0.1".into(),
@@ -52,7 +52,12 @@ pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()
         timeouts: Timeouts::connecting_within(Duration::from_secs(10)),
     };
     let class = ConnClass::default();
-    let mut conn = ServerConn::connect(&login, class, Rc::default(), 1).await?;
+    Ok(ServerConn::connect(&login, class, Rc::default(), 1).await?)
+}
+
+/// Creates the demo database unless it already exists.
+pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()> {
+    let mut conn = connect(proxy).await?;
     let text = |e: shard::ShardError| anyhow!("cannot create the demo database: {e}");
     let found = conn.run("SHOW DATABASES LIKE 'shop'").await.map_err(text)?;
     if !found.text_rows()?.is_empty() {

@@ -114,6 +114,10 @@ impl LocalProxy for LocalProxyHandle {
     fn set_number(&self, number: u16) {
         self.proxy.registry.set_number(number);
     }
+
+    fn literals(&self) -> control::Literals {
+        self.proxy.statistics.literals()
+    }
 }
 
 /// A running proxy that is registered with the metadata service.
@@ -156,8 +160,11 @@ impl RunningProxy {
     pub(crate) async fn stop(self) {
         let shared = self.proxy.shared.clone();
         self.proxy.stop(SHUTDOWN_GRACE);
-        shared.return_ids().await;
-        self.service.leave().await;
+        let leave = async {
+            shared.return_ids().await;
+            self.service.leave().await;
+        };
+        tokio::join!(shared.save_history(), leave);
     }
 }
 
@@ -403,6 +410,16 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
+    supervisor::spawn_local("statement_history", move || shared.clone().record_history());
+    let shared = proxy.clone();
+    supervisor::spawn_local("statement_sampling", move || {
+        shared.clone().sample_statements()
+    });
+    let shared = proxy.clone();
+    supervisor::spawn_local("deadlock_history", move || {
+        shared.clone().record_deadlocks()
+    });
+    let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     start_recovery(proxy);
     start_job_runner(proxy, cluster, is_reshard_worker)?;
@@ -421,6 +438,7 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
 fn observing(config: &Config, clients: SocketAddr) -> ObservabilityOptions {
     ObservabilityOptions {
         statistics: config.statistics.clone(),
+        history: config.history.clone(),
         slow_log: config.slow_log.clone(),
         traces: traces(&config.tracing, clients),
         audit: config.audit.clone(),

@@ -16,6 +16,8 @@ pub(crate) fn run(mut config: Config, args: &ProxyArgs) -> Result<()> {
     // No clients are accepted, so the listener uses any free loopback port.
     config.proxy.listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     config.proxy.workers = 1;
+    // A worker may use the configuration file of a proxy, but must not open that proxy's history.
+    config.history.dir = None;
     super::proxy::run(config, args)
 }
 

@@ -1,4 +1,4 @@
-//! The `[statistics]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
+//! The `[statistics]`, `[history]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
 
 use crate::digest::DigestId;
 use crate::online_value::OnlineValue;
@@ -12,8 +12,8 @@ use std::path::PathBuf;
 pub struct StatisticsConfig {
     /// Collect statistics per digest. If false, only totals are collected.
     pub digests: bool,
-    /// Memory for the digest tables of all workers, in bytes. The digests with the most total time are
-    /// tracked individually.
+    /// Memory for the digest tables, in bytes: half for the workers' current minute, and half for the totals
+    /// since startup. The digests with the most total time are tracked individually.
     pub digests_bytes: usize,
 }
 
@@ -21,7 +21,29 @@ impl Default for StatisticsConfig {
     fn default() -> Self {
         Self {
             digests: true,
-            digests_bytes: 24 << 20,
+            digests_bytes: 48 << 20,
+        }
+    }
+}
+
+/// `[history]`: statistics per minute, for the dashboard.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct HistoryConfig {
+    /// Directory of this proxy's history. If unset, recent history is held in memory and lost at a restart.
+    pub dir: Option<PathBuf>,
+    /// Retention in days.
+    pub days: u64,
+    /// Disk budget in bytes. Beyond it, the oldest days lose their minutes, and then their hours.
+    pub disk_bytes: u64,
+}
+
+impl Default for HistoryConfig {
+    fn default() -> Self {
+        Self {
+            dir: None,
+            days: 30,
+            disk_bytes: 1 << 30,
         }
     }
 }
@@ -67,7 +89,9 @@ pub struct SlowLogConfig {
     pub threshold_ms_by_digest: BTreeMap<DigestId, u64>,
     /// Maximum slow statements logged per worker and second; the rest are only counted.
     pub per_second_max: OnlineValue,
-    /// Number of slow statements held in memory for the dashboard.
+    /// Maximum samples per second of running statements, for their diagnosis; 0 turns sampling off.
+    pub samples_per_second_max: OnlineValue,
+    /// Number of slow statements held in memory for `shardwright.slow_log`.
     pub entries_max: usize,
     /// Include literal values, which may be personal or secret data.
     pub values: bool,
@@ -87,6 +111,7 @@ impl Default for SlowLogConfig {
             threshold_ms_by_user: BTreeMap::new(),
             threshold_ms_by_digest: BTreeMap::new(),
             per_second_max: 50.into(),
+            samples_per_second_max: 10.into(),
             entries_max: 1_000,
             values: false,
             file: None,
@@ -97,6 +122,13 @@ impl Default for SlowLogConfig {
 }
 
 impl SlowLogConfig {
+    /// The lowest threshold of any user or digest, in milliseconds.
+    pub fn lowest_threshold_ms(&self) -> u64 {
+        let overrides = self.threshold_ms_by_user.values();
+        let overrides = overrides.chain(self.threshold_ms_by_digest.values());
+        overrides.copied().fold(self.threshold_ms.get(), u64::min)
+    }
+
     /// The slow threshold for a user's statement with this digest, in microseconds.
     pub fn threshold_us(&self, user: &str, digest: Option<DigestId>) -> u64 {
         // Called for every statement, and most configurations have no overrides.

@@ -1,14 +1,12 @@
 //! Digest reports, as exchanged between proxies and returned by the API. The caller merges them.
 
 use crate::digest::DigestId;
-use crate::histogram::Buckets;
+use crate::statement_stats::StatementStats;
 use crate::totals::StatementTotals;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use utoipa::ToSchema;
-
-/// Precision of a digest's latency histogram: one part in 8.
-pub const LATENCY_BITS: u32 = 3;
 
 /// Sort key for digests, in descending order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -31,11 +29,13 @@ pub enum DigestOrder {
     Shards,
     /// Time of the most recent statement.
     Latest,
+    /// Number of slow statements.
+    Slow,
 }
 
 impl DigestOrder {
     /// All sort keys.
-    pub const ALL: [DigestOrder; 8] = [
+    pub const ALL: [DigestOrder; 9] = [
         DigestOrder::Time,
         DigestOrder::Slowest,
         DigestOrder::Mean,
@@ -44,6 +44,7 @@ impl DigestOrder {
         DigestOrder::Rows,
         DigestOrder::Shards,
         DigestOrder::Latest,
+        DigestOrder::Slow,
     ];
 
     /// The value to sort by; larger values come first.
@@ -57,29 +58,8 @@ impl DigestOrder {
             DigestOrder::Rows => f.rows_sent + f.rows_changed,
             DigestOrder::Shards => f.shards * 1_000 / f.count.max(1),
             DigestOrder::Latest => f.last_ms,
+            DigestOrder::Slow => f.slow,
         }
-    }
-}
-
-/// Totals of one digest on one shard.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct ShardTotals {
-    /// Number of statements.
-    pub count: u64,
-    /// Total time spent waiting for the shard, in microseconds.
-    pub waited_us: u64,
-}
-
-impl ShardTotals {
-    /// Adds other totals to these.
-    pub(crate) fn merge(&mut self, other: ShardTotals) {
-        self.count += other.count;
-        self.waited_us += other.waited_us;
-    }
-
-    /// Mean wait per statement, in microseconds.
-    pub fn mean_us(&self) -> u64 {
-        self.waited_us / self.count.max(1)
     }
 }
 
@@ -93,17 +73,58 @@ pub struct DigestView {
     pub database: String,
     /// The statement without literals.
     pub text: String,
-    /// Totals of the digest's statements.
-    pub totals: StatementTotals,
-    /// Latency histogram, in microseconds.
-    #[schema(value_type = Vec<(u16, u64)>)]
-    pub latency: Buckets<LATENCY_BITS>,
-    /// Totals per shard.
-    pub shards: BTreeMap<String, ShardTotals>,
-    /// Number of calls to shards not listed in `shards`.
-    pub more_shards: u64,
-    /// Some of the users who ran the statement.
-    pub users: BTreeSet<String>,
+    /// Statistics of the digest's statements.
+    #[serde(flatten)]
+    pub stats: StatementStats,
+}
+
+/// Digests by id, whose statistics can be merged.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DigestSet(BTreeMap<DigestId, DigestView>);
+
+impl DigestSet {
+    /// Adds a digest's statistics.
+    pub fn add(&mut self, view: DigestView) {
+        match self.0.entry(view.id) {
+            Entry::Occupied(mut known) => known.get_mut().stats.merge(&view.stats),
+            Entry::Vacant(free) => drop(free.insert(view)),
+        }
+    }
+
+    /// Adds the statistics of all digests of another set.
+    pub fn merge(&mut self, other: DigestSet) {
+        other.0.into_values().for_each(|view| self.add(view));
+    }
+
+    /// Looks up a digest.
+    pub fn get(&self, id: DigestId) -> Option<&DigestView> {
+        self.0.get(&id)
+    }
+
+    /// Iterates over the digests, by id.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &DigestView> {
+        self.0.values()
+    }
+
+    /// The digests in descending `order`.
+    pub fn sorted(&self, order: DigestOrder) -> Vec<&DigestView> {
+        let mut all = Vec::from_iter(self.iter());
+        all.sort_by_key(|view| std::cmp::Reverse(order.rank(&view.stats.totals)));
+        all
+    }
+
+    /// Keeps the `max` digests with the most total time, and returns the totals of the removed ones.
+    pub fn truncate(&mut self, max: usize) -> StatementTotals {
+        let mut removed = StatementTotals::default();
+        if self.0.len() > max {
+            let rest = self.sorted(DigestOrder::Time).into_iter().skip(max);
+            for id in Vec::from_iter(rest.map(|view| view.id)) {
+                let view = self.0.remove(&id);
+                view.iter().for_each(|v| removed.merge(&v.stats.totals));
+            }
+        }
+        removed
+    }
 }
 
 /// A list of digests, and the totals of all other statements.
@@ -113,47 +134,35 @@ pub struct DigestReport {
     pub digests: Vec<DigestView>,
     /// Totals of all other statements.
     pub others: StatementTotals,
-    /// Number of tracked digests on the worker that has the most.
-    pub known: u64,
 }
 
 impl DigestReport {
-    /// Merges the reports of several workers or proxies, sorted by `order`.
-    pub fn merged(parts: impl IntoIterator<Item = DigestReport>, order: DigestOrder) -> Self {
-        let mut by_id: HashMap<DigestId, DigestView> = HashMap::new();
-        let mut sum = DigestReport::default();
+    /// Reports the top `limit` digests by `order`. `others` are the totals of statements outside `digests`.
+    pub fn top(
+        digests: &DigestSet,
+        mut others: StatementTotals,
+        order: DigestOrder,
+        limit: usize,
+    ) -> Self {
+        let mut listed = digests.sorted(order);
+        let rest = listed.split_off(listed.len().min(limit));
+        rest.iter().for_each(|v| others.merge(&v.stats.totals));
+        let digests = listed.into_iter().cloned().collect();
+        Self { digests, others }
+    }
+
+    /// Merges the reports of several proxies, and keeps the top `limit` digests by `order`.
+    pub fn merged(
+        parts: impl IntoIterator<Item = DigestReport>,
+        order: DigestOrder,
+        limit: usize,
+    ) -> Self {
+        let (mut digests, mut others) = (DigestSet::default(), StatementTotals::default());
         for part in parts {
-            sum.others.merge(&part.others);
-            sum.known = sum.known.max(part.known);
-            for view in part.digests {
-                match by_id.get_mut(&view.id) {
-                    Some(known) => known.merge(view),
-                    None => drop(by_id.insert(view.id, view)),
-                }
-            }
+            others.merge(&part.others);
+            part.digests.into_iter().for_each(|view| digests.add(view));
         }
-        sum.digests = by_id.into_values().collect();
-        let rank = |v: &DigestView| (std::cmp::Reverse(order.rank(&v.totals)), v.id);
-        sum.digests.sort_by_key(rank);
-        sum
-    }
-
-    /// Keeps at most `limit` digests and adds the rest to `others`.
-    pub fn truncate(&mut self, limit: usize) {
-        let rest = self.digests.split_off(self.digests.len().min(limit));
-        rest.iter().for_each(|v| self.others.merge(&v.totals));
-    }
-}
-
-impl DigestView {
-    fn merge(&mut self, other: DigestView) {
-        self.totals.merge(&other.totals);
-        self.latency.merge(&other.latency);
-        for (shard, tally) in other.shards {
-            self.shards.entry(shard).or_default().merge(tally);
-        }
-        self.more_shards += other.more_shards;
-        self.users.extend(other.users);
+        Self::top(&digests, others, order, limit)
     }
 }
 
@@ -161,22 +170,17 @@ impl DigestView {
 mod tests {
     use super::*;
     use crate::digest::Digest;
+    use crate::statement_stats::Subtotal;
 
     fn view(text: &str, count: u64, total_us: u64) -> DigestView {
-        let waited_us = total_us;
+        let mut stats = StatementStats::default();
+        (stats.totals.count, stats.totals.total_us) = (count, total_us);
+        stats.shards = [("s1".to_string(), Subtotal { count, total_us })].into();
         DigestView {
             id: Digest::new("", text.to_string()).id,
             database: String::new(),
             text: text.to_string(),
-            totals: StatementTotals {
-                count,
-                total_us,
-                ..Default::default()
-            },
-            latency: Buckets::default(),
-            shards: [("s1".to_string(), ShardTotals { count, waited_us })].into(),
-            more_shards: 0,
-            users: BTreeSet::new(),
+            stats,
         }
     }
 
@@ -190,16 +194,9 @@ mod tests {
             part(vec![view("a", 1, 10), view("b", 1, 15)]),
             part(vec![view("a", 2, 10), view("c", 7, 1)]),
         ];
-        let mut all = DigestReport::merged(parts, DigestOrder::Time);
-        let texts: Vec<_> = all.digests.iter().map(|d| d.text.as_str()).collect();
-        assert_eq!(texts, ["a", "b", "c"]);
-        let both = ShardTotals {
-            count: 3,
-            waited_us: 20,
-        };
-        assert_eq!(all.digests[0].shards["s1"], both);
-        all.truncate(2);
-        assert_eq!((all.digests.len(), all.others.count), (2, 7));
+        let all = DigestReport::merged(parts, DigestOrder::Time, 2);
+        assert_eq!(all.digests, [view("a", 3, 20), view("b", 1, 15)]);
+        assert_eq!(all.others.count, 7);
         let text = serde_json::to_string(&all).unwrap();
         assert_eq!(serde_json::from_str::<DigestReport>(&text).unwrap(), all);
     }

@@ -3,44 +3,87 @@
 //!
 //! Counting a statement of a tracked digest needs no allocation and no hash lookup.
 
+use crate::cause::Cause;
 use crate::digest::{Digest, DigestId};
-use crate::digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
+use crate::digest_report::{DigestSet, DigestView};
 use crate::histogram::Histogram;
 use crate::sketch::Sketch;
+use crate::statement_stats::{LATENCY_BITS, OTHERS, StatementStats, Subtotal};
 use crate::totals::{Measurement, StatementTotals};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
-/// Upper bound on the memory of an entry: strings, histogram, totals and index slot.
-const ENTRY_BYTES: usize = 3_072;
+/// Upper bound on the memory of a typical entry: strings, histogram, totals and index slot.
+pub const DIGEST_BYTES: usize = 3_072;
 /// Minimum capacity, regardless of the memory budget.
 const DIGESTS_MIN: usize = 64;
 /// A full table evicts one in this many of its digests at once.
 const EVICT_ONE_IN: usize = 16;
 /// Shards tracked individually per digest; further ones are counted together.
-const SHARDS_MAX: usize = 8;
-/// User names recorded per digest.
-const USERS_MAX: usize = 4;
+const SHARDS_MAX: usize = 64;
+/// Users tracked individually per digest; further ones are counted together.
+const USERS_MAX: usize = 16;
 
-/// Statement counts per shard.
+/// Subtotals by shard id or user name.
 #[derive(Debug, Default)]
-struct ByShard {
-    known: [(u32, ShardTotals); SHARDS_MAX],
-    others: u64,
+struct Subtotals<K> {
+    known: Vec<(K, Subtotal)>,
+    others: Subtotal,
 }
 
-impl ByShard {
-    fn add(&mut self, (shard, waited_us): (u32, u64)) {
-        let same_or_free = |(s, t): &&mut (u32, ShardTotals)| t.count == 0 || *s == shard;
-        match self.known.iter_mut().find(same_or_free) {
-            Some((known, tally)) => {
-                *known = shard;
-                tally.merge(ShardTotals {
-                    count: 1,
-                    waited_us,
-                });
-            }
-            None => self.others += 1,
+impl<K> Subtotals<K> {
+    fn add(&mut self, is_key: impl Fn(&K) -> bool, new: impl FnOnce() -> K, us: u64, max: usize) {
+        let one = Subtotal {
+            count: 1,
+            total_us: us,
+        };
+        let has_room = self.known.len() < max;
+        match self.known.iter_mut().find(|(key, _)| is_key(key)) {
+            Some((_, subtotal)) => subtotal.merge(one),
+            None if has_room => self.known.push((new(), one)),
+            None => self.others.merge(one),
+        }
+    }
+
+    fn named(&self, name: impl Fn(&K) -> String) -> BTreeMap<String, Subtotal> {
+        let others = (self.others.count > 0).then(|| (OTHERS.to_string(), self.others));
+        let known = self.known.iter().map(|(key, sum)| (name(key), *sum));
+        known.chain(others).collect()
+    }
+}
+
+/// [`StatementStats`] in a form that is cheap to add to.
+#[derive(Debug, Default)]
+struct Counters {
+    totals: StatementTotals,
+    latency: Histogram<LATENCY_BITS>,
+    shards: Subtotals<u32>,
+    users: Subtotals<Box<str>>,
+    causes: BTreeMap<Cause, u64>,
+}
+
+impl Counters {
+    fn add(&mut self, m: &Measurement<'_>) {
+        self.totals.add(m);
+        self.latency.add(m.total_us);
+        for &(shard, us) in m.shards {
+            self.shards.add(|s| *s == shard, || shard, us, SHARDS_MAX);
+        }
+        let (user, us) = (m.user, m.total_us);
+        self.users
+            .add(|u| **u == *user, || user.into(), us, USERS_MAX);
+        if let Some(cause) = m.cause {
+            *self.causes.entry(cause).or_default() += 1;
+        }
+    }
+
+    fn stats(&self, shard_name: impl Fn(u32) -> String) -> StatementStats {
+        StatementStats {
+            totals: self.totals,
+            latency: self.latency.buckets(),
+            shards: self.shards.named(|id| shard_name(*id)),
+            users: self.users.named(|name| name.to_string()),
+            causes: self.causes.clone(),
         }
     }
 }
@@ -48,32 +91,16 @@ impl ByShard {
 #[derive(Debug)]
 struct Entry {
     digest: Rc<Digest>,
-    totals: StatementTotals,
-    latency: Histogram<LATENCY_BITS>,
-    shards: ByShard,
-    users: Vec<Box<str>>,
+    counters: Counters,
 }
 
-impl Entry {
-    fn new(digest: &Rc<Digest>) -> Self {
-        Self {
-            digest: digest.clone(),
-            totals: StatementTotals::default(),
-            latency: Histogram::default(),
-            shards: ByShard::default(),
-            users: Vec::new(),
-        }
-    }
-
-    fn add(&mut self, m: &Measurement<'_>) {
-        self.totals.add(m);
-        self.latency.add(m.total_us);
-        m.shards.iter().for_each(|s| self.shards.add(*s));
-        let is_new = !self.users.iter().any(|u| **u == *m.user);
-        if is_new && self.users.len() < USERS_MAX {
-            self.users.push(m.user.into());
-        }
-    }
+/// The contents of a digest table.
+#[derive(Debug, Default)]
+pub struct DigestCounts {
+    /// The tracked digests.
+    pub digests: DigestSet,
+    /// The statements of all other digests.
+    pub others: StatementStats,
 }
 
 /// Statistics per digest for one worker.
@@ -81,8 +108,10 @@ impl Entry {
 pub struct DigestTable {
     entries: Vec<Entry>,
     indexes: HashMap<DigestId, u32>,
-    /// Totals of the statements whose digest is not tracked.
-    others: StatementTotals,
+    /// The statements whose digest is not tracked.
+    others: Counters,
+    /// The statements of evicted digests, with shards named by their ids.
+    evicted: StatementStats,
     sketch: Sketch,
     /// Once the table is full, a digest needs more total time than this to be admitted.
     threshold_us: u64,
@@ -95,10 +124,11 @@ impl DigestTable {
         Self {
             entries: Vec::new(),
             indexes: HashMap::new(),
-            others: StatementTotals::default(),
+            others: Counters::default(),
+            evicted: StatementStats::default(),
             sketch: Sketch::default(),
             threshold_us: 0,
-            max: (bytes / ENTRY_BYTES).max(DIGESTS_MIN),
+            max: (bytes / DIGEST_BYTES).max(DIGESTS_MIN),
         }
     }
 
@@ -108,13 +138,13 @@ impl DigestTable {
         if let Some(entry) = self.entries.get_mut(index)
             && entry.digest.id == digest.id
         {
-            return entry.add(m);
+            return entry.counters.add(m);
         }
         match self.find_or_insert(digest, m.total_us) {
             Some(index) => {
                 digest.index.set(index as u32);
                 if let Some(entry) = self.entries.get_mut(index) {
-                    entry.add(m);
+                    entry.counters.add(m);
                 }
             }
             None => self.others.add(m),
@@ -139,7 +169,10 @@ impl DigestTable {
         }
         let index = self.entries.len();
         self.indexes.insert(digest.id, index as u32);
-        self.entries.push(Entry::new(digest));
+        self.entries.push(Entry {
+            digest: digest.clone(),
+            counters: Counters::default(),
+        });
         Some(index)
     }
 
@@ -148,62 +181,50 @@ impl DigestTable {
     fn evict(&mut self) {
         self.sketch.decay();
         let evicted = (self.entries.len() / EVICT_ONE_IN).max(1);
-        let by_time = |e: &Entry| std::cmp::Reverse(e.totals.total_us);
+        let by_time = |e: &Entry| std::cmp::Reverse(e.counters.totals.total_us);
         self.entries.sort_by_key(by_time);
         let stay = self.entries.len().saturating_sub(evicted);
         for entry in self.entries.drain(stay..) {
-            let total_us = entry.totals.total_us;
+            let total_us = entry.counters.totals.total_us;
             self.threshold_us = self.threshold_us.max(total_us);
             self.sketch.add(entry.digest.id, total_us);
-            self.others.merge(&entry.totals);
+            self.evicted
+                .merge(&entry.counters.stats(|id| id.to_string()));
         }
         // Every remaining digest has at least as much time as the evicted ones.
-        let least = self.entries.last().map_or(0, |e| e.totals.total_us);
+        let least = self
+            .entries
+            .last()
+            .map_or(0, |e| e.counters.totals.total_us);
         self.threshold_us = self.threshold_us.min(least);
         let ids = self.entries.iter().map(|e| e.digest.id);
         self.indexes = ids.zip(0..).collect();
     }
 
-    /// Reports the top `limit` digests by `order`, or just the digest `only`, plus the totals of the rest.
-    pub fn report(
-        &self,
-        order: DigestOrder,
-        limit: usize,
-        only: Option<DigestId>,
-        shard_name: impl Fn(u32) -> String,
-    ) -> DigestReport {
-        let mut chosen: Vec<&Entry> = match only {
-            None => self.entries.iter().collect(),
-            Some(id) => self.entries.iter().filter(|e| e.digest.id == id).collect(),
+    /// Empties the table and returns its contents.
+    pub fn take(&mut self, shard_name: impl Fn(u32) -> String) -> DigestCounts {
+        let mut counts = DigestCounts {
+            digests: DigestSet::default(),
+            others: std::mem::take(&mut self.evicted),
         };
-        let rank = |e: &&Entry| std::cmp::Reverse(order.rank(&e.totals));
-        if chosen.len() > limit {
-            chosen.select_nth_unstable_by_key(limit, rank);
+        let shards = std::mem::take(&mut counts.others.shards).into_iter();
+        let named = shards.map(|(id, sum)| (id.parse().map_or(id, &shard_name), sum));
+        counts.others.shards = named.collect();
+        let untracked = std::mem::take(&mut self.others);
+        counts.others.merge(&untracked.stats(&shard_name));
+        for Entry { digest, counters } in self.entries.drain(..) {
+            counts.digests.add(DigestView {
+                id: digest.id,
+                database: digest.database.to_string(),
+                text: digest.text.to_string(),
+                stats: counters.stats(&shard_name),
+            });
         }
-        let omitted = chosen.split_off(chosen.len().min(limit));
-        let mut others = self.others;
-        omitted.iter().for_each(|e| others.merge(&e.totals));
-        DigestReport {
-            digests: chosen.into_iter().map(|e| e.view(&shard_name)).collect(),
-            others,
-            known: self.entries.len() as u64,
+        self.indexes.clear();
+        if std::mem::take(&mut self.threshold_us) > 0 {
+            self.sketch = Sketch::default();
         }
-    }
-}
-
-impl Entry {
-    fn view(&self, shard_name: impl Fn(u32) -> String) -> DigestView {
-        let known = self.shards.known.iter().filter(|(_, t)| t.count > 0);
-        DigestView {
-            id: self.digest.id,
-            database: self.digest.database.to_string(),
-            text: self.digest.text.to_string(),
-            totals: self.totals,
-            latency: self.latency.buckets(),
-            shards: known.map(|(s, t)| (shard_name(*s), *t)).collect(),
-            more_shards: self.shards.others,
-            users: self.users.iter().map(|u| u.to_string()).collect(),
-        }
+        counts
     }
 }
 
@@ -224,13 +245,13 @@ mod tests {
         }
     }
 
-    fn all(table: &DigestTable) -> DigestReport {
-        table.report(DigestOrder::Time, usize::MAX, None, |s| format!("s{s}"))
+    fn take(table: &mut DigestTable) -> DigestCounts {
+        table.take(|s| format!("s{s}"))
     }
 
     #[test]
     fn many_digests_stay_within_capacity_and_slow_ones_are_retained() {
-        let mut table = DigestTable::new(1_000 * ENTRY_BYTES);
+        let mut table = DigestTable::new(1_000 * DIGEST_BYTES);
         let slow: Vec<_> = (0..100).map(|n| digest(format!("slow {n}"))).collect();
         let (mut count, mut time) = (0, 0);
         for n in 0..200_000u64 {
@@ -240,15 +261,17 @@ mod tests {
             (count, time) = (count + 2, time + us + 400);
         }
         assert!(table.entries.len() <= 1_000 && table.indexes.len() == table.entries.len());
-        let sums = all(&table);
-        let found = |d: &Rc<Digest>| sums.digests.iter().find(|v| v.id == d.id);
+        let counts = take(&mut table);
         for d in &slow {
-            assert_eq!(found(d).map(|v| v.totals.count), Some(2_000), "{}", d.text);
+            let found = counts.digests.get(d.id).map(|v| v.stats.totals.count);
+            assert_eq!(found, Some(2_000), "{}", d.text);
         }
         // Nothing is lost: untracked digests are counted in `others`.
-        let mut every = sums.others;
-        sums.digests.iter().for_each(|v| every.merge(&v.totals));
-        assert_eq!([every.count, every.total_us], [count, time]);
+        let mut every = counts.others;
+        counts.digests.iter().for_each(|v| every.merge(&v.stats));
+        assert_eq!([every.totals.count, every.totals.total_us], [count, time]);
+        let parts = [every.shards["s1"].count, every.users["app"].count];
+        assert_eq!((parts, every.latency.count()), ([count; 2], count));
     }
 
     #[test]
@@ -259,32 +282,21 @@ mod tests {
         }
         let late = digest("late");
         (0..5_000).for_each(|_| table.add(&late, &took(1_000)));
-        let found = all(&table).digests.into_iter().find(|v| v.id == late.id);
-        assert!(found.is_some_and(|v| v.totals.count > 4_000));
+        let counts = take(&mut table);
+        assert!(counts.digests.get(late.id).unwrap().stats.totals.count > 4_000);
     }
 
     #[test]
-    fn a_report_has_the_top_digests_and_the_total_of_the_rest() {
-        let mut table = DigestTable::new(0);
-        for n in 1..=10u64 {
-            let d = digest(n);
-            (0..n).for_each(|_| table.add(&d, &took(1_000 / n)));
-        }
-        let sums = table.report(DigestOrder::Count, 3, None, |s| format!("s{s}"));
-        let mut counts: Vec<_> = sums.digests.iter().map(|d| d.totals.count).collect();
-        counts.sort_unstable();
-        assert_eq!(
-            (counts, sums.others.count),
-            (vec![8, 9, 10], 1 + 2 + 3 + 4 + 5 + 6 + 7)
-        );
-        let one = table.report(DigestOrder::Time, 3, Some(digest(4).id), |s| {
-            format!("s{s}")
-        });
-        assert_eq!(one.digests.len(), 1);
-        let of_four = ShardTotals {
-            count: 4,
-            waited_us: 40,
-        };
-        assert_eq!(one.digests[0].shards.get("s1"), Some(&of_four));
+    fn a_statement_is_taken_once_and_no_quantile_exceeds_the_maximum() {
+        let (mut table, a, b) = (DigestTable::new(0), digest("a"), digest("b"));
+        table.add(&a, &took(1_000_001));
+        let counts = take(&mut table);
+        let stats = &counts.digests.get(a.id).unwrap().stats;
+        assert_eq!([500, 990].map(|q| stats.quantile_us(q)), [1_000_001; 2]);
+        // Both digests now cache the same index.
+        [&b, &a, &a].iter().for_each(|d| table.add(d, &took(5)));
+        let counts = take(&mut table);
+        let count = |d: &Digest| counts.digests.get(d.id).unwrap().stats.totals.count;
+        assert_eq!([count(&a), count(&b)], [2, 1]);
     }
 }

@@ -1,27 +1,35 @@
-//! Statement statistics: totals per digest, the slow log, and load history.
+//! Statement statistics: totals per digest, the slow log, its diagnosis, and the data model of the history.
 //!
 //! Layer 0, pure: no clock, runtime or files. All structures use bounded memory. Each worker counts on its
 //! own ([`DigestTable`], [`WorkerTotals`]); readers merge the results.
 
 pub mod audit;
+mod cause;
 pub mod config;
+mod diagnosis;
 mod digest;
 mod digest_report;
 mod digest_table;
+pub mod evidence;
+pub mod formatting;
 mod histogram;
+pub mod history;
 mod load;
 mod online_value;
 mod partitions;
 mod sketch;
 pub mod slow_log;
 mod slow_statement;
+mod statement_stats;
 mod timestamp;
 mod totals;
 pub mod trace;
 
+pub use cause::{Cause, Diagnosis};
+pub use diagnosis::diagnose;
 pub use digest::{DISPLAY_BYTES_MAX, Digest, DigestId, ParseDigestError, truncate_for_display};
-pub use digest_report::{DigestOrder, DigestReport, DigestView, LATENCY_BITS, ShardTotals};
-pub use digest_table::DigestTable;
+pub use digest_report::{DigestOrder, DigestReport, DigestSet, DigestView};
+pub use digest_table::{DIGEST_BYTES, DigestCounts, DigestTable};
 pub use histogram::{Buckets, Histogram, SharedHistogram};
 pub use load::{
     LoadHistory, LoadSecond, LoadTotals, SECONDS_MAX, TOTAL_BITS, WorkerTotals, merge_seconds,
@@ -29,6 +37,7 @@ pub use load::{
 pub use online_value::OnlineValue;
 pub use partitions::{PartitionKey, PartitionLoad, PartitionTable, merge_partitions};
 pub use slow_statement::{ShardTime, SlowRing, SlowStatement};
+pub use statement_stats::{LATENCY_BITS, StatementStats, Subtotal};
 pub use timestamp::UtcTimestamp;
 pub use totals::{Measurement, StatementTotals};
 pub use trace::TracedStatement;

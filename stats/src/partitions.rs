@@ -15,7 +15,7 @@ pub struct PartitionKey {
     pub partition: u32,
 }
 
-/// Load on a partition since startup, estimated from a sample of statements.
+/// Load on a partition, estimated from a sample of statements.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionLoad {
     /// Read statements.
@@ -35,8 +35,8 @@ impl PartitionLoad {
     }
 }
 
-/// The partition load counted by one worker.
-#[derive(Debug, Default)]
+/// The load by partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionTable(BTreeMap<PartitionKey, PartitionLoad>);
 
 impl PartitionTable {
@@ -48,11 +48,18 @@ impl PartitionTable {
             writes: if writes { weight } else { 0 },
             rows: each * weight,
         };
-        for key in keys {
-            if self.0.len() < PARTITIONS_MAX || self.0.contains_key(key) {
-                self.0.entry(*key).or_default().merge(&load);
-            }
+        keys.iter().for_each(|key| self.put(*key, &load));
+    }
+
+    fn put(&mut self, key: PartitionKey, load: &PartitionLoad) {
+        if self.0.len() < PARTITIONS_MAX || self.0.contains_key(&key) {
+            self.0.entry(key).or_default().merge(load);
         }
+    }
+
+    /// Adds the load of another table.
+    pub fn merge(&mut self, other: &PartitionTable) {
+        other.0.iter().for_each(|(key, load)| self.put(*key, load));
     }
 
     /// The load of every tracked partition.

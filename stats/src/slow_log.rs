@@ -20,7 +20,7 @@ fn seconds(us: u64) -> String {
     format!("{}.{:06}", us / 1_000_000, us % 1_000_000)
 }
 
-/// The shard waits, longest first: `s2:1.200000,s1:0.003000,s2_(commit):0.001000`.
+/// The response times of the shards, longest first: `s2:1.200000,s1:0.003000,s2_(commit):0.001000`.
 fn waits(s: &SlowStatement) -> String {
     let wait = |t: &ShardTime| format!("{}:{}", sanitize(&t.to_string()), seconds(t.waited_us));
     s.waits.iter().map(wait).collect::<Vec<_>>().join(",")
@@ -29,14 +29,20 @@ fn waits(s: &SlowStatement) -> String {
 /// Formats a statement as an entry of the MySQL slow query log.
 pub fn mysql(s: &SlowStatement) -> String {
     let (user, host) = (sanitize(&s.user), sanitize(&s.host));
+    // A figure that was not measured is omitted.
+    let lock = s
+        .lock_us()
+        .map(|us| format!("  Lock_time: {}", seconds(us)));
+    let examined = s.rows_examined().map(|n| format!("  Rows_examined: {n}"));
     let mut out = format!(
         "# Time: {}\n# User@Host: {user}[{user}] @  [{host}]  Id: {}\n\
-         # Query_time: {}  Lock_time: 0.000000  Rows_sent: {}  Rows_examined: 0  Rows_affected: {}  \
-         Bytes_sent: {}\n",
+         # Query_time: {}{}  Rows_sent: {}{}  Rows_affected: {}  Bytes_sent: {}\n",
         UtcTimestamp(s.at_ms),
         s.session,
         seconds(s.total_us),
+        lock.unwrap_or_default(),
         s.rows_sent,
+        examined.unwrap_or_default(),
         s.rows_changed,
         s.bytes,
     );
@@ -59,6 +65,9 @@ pub fn mysql(s: &SlowStatement) -> String {
     }
     if let Some(code) = s.error {
         let _ = write!(out, "  Last_errno: {code}");
+    }
+    if s.diagnosis.is_some() {
+        let _ = write!(out, "  Cause: {}", sanitize(s.cause_name()));
     }
     if let Some(digest) = s.digest {
         let _ = write!(out, "  Digest: {digest}");
@@ -120,8 +129,7 @@ mod tests {
             error: Some(1205),
             shards: vec!["s1".to_string(), "s2".to_string()],
             waits: vec![wait("s2", "", 1_100_000), wait("s1", "commit", 70)],
-            plan: Vec::new(),
-            transaction: None,
+            ..Default::default()
         };
         let text = mysql(&statement);
         assert_eq!(
@@ -133,7 +141,7 @@ mod tests {
             "{text}"
         );
         for part in [
-            "Query_time: 1.500000 ",
+            "Query_time: 1.500000  Rows_sent: 1  Rows_affected: 0",
             "Shards_time: 1.200000  Merge_time: 0.100000",
             "Shards: s1,s2  Waited_for: s2:1.100000,s1_(commit):0.000070  Last_errno: 1205",
         ] {

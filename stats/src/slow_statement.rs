@@ -1,6 +1,8 @@
 //! Slow statement records, and a ring buffer of the most recent ones.
 
+use crate::cause::Diagnosis;
 use crate::digest::DigestId;
+use crate::evidence::Evidence;
 use crate::totals::shard_time_us;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// Timing of one shard call of a statement. Times are in microseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ShardTime {
     /// Shard name.
     pub shard: String,
@@ -19,7 +21,7 @@ pub struct ShardTime {
     pub asked_us: u64,
     /// Time from the request until the last response was read.
     pub took_us: u64,
-    /// Time spent waiting for this shard.
+    /// The shard's response time, even if the proxy was reading another shard's response meanwhile.
     pub waited_us: u64,
 }
 
@@ -34,7 +36,7 @@ impl fmt::Display for ShardTime {
 }
 
 /// A slow statement. Times are in microseconds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlowStatement {
     /// Sequence number within the proxy, from 1.
     pub number: u64,
@@ -57,6 +59,9 @@ pub struct SlowStatement {
     pub total_us: u64,
     /// Time spent waiting for a server connection.
     pub wait_us: u64,
+    /// The part of the wait for a connection in which the pool had none free.
+    #[serde(default)]
+    pub pool_wait_us: u64,
     /// Time spent waiting for the client to read the result.
     pub client_us: u64,
     /// Time the proxy spent merging results from several shards.
@@ -79,9 +84,32 @@ pub struct SlowStatement {
     pub plan: Vec<(String, String)>,
     /// Id of the distributed transaction that the statement belonged to.
     pub transaction: Option<String>,
+    /// What the servers reported while the statement ran; `None` if it was not sampled.
+    #[serde(default)]
+    pub evidence: Option<Evidence>,
+    /// The cause; `None` if it is unknown.
+    #[serde(default)]
+    pub diagnosis: Option<Diagnosis>,
 }
 
 impl SlowStatement {
+    /// Estimated time in lock waits; `None` if no sample found one.
+    pub fn lock_us(&self) -> Option<u64> {
+        let evidence = self.evidence.as_ref().filter(|e| e.wait.is_some())?;
+        Some(evidence.lock_us.min(self.shards_us()))
+    }
+
+    /// A lower bound of the rows examined; `None` if no server reported one.
+    pub fn rows_examined(&self) -> Option<u64> {
+        self.evidence.as_ref()?.execution.as_ref()?.rows_examined
+    }
+
+    /// The name of the cause, or `unknown`.
+    pub fn cause_name(&self) -> &'static str {
+        let diagnosis = self.diagnosis.as_ref();
+        diagnosis.map_or("unknown", |d| d.cause.name())
+    }
+
     /// Time on the shards.
     pub fn shards_us(&self) -> u64 {
         shard_time_us(self.total_us, [self.wait_us, self.client_us, self.merge_us])

@@ -21,6 +21,21 @@ impl UtcTimestamp {
         self.calendar().format("%T").to_string()
     }
 
+    /// Formats the timestamp with a `strftime` pattern, such as `%b %e`.
+    pub fn format(self, pattern: &'static str) -> String {
+        self.calendar().format(pattern).to_string()
+    }
+
+    /// Parses `2026-12-17`, `2026-12-17T19:57` or `2026-12-17 19:57:38`, in UTC and with an optional `Z`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = text.trim().trim_end_matches('Z').replace('T', " ");
+        let completions = ["", ":00", " 00:00:00"].iter();
+        let mut parsed = completions
+            .map(|rest| NaiveDateTime::parse_from_str(&format!("{text}{rest}"), "%F %T"));
+        let ms = parsed.find_map(Result::ok)?.and_utc().timestamp_millis();
+        ms.try_into().ok().map(Self)
+    }
+
     fn calendar(self) -> NaiveDateTime {
         let time = DateTime::from_timestamp_millis(self.0.min(UNIX_MS_MAX).cast_signed());
         time.unwrap_or_default().naive_utc()

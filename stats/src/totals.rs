@@ -1,5 +1,6 @@
 //! Per-statement measurements and their totals.
 
+use crate::cause::Cause;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -24,7 +25,11 @@ pub struct Measurement<'a> {
     pub bytes: u64,
     /// MySQL error code, if the statement failed.
     pub error: Option<u16>,
-    /// Id of each shard involved, and the time spent waiting for it.
+    /// True if the statement reached its slow threshold.
+    pub is_slow: bool,
+    /// The diagnosed cause of a slow statement.
+    pub cause: Option<Cause>,
+    /// Id of each shard involved, and its response time.
     pub shards: &'a [(u32, u64)],
     /// User name.
     pub user: &'a str,
@@ -49,6 +54,9 @@ pub struct StatementTotals {
     pub count: u64,
     /// Number of statements that failed.
     pub errors: u64,
+    /// Number of statements that reached their slow threshold.
+    #[serde(default)]
+    pub slow: u64,
     /// The most recent error code.
     pub last_error: u16,
     /// Rows sent to clients.
@@ -83,6 +91,7 @@ impl StatementTotals {
         let one = StatementTotals {
             count: 1,
             errors: m.error.is_some().into(),
+            slow: m.is_slow.into(),
             last_error: m.error.unwrap_or_default(),
             rows_sent: m.rows_sent,
             rows_changed: m.rows_changed,
@@ -113,6 +122,7 @@ impl StatementTotals {
         }
         self.count += o.count;
         self.errors += o.errors;
+        self.slow += o.slow;
         self.rows_sent += o.rows_sent;
         self.rows_changed += o.rows_changed;
         self.bytes += o.bytes;

@@ -12,7 +12,7 @@ const DEADLINE_MS = 120000;
 const VIEWS = [["light", 1280], ["dark", 1280], ["light", 390]];
 const at = `http://127.0.0.1:${ADMIN}`;
 const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
-const PAGES = ["/", "/statements", "/running", "/rules", "/alerts", "/topology", "/partitions", "/jobs", "/backups", "/transactions", "/settings", "/audit"];
+const PAGES = ["/", "/statements", "/slow", "/compare", "/running", "/locks", "/rules", "/alerts", "/topology", "/partitions", "/jobs", "/backups", "/inspection", "/transactions", "/settings", "/audit"];
 const SLOW = "SELECT COUNT(*) FROM orders o WHERE o.note NOT LIKE '%<img src=x onerror=alert(1)>%' AND SLEEP(0.05) = 0";
 
 const assert = (holds, what) => {
@@ -86,7 +86,7 @@ async function check_page(browser, path, theme, width) {
   await page.close();
 }
 
-// A slow query is listed, its detail page has a hint, and a rule created there blocks it.
+// A slow query is listed, and a rule created on its detail page blocks it.
 async function find_and_block(browser, c) {
   await c.query(SLOW);
   const page = await open(browser);
@@ -97,7 +97,6 @@ async function find_and_block(browser, c) {
   });
   await Promise.all([page.waitForNavigation(), page.click(link)]);
   const text = await page.$eval("main", (m) => m.innerText);
-  assert(text.includes("pages.orders by id"), `no hint about the key: ${text}`);
   assert(!text.includes("onerror"), "a value is shown");
   await page.type("input[name=reason]", "blocked by the test");
   await Promise.all([page.waitForNavigation(), page.click("form[action='/rules'] button")]);
@@ -130,6 +129,7 @@ async function kill_query(browser, c) {
 async function is_live(browser) {
   const page = await open(browser);
   await page.goto(at);
+  assert(page.url().endsWith("?from=now-15m&to=now"), `no time range in ${page.url()}`);
   await page.waitForSelector(".chart");
   const chart = () => page.evaluate(() => document.querySelector(".chart").innerHTML);
   const first = await chart();
@@ -143,6 +143,27 @@ async function is_live(browser) {
   await page.close();
 }
 
+// A chart shows values on hover and zooms to a dragged range, which other pages then keep.
+async function hover_and_zoom(browser) {
+  const page = await open(browser);
+  await page.goto(`${at}/?from=now-1h&to=now`);
+  const box = await page.$eval(".plot", (plot) => plot.getBoundingClientRect().toJSON());
+  const move = (x) => page.mouse.move(box.x + x * box.width, box.y + box.height / 2);
+  await move(0.9999);
+  const tooltip = await page.$eval(".tooltip", (t) => t.innerText);
+  assert(/QPS: \d/.test(tooltip), `no value in the tooltip: ${tooltip}`);
+  assert(await page.$(".marker.schema[data-text*='pages.orders']"), "no marker for the schema change");
+  await move(0.5);
+  await page.mouse.down();
+  await move(0.75);
+  await Promise.all([page.waitForNavigation(), page.mouse.up()]);
+  await Promise.all([page.waitForNavigation(), page.click("nav a[href^='/statements']")]);
+  const [from, to] = ["from", "to"].map((end) => Date.parse(new URL(page.url()).searchParams.get(end) + "Z"));
+  assert(Math.abs((to - from) / 60000 - 16) <= 1, `not a quarter of the hour: ${page.url()}`);
+  assert(await page.$("section.empty"), "statements are listed for a time before the cluster existed");
+  await page.close();
+}
+
 async function main() {
   const c = await connect();
   await tables(c);
@@ -151,6 +172,7 @@ async function main() {
   const browser = await puppeteer.launch({ executablePath: CHROMIUM, args, timeout: DEADLINE_MS });
   try {
     await is_live(browser);
+    await hover_and_zoom(browser);
     const digest = await find_and_block(browser, c);
     await kill_query(browser, c);
     // `make test` opens each page in one view, `make soak` in all.

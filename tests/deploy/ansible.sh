@@ -174,6 +174,7 @@ start_hosts() {
 check_install() {
   succeeds "install" install "$old"
   [ "$(ctl --output json instance list | grep -c '"ready": *true')" = 3 ] || fail "an instance is not ready"
+  eventually "the proxy has created its history" on 1 "test -d /var/lib/shardwright/proxy/history"
   start_transfers
   changes_nothing "second install" install "$old"
 }

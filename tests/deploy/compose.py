@@ -70,5 +70,6 @@ STATEMENTS = """CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY) S
 INSERT INTO shop.t VALUES (1), (2), (3), (4); SELECT SUM(id) FROM shop.t"""
 total = run(*client, "--skip-column-names", f"--execute={STATEMENTS}", stdout=subprocess.PIPE).stdout
 assert total == "10\n", total
+eventually("test", "-d", f"{root}/var/lib/shardwright/history")
 shardctl = {"entrypoint": ["/usr/bin/shardctl"], "command": ["shard", "list"]}
 run(*in_image(shardctl), env={**os.environ, **services["proxy"]["environment"]})

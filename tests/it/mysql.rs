@@ -2,6 +2,7 @@
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
 mod backups;
+mod diagnosis;
 mod dump;
 mod everyday_keys;
 mod external_servers;

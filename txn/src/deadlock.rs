@@ -120,6 +120,19 @@ impl WaitSnapshot {
         let victims = order.into_iter().filter(|n| aborted[*n]);
         victims.map(|n| self.statements[n].id).collect()
     }
+
+    /// Returns the statements that both wait for `victim` and block it, directly or transitively. The victim
+    /// comes first.
+    pub fn cycle_of(&self, victim: StatementId) -> Vec<&DistributedStatement> {
+        let graph = WaitForGraph::of(self);
+        let Some(start) = self.statements.iter().position(|s| s.id == victim) else {
+            return Vec::new();
+        };
+        let waiters = graph.waiters_of(start);
+        let others = (0..self.statements.len()).filter(|n| *n != start && waiters[*n]);
+        let cycle = std::iter::once(start).chain(others.filter(|n| graph.waiters_of(*n)[start]));
+        cycle.map(|n| &self.statements[n]).collect()
+    }
 }
 
 /// The wait-for graph, by node index. The first nodes are the statements; every other connection is a node of
@@ -173,6 +186,16 @@ impl WaitForGraph {
         }
         blocks.resize_with(nodes.count, Vec::new);
         Self { waits, blocks }
+    }
+
+    /// Flags the nodes that may wait for `start`, directly or transitively.
+    fn waiters_of(&self, start: usize) -> Vec<bool> {
+        let (mut seen, mut todo) = (vec![false; self.blocks.len()], vec![start]);
+        while let Some(node) = todo.pop() {
+            let waiters = self.blocks[node].iter().map(|wait| self.waits[*wait].0);
+            todo.extend(waiters.filter(|n| !std::mem::replace(&mut seen[*n], true)));
+        }
+        seen
     }
 
     /// Returns true if `start` is deadlocked: all possible blockers of one of its waits wait for it, directly

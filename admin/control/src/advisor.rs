@@ -247,7 +247,11 @@ async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<Recorde
         )
     }));
     let recorded = |digest: stats::DigestView| RecordedDigest {
-        count: digest.totals.count.saturating_sub(digest.totals.errors),
+        count: digest
+            .stats
+            .totals
+            .count
+            .saturating_sub(digest.stats.totals.errors),
         database: digest.database,
         text: digest.text,
     };

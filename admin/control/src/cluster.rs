@@ -28,6 +28,9 @@ pub trait LocalProxy: Send + Sync {
 
     /// Sets the proxy number, assigned at registration, that prefixes new session ids.
     fn set_number(&self, number: u16);
+
+    /// Returns whether statements are displayed with their literals.
+    fn literals(&self) -> sampling::Literals;
 }
 
 /// Shared context of all admin commands and background tasks.

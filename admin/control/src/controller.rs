@@ -16,6 +16,8 @@ use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::Report;
 use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
 use admin_types::sequence::uses_sequence;
+use admin_types::session::SessionList;
+use admin_types::statistics::LockList;
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::index_job::IndexCommand;
 use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
@@ -90,6 +92,27 @@ impl Controller {
     /// Inspects the whole cluster and returns a health report.
     pub fn inspect(&self) -> BoxFuture<Report> {
         self.tasks.inspect()
+    }
+
+    /// Lists the client sessions of all proxies, without literals unless `slow_log.values` is set.
+    pub async fn sessions(&self) -> SessionList {
+        let (mut list, literals) = (
+            self.proxies().sessions().await,
+            self.cluster.proxy.literals(),
+        );
+        for statement in list
+            .sessions
+            .iter_mut()
+            .filter_map(|s| s.statement.as_mut())
+        {
+            *statement = literals.display(statement);
+        }
+        list
+    }
+
+    /// Lists the current lock waits of all primaries.
+    pub fn locks(&self) -> BoxFuture<LockList> {
+        self.tasks.locks()
     }
 
     /// Verifies all rows of a table against its unique keys, until the future is dropped.

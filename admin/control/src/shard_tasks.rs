@@ -5,6 +5,7 @@ use crate::advisor::{self, AdviceResult};
 use crate::connection::PROBE_TIMEOUT;
 use crate::global_indexes::{self, VerifyResult};
 use crate::import::{self, DatabaseImportParams, ImportParams, ImportResult};
+use crate::lock_waits::LockListCache;
 use crate::table_refresh;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::{self, ResolveParams};
@@ -12,12 +13,14 @@ use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provision
 use admin_types::advice::AdviceRequest;
 use admin_types::report::{Finding, Report, Severity};
 use admin_types::reshard::ReshardOperation;
+use admin_types::statistics::LockList;
 use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::{ChangeResult, JobId, TableName};
 use meta_client::{BoxFuture, MetaError};
 use rebalance::preflight::cutover_dry_run::DryRunReport;
 use schema::size::TableSizes;
 use shard::Timeouts;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -41,6 +44,9 @@ enum ShardTask {
     },
     Inspect {
         reply: oneshot::Sender<Report>,
+    },
+    Locks {
+        reply: oneshot::Sender<LockList>,
     },
     Refresh {
         params: RefreshParams,
@@ -301,6 +307,15 @@ impl ShardTasks {
         )
     }
 
+    /// Lists the current lock waits.
+    pub(crate) fn locks(&self) -> BoxFuture<LockList> {
+        let failed = |why| LockList {
+            waits: Vec::new(),
+            errors: vec![why],
+        };
+        self.call(|reply| ShardTask::Locks { reply }, failed)
+    }
+
     /// Inspects the whole cluster and returns a health report.
     pub(crate) fn inspect(&self) -> BoxFuture<Report> {
         self.call(
@@ -312,73 +327,79 @@ impl ShardTasks {
 
 /// Serves requests one at a time; slow ones, such as imports, run in their own tasks.
 async fn serve_requests(cluster: Arc<Cluster>, requests: &mut mpsc::Receiver<ShardTask>) {
+    let locks = Rc::new(LockListCache::default());
     while let Some(request) = requests.recv().await {
-        // Send errors are ignored, because the caller may have gone away.
-        match request {
-            ShardTask::Probe {
-                account,
-                as_external,
-                reply,
-            } => {
-                let _ = reply.send(probe::probe(&cluster, &account, as_external).await);
-            }
-            ShardTask::Prepare { account, reply } => {
-                let _ = reply.send(provision(&cluster, &account).await);
-            }
-            ShardTask::Claim { account, reply } => {
-                let _ = reply.send(claim(&cluster, &account).await);
-            }
-            ShardTask::Inspect { reply } => {
-                let _ = reply.send(inspection::inspect(&cluster).await);
-            }
-            ShardTask::Refresh { params, reply } => {
-                let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
-            }
-            ShardTask::Reshard { params, reply } => {
-                spawn(&cluster, reply, async move |c| {
-                    start_reshard(c, *params).await
-                });
-            }
-            ShardTask::Import { params, reply } => {
-                spawn(&cluster, reply, async move |c| {
-                    import::import(c, *params).await
-                });
-            }
-            ShardTask::ValidateCutover { job, reply } => {
-                spawn(&cluster, reply, async move |c| {
-                    reshard::validate_cutover(c, job).await
-                });
-            }
-            ShardTask::ImportDatabase { params, reply } => {
-                spawn(&cluster, reply, async move |c| {
-                    import::import_database(c, *params).await
-                });
-            }
-            ShardTask::Advise { request, reply } => {
-                spawn(&cluster, reply, async move |c| {
-                    advisor::advise(c, request).await
-                });
-            }
-            ShardTask::Sizes { reply } => {
-                // If this outlasts the caller, the result is cached for the next one.
-                spawn(&cluster, reply, async |c| {
-                    c.sizes.of(&c.shards.all(), &c.catalog()).await
-                });
-            }
-            ShardTask::VerifyIndexes { table, reply } => {
-                tokio::task::spawn_local(global_indexes::serve(cluster.clone(), table, reply));
-            }
-            ShardTask::Transactions { reply } => {
-                let _ = reply.send(Ok(transactions::list(&cluster).await));
-            }
-            ShardTask::Transaction { name, reply } => {
-                let _ = reply.send(transactions::show(&cluster, &name).await);
-            }
-            ShardTask::Resolve { params, reply } => {
-                let _ = reply.send(transactions::resolve(&cluster, &params).await);
-            }
-        }
+        serve_request(cluster.clone(), locks.clone(), request).await;
         supervisor::succeeded();
+    }
+}
+
+async fn serve_request(cluster: Arc<Cluster>, locks: Rc<LockListCache>, request: ShardTask) {
+    // Send errors are ignored, because the caller may have gone away.
+    match request {
+        ShardTask::Probe {
+            account,
+            as_external,
+            reply,
+        } => {
+            let _ = reply.send(probe::probe(&cluster, &account, as_external).await);
+        }
+        ShardTask::Prepare { account, reply } => {
+            let _ = reply.send(provision(&cluster, &account).await);
+        }
+        ShardTask::Claim { account, reply } => {
+            let _ = reply.send(claim(&cluster, &account).await);
+        }
+        ShardTask::Inspect { reply } => {
+            let _ = reply.send(inspection::inspect(&cluster).await);
+        }
+        ShardTask::Refresh { params, reply } => {
+            let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
+        }
+        ShardTask::Reshard { params, reply } => {
+            spawn(&cluster, reply, async move |c| {
+                start_reshard(c, *params).await
+            });
+        }
+        ShardTask::Import { params, reply } => {
+            spawn(&cluster, reply, async move |c| {
+                import::import(c, *params).await
+            });
+        }
+        ShardTask::ValidateCutover { job, reply } => {
+            spawn(&cluster, reply, async move |c| {
+                reshard::validate_cutover(c, job).await
+            });
+        }
+        ShardTask::ImportDatabase { params, reply } => {
+            spawn(&cluster, reply, async move |c| {
+                import::import_database(c, *params).await
+            });
+        }
+        ShardTask::Advise { request, reply } => {
+            spawn(&cluster, reply, async move |c| {
+                advisor::advise(c, request).await
+            });
+        }
+        ShardTask::Sizes { reply } => {
+            // If this outlasts the caller, the result is cached for the next one.
+            spawn(&cluster, reply, async |c| {
+                c.sizes.of(&c.shards.all(), &c.catalog()).await
+            });
+        }
+        ShardTask::VerifyIndexes { table, reply } => {
+            tokio::task::spawn_local(global_indexes::serve(cluster.clone(), table, reply));
+        }
+        ShardTask::Transactions { reply } => {
+            let _ = reply.send(Ok(transactions::list(&cluster).await));
+        }
+        ShardTask::Transaction { name, reply } => {
+            let _ = reply.send(transactions::show(&cluster, &name).await);
+        }
+        ShardTask::Resolve { params, reply } => {
+            let _ = reply.send(transactions::resolve(&cluster, &params).await);
+        }
+        ShardTask::Locks { reply } => spawn(&cluster, reply, async move |c| locks.get(c).await),
     }
 }
 

@@ -31,8 +31,7 @@ impl Proxies {
         let replies = self.0.call_all(request).await;
         let unreachable = unreachable_proxies(&replies);
         let sums = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
-        let mut sum = DigestReport::merged(sums, request.order);
-        sum.truncate(request.limit);
+        let sum = DigestReport::merged(sums, request.order, request.limit);
         DigestList {
             digests: sum.digests,
             others: sum.others,

@@ -171,6 +171,10 @@ pub(crate) enum Command {
         #[command(subcommand)]
         verb: session::Verb,
     },
+    /// Show the load, the top statements, running statements and lock waits, updated until Ctrl-C.
+    Top(crate::subcommands::top::Args),
+    /// List slow statements with their diagnosed cause.
+    Slow(crate::subcommands::slow::Args),
     /// List and resolve in-doubt distributed transactions.
     Txn {
         #[command(subcommand)]

@@ -10,6 +10,7 @@ mod password;
 mod replication;
 mod subcommands;
 mod summary;
+mod time_range;
 mod transfer;
 
 use clap::{CommandFactory, Parser};
@@ -124,6 +125,8 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::User { verb } => subcommands::user::run(&client, verb).await,
         Command::Admin { verb } => subcommands::admin::run(&client, verb).await,
         Command::Session { verb } => subcommands::session::run(&client, verb).await,
+        Command::Top(args) => subcommands::top::run(&client, args).await,
+        Command::Slow(args) => subcommands::slow::run(&client, args).await,
         Command::Txn { verb } => subcommands::txn::run(&client, verb).await,
         Command::Alert { verb } => subcommands::alert::run(&client, verb).await,
         Command::Traffic { verb } => subcommands::traffic::run(&client, verb).await,

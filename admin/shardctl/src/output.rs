@@ -9,17 +9,25 @@ use std::io::{BufRead, IsTerminal, Write};
 
 /// Prints a table, or `none` if it has no rows.
 pub(crate) fn table(head: &[&str], rows: Vec<Vec<String>>) {
+    print!("{}", table_text(head, rows));
+}
+
+/// Formats a table, or `none` if it has no rows, with a final newline.
+pub(crate) fn table_text(head: &[&str], rows: Vec<Vec<String>>) -> String {
     if rows.is_empty() {
-        println!("none");
-        return;
+        return "none\n".to_string();
     }
     let mut t = Table::new();
     t.load_style(presets::NOTHING)
         .set_content_arrangement(ContentArrangement::Disabled);
     t.set_header(head.iter().map(|h| h.to_uppercase()));
     t.add_rows(rows);
-    let text = t.to_string();
-    text.lines().for_each(|l| println!("{}", l.trim_end()));
+    t.lines().map(|l| l.trim_end().to_string() + "\n").collect()
+}
+
+/// Replaces the control characters of a client's text, which could otherwise command the terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
 /// Prints a value as indented JSON and returns exit code 0.

@@ -28,7 +28,7 @@ async fn execute_command(
     headers: HeaderMap,
     Json(request): Json<CommandRequest>,
 ) -> ApiResult<CommandResponse> {
-    let needed = caller.role_needed_for(&request.command);
+    let needed = caller.role_needed_for(&request.command, &app.catalog());
     if caller.role < needed {
         return Err(forbidden(caller.role, needed));
     }

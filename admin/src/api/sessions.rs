@@ -13,5 +13,5 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 /// List client sessions on all proxies, and the unreachable proxies.
 #[utoipa::path(get, path = "/v1/sessions", responses((status = 200, body = SessionList)))]
 async fn list_sessions(State(app): State<App>) -> Json<SessionList> {
-    Json(app.controller.proxies().sessions().await)
+    Json(app.controller.sessions().await)
 }

@@ -1,8 +1,8 @@
-//! `/v1/digests`, `/v1/slow` and `/v1/load`: statement statistics, slow statements and recent load, merged
-//! from all proxies.
+//! `/v1/digests`, `/v1/slow`, `/v1/load` and `/v1/locks`: statement statistics since startup, recent slow
+//! statements and load, and current lock waits.
 
 use super::App;
-use admin_types::statistics::{DigestList, LoadList, SlowList};
+use admin_types::statistics::{DigestList, LoadList, LockList, SlowList};
 use axum::Json;
 use axum::extract::{Query, State};
 use peers::SessionScope;
@@ -13,15 +13,16 @@ use utoipa::IntoParams;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 /// Default number of digests or slow statements in a response.
-const LIMIT_DEFAULT: usize = 100;
+pub(super) const LIMIT_DEFAULT: usize = 100;
 /// Maximum number of digests or slow statements in a response.
-const LIMIT_MAX: usize = 2_000;
+pub(super) const LIMIT_MAX: usize = 2_000;
 
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
         .routes(routes!(list_digests))
         .routes(routes!(list_slow_statements))
         .routes(routes!(get_load))
+        .routes(routes!(list_lock_waits))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -45,7 +46,7 @@ impl ListParams {
     }
 }
 
-/// List statement digests with their statistics.
+/// List statement digests with their statistics since the proxies started.
 #[utoipa::path(get, path = "/v1/digests", params(ListParams), responses((status = 200, body = DigestList)))]
 async fn list_digests(
     State(app): State<App>,
@@ -85,4 +86,10 @@ struct LoadParams {
 #[utoipa::path(get, path = "/v1/load", params(LoadParams), responses((status = 200, body = LoadList)))]
 async fn get_load(State(app): State<App>, Query(params): Query<LoadParams>) -> Json<LoadList> {
     Json(app.controller.proxies().load(params.since_s).await)
+}
+
+/// List the clients that wait for a lock, and those that block them.
+#[utoipa::path(get, path = "/v1/locks", responses((status = 200, body = LockList)))]
+async fn list_lock_waits(State(app): State<App>) -> Json<LockList> {
+    Json(app.controller.locks().await)
 }

@@ -44,6 +44,11 @@ pub(super) fn role() -> AccessRole {
     CALLER.try_with(|c| c.role).unwrap_or(AccessRole::Viewer)
 }
 
+/// Returns true if the user whose request is being handled may use the console's actions.
+pub(super) fn can_operate() -> bool {
+    role() >= AccessRole::Operator
+}
+
 /// Returns the name of the administrator whose request is being handled, if it is one.
 pub(super) fn person() -> Option<String> {
     CALLER.try_with(|c| c.person().map(str::to_string)).ok()?
@@ -56,7 +61,7 @@ pub(super) fn audit_name() -> String {
 }
 
 /// Returns 128 random bits in hexadecimal, or `None` if no random source is available.
-fn secret() -> Option<String> {
+pub(super) fn secret() -> Option<String> {
     let mut random = [0; 16];
     rand::fill(&mut random).ok()?;
     Some(random.iter().map(|b| format!("{b:02x}")).collect())
@@ -128,7 +133,8 @@ fn is_same_origin(headers: &HeaderMap) -> bool {
 }
 
 impl Dashboard {
-    fn current_catalog(&self) -> Arc<Catalog> {
+    /// Returns this proxy's copy of the catalog.
+    pub(super) fn current_catalog(&self) -> Arc<Catalog> {
         self.controller.meta().watch().borrow().clone()
     }
 

@@ -11,7 +11,14 @@ pub(super) async fn style() -> impl IntoResponse {
         (header::CONTENT_TYPE, "text/css; charset=utf-8"),
         (header::CACHE_CONTROL, CACHE_POLICY),
     ];
-    (headers, include_str!("../../assets/page.css"))
+    (
+        headers,
+        concat!(
+            include_str!("../../assets/page.css"),
+            include_str!("../../assets/charts.css"),
+            include_str!("../../assets/console.css")
+        ),
+    )
 }
 
 pub(super) async fn script() -> impl IntoResponse {
@@ -19,5 +26,11 @@ pub(super) async fn script() -> impl IntoResponse {
         (header::CONTENT_TYPE, "text/javascript; charset=utf-8"),
         (header::CACHE_CONTROL, CACHE_POLICY),
     ];
-    (headers, include_str!("../../assets/page.js"))
+    (
+        headers,
+        concat!(
+            include_str!("../../assets/page.js"),
+            include_str!("../../assets/charts.js")
+        ),
+    )
 }

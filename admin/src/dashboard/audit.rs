@@ -5,9 +5,13 @@ use super::{Dashboard, formatting};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
+use catalog::Change;
+use std::time::Duration;
 
 /// Maximum number of changes shown.
 const ROWS_MAX: usize = 200;
+/// How long an action that needs no metadata service waits for its audit record.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct ChangeRow {
     at: String,
@@ -21,6 +25,24 @@ struct ChangeRow {
 struct Audit {
     layout: Layout,
     changes: Vec<ChangeRow>,
+}
+
+impl Dashboard {
+    /// Adds an action that does not change the catalog to the audit log. Such actions must work while the
+    /// metadata service is down, so the proxy's log has them too, and the error is only a message to show.
+    pub(super) async fn record_action(&self, who: &str, what: String) -> Result<(), String> {
+        tracing::info!(who, action = what.as_str(), "dashboard action");
+        let record = Change::RecordAction(what);
+        let submitted = self.controller.meta().submit(who, record, None);
+        let why = match tokio::time::timeout(RECORD_TIMEOUT, submitted).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(e)) => e.to_string(),
+            Err(_) => "the metadata service did not respond".to_string(),
+        };
+        Err(format!(
+            "The audit log may lack this action ({why}); the proxy's log has it."
+        ))
+    }
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {

@@ -1,5 +1,6 @@
 //! The Backups page: the recoverable window, the schedule and the backups.
 
+use super::access::{can_operate, role};
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
 use askama::Template;
@@ -7,6 +8,7 @@ use axum::extract::State;
 use axum::response::Response;
 use backup::overview::{BackupOverview, BackupView};
 use catalog::JobType;
+use catalog::administrator::AccessRole;
 use meta_client::clock::now_ms;
 
 struct BackupRow {
@@ -33,6 +35,10 @@ struct WindowBar {
 struct Backups {
     layout: Layout,
     location: Option<String>,
+    /// True if the user may start a backup.
+    can_start: bool,
+    /// True if the user may give another location than the cluster's.
+    is_admin: bool,
     /// Each tile's name, value and detail.
     tiles: Vec<(&'static str, String, String)>,
     windows: Vec<WindowBar>,
@@ -174,8 +180,12 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     });
     let windows = windows.collect();
     let jobs = jobs(&dashboard).await;
+    let has_location = dashboard.current_catalog().backups.destination.is_some();
+    let is_admin = role() == AccessRole::Admin;
     html(&Backups {
         layout,
+        can_start: is_admin || (has_location && can_operate()),
+        is_admin,
         tiles: tiles(&overview, now),
         windows,
         backups: overview

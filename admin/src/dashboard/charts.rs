@@ -1,100 +1,260 @@
-//! Renders SVG line charts. Text colours come from the page, so one chart suits both themes.
+//! Line charts and sparklines. Lines are stretched SVG and labels are HTML, so that text keeps its size at any
+//! width. `assets/charts.js` adds values on hover and drag to zoom.
 
 use super::formatting;
-use charts_rs::{Align, Box, Color, LegendCategory, LineChart, Series, Symbol};
-use stats::LoadSecond;
+use askama::Template;
+use serde_json::json;
+use stats::history::{DAY_S, HOUR_S, HistoryReport, MINUTE_S, Marker, MarkerKind, TimeRange};
+use stats::{StatementStats, UtcTimestamp};
+use std::fmt::Write;
 
-const WIDTH: f32 = 640.0;
-const HEIGHT: f32 = 200.0;
-/// Maximum number of points per line; more would not be distinguishable.
-const POINTS_MAX: usize = 150;
-const BLUE: (u8, u8, u8) = (59, 130, 246);
-const AMBER: (u8, u8, u8) = (245, 158, 11);
-const RED: (u8, u8, u8) = (239, 68, 68);
-/// Grid colour, visible on both light and dark backgrounds.
-const GRID: (u8, u8, u8, u8) = (128, 128, 128, 48);
+/// Side of the SVG's square coordinate system.
+const SIDE: f64 = 1_000.0;
+/// Divisions of the value axis.
+const DIVISIONS: u32 = 4;
+/// Maximum labels on the time axis.
+const TIME_LABELS_MAX: u64 = 5;
 
-/// Groups the samples into at most `POINTS_MAX` buckets.
-fn steps(seconds: &[LoadSecond]) -> impl Iterator<Item = &[LoadSecond]> {
-    let step = seconds.len().div_ceil(POINTS_MAX).max(1);
-    seconds.chunks(step)
+/// The unit of a chart's values.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Unit {
+    PerSecond,
+    Microseconds,
 }
 
-fn draw(lines: Vec<(&str, Vec<f32>)>, colors: &[(u8, u8, u8)], times: Vec<String>) -> String {
-    let several = lines.len() > 1;
-    let series = lines.into_iter().map(Series::from).collect();
-    let mut chart = LineChart::new(series, times);
-    chart.width = WIDTH;
-    chart.height = HEIGHT;
-    chart.margin = Box {
-        left: 8.0,
-        top: 6.0,
-        right: 12.0,
-        bottom: 0.0,
-    };
-    chart.background_color = Color::transparent();
-    chart.compact = true;
-    chart.font_family = "Roboto".to_string();
-    chart.legend.show = Some(several);
-    chart.legend.align = Align::Right;
-    chart.legend.category = LegendCategory::Rect;
-    chart.legend.font.size = 12.0;
-    chart.x_axis.boundary_gap = Some(false);
-    chart.x_axis.font.size = 11.0;
-    chart.x_axis.stroke_color = GRID.into();
-    chart.grid.stroke_color = GRID.into();
-    chart.series.symbol = Some(Symbol::None);
-    chart.series.stroke_width = 1.5;
-    chart.series.fill = !several;
-    chart.series.fill_opacity = Some(0.15);
-    chart.series.colors = colors.iter().map(|c| Color::from(*c)).collect();
-    for axis in &mut chart.y_axis_configs {
-        axis.font.size = 11.0;
-        axis.split_number = 4;
-        axis.min = Some(0.0);
+impl Unit {
+    fn format(self, value: f64) -> String {
+        match self {
+            Unit::Microseconds => formatting::duration(value.round() as u64),
+            Unit::PerSecond if value >= 100.0 => formatting::count(value.round() as u64),
+            Unit::PerSecond => {
+                let decimals = if value >= 1.0 { 1 } else { 4 };
+                let text = format!("{value:.decimals$}");
+                text.trim_end_matches('0').trim_end_matches('.').to_string()
+            }
+        }
     }
-    // If rendering fails, leave the chart empty; the page also shows the numbers.
-    chart.svg().unwrap_or_default()
 }
 
-fn times(seconds: &[LoadSecond]) -> Vec<String> {
-    let last = steps(seconds).filter_map(|s| s.last());
-    last.map(|s| formatting::time_of_day(s.at_s * 1_000))
-        .collect()
+/// A line's name, and its value at each step; `None` leaves a gap.
+pub(super) type Line = (String, Vec<Option<f64>>);
+
+/// The time axis that the charts of a page share.
+pub(super) struct TimeAxis<'a> {
+    pub(super) range: TimeRange,
+    pub(super) step_s: u64,
+    pub(super) markers: &'a [Marker],
 }
 
-/// Renders the QPS chart.
-pub(super) fn throughput(seconds: &[LoadSecond]) -> String {
-    let rate = |step: &[LoadSecond]| {
-        let n: u64 = step.iter().map(|s| s.load.latency.count()).sum();
-        n as f32 / step.len() as f32
-    };
-    let line = steps(seconds).map(rate).collect();
-    draw(vec![("statements/s", line)], &[BLUE], times(seconds))
+#[derive(Template)]
+#[template(path = "chart.html")]
+struct Chart<'a> {
+    title: &'a str,
+    /// Each line's name and SVG path.
+    paths: Vec<(&'a str, String)>,
+    /// From top to bottom.
+    values: Vec<String>,
+    /// Each label's position in percent, and its text.
+    times: Vec<(String, String)>,
+    /// Each marker's position in percent, CSS class and text.
+    markers: Vec<(String, &'static str, String)>,
+    /// The values for the script, as JSON.
+    data: String,
 }
 
-/// Renders the p50, p95 and p99 latency chart, in milliseconds.
-pub(super) fn latency(seconds: &[LoadSecond]) -> String {
-    let merged = |step: &[LoadSecond]| {
-        let mut all = step[0].load.latency.clone();
-        step[1..].iter().for_each(|s| all.merge(&s.load.latency));
-        all
+/// The smallest round value at least `max` that divides evenly among the labels.
+fn axis_top(max: f64) -> f64 {
+    let division = if max > 0.0 {
+        max / f64::from(DIVISIONS)
+    } else {
+        1.0
     };
-    let all: Vec<_> = steps(seconds).map(merged).collect();
-    let line = |thousandths| {
-        let ms = all.iter().map(|b| b.quantile(thousandths) as f32 / 1_000.0);
-        ms.collect::<Vec<_>>()
-    };
-    let lines = vec![("p50", line(500)), ("p95", line(950)), ("p99", line(990))];
-    draw(lines, &[BLUE, AMBER, RED], times(seconds))
+    let magnitude = 10f64.powf(division.log10().floor());
+    let mut round = [1.0, 1.5, 2.0, 2.5, 3.0, 5.0]
+        .into_iter()
+        .map(|n| n * magnitude);
+    round.find(|n| *n >= division).unwrap_or(10.0 * magnitude) * f64::from(DIVISIONS)
 }
 
-/// Renders the chart of errors per second.
-pub(super) fn errors(seconds: &[LoadSecond]) -> String {
-    let rate = |step: &[LoadSecond]| {
-        let n: u64 = step.iter().map(|s| s.load.errors).sum();
-        n as f32 / step.len() as f32
-    };
-    let line = steps(seconds).map(rate).collect();
-    draw(vec![("errors/s", line)], &[RED], times(seconds))
+/// Builds an SVG path from positions between 0 and 1. A value without neighbours becomes a dot.
+fn path(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
+    let (mut path, mut is_drawing) = (String::new(), false);
+    for (x, y) in points {
+        let was_drawing = std::mem::replace(&mut is_drawing, y.is_some());
+        if let Some(y) = y {
+            let (start, end) = if was_drawing { ("L", "") } else { ("M", "h0") };
+            // Writing to a String cannot fail.
+            let _ = write!(path, "{start}{:.0} {:.0}{end}", x * SIDE, (1.0 - y) * SIDE);
+        }
+    }
+    path
+}
+
+/// Renders a small chart without axes.
+pub(super) fn sparkline(values: &[Option<f64>]) -> String {
+    let top = values
+        .iter()
+        .flatten()
+        .fold(f64::MIN_POSITIVE, |a, b| a.max(*b));
+    let x = |n: usize| (n as f64 + 0.5) / values.len() as f64;
+    let line = path(
+        values
+            .iter()
+            .enumerate()
+            .map(|(n, value)| (x(n), value.map(|v| v / top))),
+    );
+    format!(
+        r#"<svg class="spark" viewBox="0 0 {SIDE} {SIDE}" preserveAspectRatio="none" aria-hidden="true">"#
+    ) + &format!(r#"<path d="{line}"/></svg>"#)
+}
+
+/// Computes a line from the statistics of each step and its length in seconds.
+pub(super) fn line(
+    report: &HistoryReport,
+    name: &str,
+    value: impl Fn(&StatementStats, f64) -> Option<f64>,
+) -> Line {
+    let steps = report.steps();
+    let values = steps.map(|(at_s, point)| value(&point?.stats, report.seconds_of(at_s) as f64));
+    (name.to_string(), values.collect())
+}
+
+/// The lines of p50, p95 and p99.
+pub(super) fn latency_lines(line: impl Fn(&str, u64) -> Line) -> Vec<Line> {
+    Vec::from(
+        [("p50", 500), ("p95", 950), ("p99", 990)]
+            .map(|(name, thousandths)| line(name, thousandths)),
+    )
+}
+
+/// The latency quantiles of a report.
+pub(super) fn latency(report: &HistoryReport) -> Vec<Line> {
+    latency_lines(|name, q| {
+        line(report, name, |s, _| {
+            (s.totals.count > 0).then(|| s.quantile_us(q) as f64)
+        })
+    })
+}
+
+impl<'a> TimeAxis<'a> {
+    pub(super) fn of(report: &'a HistoryReport) -> Self {
+        Self {
+            range: report.range,
+            step_s: report.step_s.max(1),
+            markers: &report.summary.markers,
+        }
+    }
+
+    /// The position of a time, between 0 and 1.
+    pub(super) fn x(&self, at_s: f64) -> f64 {
+        ((at_s - self.range.from_s as f64) / self.range.length_s().max(1) as f64).clamp(0.0, 1.0)
+    }
+
+    fn percent(&self, at_s: u64) -> String {
+        format!("{:.2}", 100.0 * self.x(at_s as f64))
+    }
+
+    /// The part of each step that lies in the range.
+    fn steps(&self) -> Vec<TimeRange> {
+        let TimeRange { from_s, to_s } = self.range.rounded(self.step_s);
+        let starts = (from_s..to_s).step_by(self.step_s as usize);
+        starts
+            .map(|at_s| self.range.within(at_s, at_s + self.step_s))
+            .collect()
+    }
+
+    /// The position in percent and the text of each label.
+    pub(super) fn labels(&self) -> Vec<(String, String)> {
+        let (m, h, d) = (MINUTE_S, HOUR_S, DAY_S);
+        let round = [
+            15,
+            30,
+            m,
+            2 * m,
+            5 * m,
+            15 * m,
+            30 * m,
+            h,
+            2 * h,
+            3 * h,
+            6 * h,
+            12 * h,
+            d,
+            2 * d,
+            7 * d,
+            28 * d,
+        ];
+        let fits = |every_s: &u64| self.range.length_s() / every_s <= TIME_LABELS_MAX;
+        let every_s = round.into_iter().find(fits).unwrap_or(91 * d);
+        let label = |at_s: u64| {
+            let pattern = match at_s {
+                _ if at_s.is_multiple_of(DAY_S) => "%b %-d",
+                _ if every_s < MINUTE_S => "%T",
+                _ => "%R",
+            };
+            (
+                self.percent(at_s),
+                UtcTimestamp(at_s * 1_000).format(pattern),
+            )
+        };
+        let starts = self.range.from_s.next_multiple_of(every_s)..self.range.to_s;
+        starts.step_by(every_s as usize).map(label).collect()
+    }
+
+    /// Renders a chart.
+    pub(super) fn chart(&self, title: &str, unit: Unit, lines: &[Line]) -> String {
+        let all = lines.iter().flat_map(|(_, values)| values.iter().flatten());
+        let (top, steps) = (axis_top(all.fold(0.0, |a, b| b.max(a))), self.steps());
+        let xs = Vec::from_iter(
+            steps
+                .iter()
+                .map(|s| self.x((s.from_s + s.to_s) as f64 / 2.0)),
+        );
+        let draw = |values: &[Option<f64>]| {
+            path(xs.iter().zip(values).map(|(x, v)| (*x, v.map(|v| v / top))))
+        };
+        let marker = |m: &Marker| {
+            let class = match m.kind {
+                MarkerKind::SchemaChange => "schema",
+                MarkerKind::Cutover => "cutover",
+                MarkerKind::Failover => "failover",
+            };
+            let text = format!("{} {}", formatting::time_of_day(m.at_ms), m.text);
+            (self.percent(m.at_ms / 1_000), class, text)
+        };
+        let texts = |values: &[Option<f64>]| {
+            Vec::from_iter(values.iter().map(|v| v.map(|v| unit.format(v))))
+        };
+        let data = json!({
+            "from": self.range.from_s,
+            "to": self.range.to_s,
+            "step": self.step_s,
+            "lines": Vec::from_iter(lines.iter().map(|(name, values)| json!([name, texts(values)]))),
+        });
+        let value = |n| {
+            if n == 0 {
+                "0".to_string()
+            } else {
+                unit.format(top * f64::from(n) / f64::from(DIVISIONS))
+            }
+        };
+        let chart = Chart {
+            title,
+            paths: lines
+                .iter()
+                .map(|(name, values)| (name.as_str(), draw(values)))
+                .collect(),
+            values: (0..=DIVISIONS).rev().map(value).collect(),
+            times: self.labels(),
+            markers: self
+                .markers
+                .iter()
+                .filter(|m| self.range.contains_ms(m.at_ms))
+                .map(marker)
+                .collect(),
+            data: data.to_string(),
+        };
+        // If rendering fails, the chart is omitted; the page also shows the numbers.
+        chart.render().unwrap_or_default()
+    }
 }

@@ -1,64 +1,57 @@
-//! The detail page of one statement digest: statistics, latency breakdown, tuning hints, and slow executions
-//! with their plans.
+//! The detail page of one digest: its diagnosis, its statistics over time, by shard and by user, and its slow
+//! executions.
 
-use super::hints::{Hint, hints};
+use super::charts::{self, Line, TimeAxis, Unit};
 use super::page::{Layout, html};
+use super::slow_log::Execution;
+use super::time_range::PageRange;
 use super::{Dashboard, formatting, statements};
-use admin_types::statistics::SlowView;
 use askama::Template;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use meta_client::clock::now_ms;
-use peers::SessionScope;
-use peers::call::{DigestsRequest, SlowLogRequest};
-use stats::{
-    DigestId, DigestOrder, DigestView, ShardTime, ShardTotals, SlowStatement, StatementTotals,
-};
+use control::ClusterHistory;
+use stats::history::{HistoryReport, Selection, SlowOrder};
+use stats::{Cause, Diagnosis, DigestId, DigestView, StatementStats, StatementTotals, Subtotal};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Maximum number of slow executions shown.
 const SLOW_MAX: usize = 20;
+/// Maximum number of shards or users in a chart; those with the most time are chosen.
+const LINES_MAX: usize = 6;
 
-/// One component of the latency breakdown.
-struct Share {
+/// A row of a breakdown: name, percentage and detail.
+type Share = (String, u64, String);
+/// Selects the shards or the users of statistics.
+type Subtotals = fn(&StatementStats) -> &BTreeMap<String, Subtotal>;
+
+/// A cause of the digest's slow executions.
+struct Finding {
     name: &'static str,
-    percent: u64,
-    time: String,
-}
-
-/// One slow execution, formatted for display.
-struct Slow {
-    at: String,
-    time: String,
-    breakdown: String,
-    /// Shard, percentage and wait time. Empty unless the statement used several shards.
-    waits: Vec<(String, u64, String)>,
-    user: String,
-    host: String,
-    proxy: String,
-    session: u32,
-    shards: String,
-    rows: String,
-    error: Option<u16>,
-    text: String,
-    plan: Vec<(String, String)>,
-    transaction: Option<String>,
+    count: u64,
+    /// The diagnosis of the latest such execution.
+    example: Option<Diagnosis>,
 }
 
 #[derive(Template)]
 #[template(path = "digest.html")]
-struct Page {
+struct Page<'a> {
     layout: Layout,
-    id: String,
-    text: String,
-    database: String,
+    digest: &'a DigestView,
+    findings: Vec<Finding>,
+    charts: Vec<String>,
     facts: Vec<(&'static str, String)>,
     times: Vec<(&'static str, String)>,
-    shares: Vec<Share>,
-    shards: Vec<(String, u64, String)>,
-    hints: Vec<Hint>,
-    slow: Vec<Slow>,
-    threshold: &'static str,
+    /// Each breakdown's title and rows.
+    breakdowns: [(&'static str, Vec<Share>); 3],
+    executions: Vec<Execution>,
+}
+
+#[derive(Template)]
+#[template(path = "digest_unknown.html")]
+struct Unknown {
+    layout: Layout,
 }
 
 pub(super) async fn show(
@@ -68,147 +61,180 @@ pub(super) async fn show(
     let Ok(id) = digest.parse::<DigestId>() else {
         return (StatusCode::NOT_FOUND, "invalid digest id").into_response();
     };
-    let proxies = dashboard.controller.proxies();
-    let (list, slow) = tokio::join!(
-        proxies.digests(DigestsRequest {
-            order: DigestOrder::Time,
-            limit: 1,
-            only: Some(id),
-        }),
-        proxies.slow_statements(SlowLogRequest {
-            visible_to: SessionScope::All,
-            digest: Some(id),
-            limit: SLOW_MAX,
-        })
+    let (proxies, range) = (
+        dashboard.controller.proxies(),
+        PageRange::current().resolve(),
     );
-    let Some(d) = list.digests.first() else {
-        let why = "no statistics for this digest: it was evicted by digests with more total time";
-        return (StatusCode::NOT_FOUND, why).into_response();
+    let slowest = Selection::Slow {
+        digest: Some(id),
+        order: SlowOrder::Slowest,
+        limit: SLOW_MAX,
     };
-    let catalog = dashboard.controller.meta().watch().borrow().clone();
-    let last = slow.statements.iter().map(|s| &s.statement);
-    let planned = last.clone().find(|s| !s.plan.is_empty());
-    let hints = hints(d, planned.or(last.clone().next()), &catalog);
-    let f = &d.totals;
+    let (history, slow) = tokio::join!(
+        proxies.history(range, Selection::Digest(id)),
+        proxies.history(range, slowest)
+    );
+    let layout = dashboard
+        .layout("Statement", "/statements")
+        .with_history(&history.coverage);
+    let Some(digest) = history.report.digests.get(id) else {
+        return html(&Unknown { layout });
+    };
+    let (stats, totals) = (&digest.stats, &digest.stats.totals);
+    let times = [
+        ("average", totals.mean_us()),
+        ("p50", stats.quantile_us(500)),
+        ("p95", stats.quantile_us(950)),
+        ("p99", stats.quantile_us(990)),
+        ("min", totals.min_us),
+        ("max", totals.max_us),
+    ];
     html(&Page {
-        layout: dashboard
-            .layout("Statement", "/statements")
-            .warn_unreachable(&list.unreachable, list.stale.as_ref()),
-        id: id.to_string(),
-        text: d.text.clone(),
-        database: d.database.clone(),
-        facts: facts(d),
-        times: [
-            ("average", f.mean_us()),
-            ("p50", d.latency.quantile(500)),
-            ("p95", d.latency.quantile(950)),
-            ("p99", d.latency.quantile(990)),
-            ("min", f.min_us),
-            ("max", f.max_us),
-        ]
-        .map(|(name, us)| (name, formatting::duration(us)))
-        .into(),
-        shares: shares(f),
-        shards: by_shard(d),
-        hints,
-        slow: slow.statements.into_iter().map(row).collect(),
-        threshold: "slow_log.threshold_ms",
+        layout,
+        digest,
+        findings: findings(stats, &history),
+        charts: draw(&history.report, stats),
+        facts: facts(totals),
+        times: times
+            .map(|(name, us)| (name, formatting::duration(us)))
+            .into(),
+        breakdowns: [
+            ("Where the time goes", phases(totals)),
+            ("Time by shard", shares(&stats.shards)),
+            ("Time by user", shares(&stats.users)),
+        ],
+        executions: slow.slow.into_iter().map(Execution::from).collect(),
     })
 }
 
-fn facts(d: &DigestView) -> Vec<(&'static str, String)> {
-    let (f, now_ms) = (&d.totals, now_ms());
-    let users: Vec<_> = d.users.iter().map(String::as_str).collect();
-    let n = f.count.max(1);
-    vec![
-        ("Executions", formatting::count(f.count)),
-        ("Total time", formatting::duration(f.total_us)),
-        ("Errors", formatting::count(f.errors)),
-        ("Avg rows sent", formatting::average(f.rows_sent, n)),
-        ("Avg rows changed", formatting::average(f.rows_changed, n)),
-        ("Avg bytes", formatting::bytes(f.bytes / n)),
-        ("Avg shards", statements::shards(f.shards, f.count)),
-        ("Users", users.join(", ")),
-        ("First seen", formatting::ago(f.first_ms, now_ms)),
-        ("Last seen", formatting::ago(f.last_ms, now_ms)),
-    ]
-}
-
-fn shares(f: &StatementTotals) -> Vec<Share> {
-    let share = |name, us| Share {
-        name,
-        percent: formatting::percent(us, f.total_us),
-        time: formatting::duration(us / f.count.max(1)),
+fn findings(stats: &StatementStats, history: &ClusterHistory) -> Vec<Finding> {
+    let finding = |(cause, count): (Cause, u64)| {
+        let all = history.slow.iter().map(|slow| &slow.statement);
+        let examples = all.filter(|s| s.diagnosis.as_ref().is_some_and(|d| d.cause == cause));
+        Finding {
+            name: cause.name(),
+            count,
+            example: examples
+                .max_by_key(|s| s.at_ms)
+                .and_then(|s| s.diagnosis.clone()),
+        }
     };
-    vec![
-        share("connection wait", f.wait_us),
-        share("shard execution", f.shards_us()),
-        share("result merging", f.merge_us),
-        share("sending to client", f.client_us),
-    ]
+    stats.main_causes().into_iter().map(finding).collect()
 }
 
-/// Returns each shard's name, its percentage of the executions, and its execution count and mean latency as
-/// text.
-fn by_shard(d: &DigestView) -> Vec<(String, u64, String)> {
-    let all = d.shards.values().map(|t| t.count).sum::<u64>() + d.more_shards;
-    let row = |(name, t): (&String, &ShardTotals)| {
-        let summary = format!(
-            "{}, {}",
-            formatting::count(t.count),
-            formatting::duration(t.mean_us())
-        );
-        (name.clone(), formatting::percent(t.count, all), summary)
+/// One line for each of the shards or users that have the most time in `total`.
+fn lines_by(
+    report: &HistoryReport,
+    total: &StatementStats,
+    of: Subtotals,
+    value: fn(Subtotal, f64) -> Option<f64>,
+) -> Vec<Line> {
+    let mut names = Vec::from_iter(of(total));
+    names.sort_by_key(|(_, subtotal)| Reverse(subtotal.total_us));
+    names.truncate(LINES_MAX);
+    names.sort_by_key(|(name, _)| *name);
+    let line = |(name, _): (&String, _)| {
+        charts::line(report, name, |s, seconds| {
+            value(of(s).get(name).copied().unwrap_or_default(), seconds)
+        })
     };
-    let mut rows: Vec<_> = d.shards.iter().map(row).collect();
-    if d.more_shards > 0 {
-        let (percent, count) = (
-            formatting::percent(d.more_shards, all),
-            formatting::count(d.more_shards),
-        );
-        rows.push(("others".to_string(), percent, count));
-    }
-    rows
+    names.into_iter().map(line).collect()
 }
 
-/// Formats the latency breakdown of a slow execution.
-fn breakdown(s: &SlowStatement) -> String {
-    let parts = [
-        (s.wait_us, "connection wait"),
-        (s.shards_us(), "shard execution"),
-        (s.merge_us, "result merging"),
-        (s.client_us, "sending to client"),
+fn draw(report: &HistoryReport, total: &StatementStats) -> Vec<String> {
+    let rate = |name, of: fn(&StatementTotals) -> u64| {
+        charts::line(report, name, |s, seconds| {
+            Some(of(&s.totals) as f64 / seconds)
+        })
+    };
+    let rates = [
+        rate("all", |t| t.count),
+        rate("slow", |t| t.slow),
+        rate("failed", |t| t.errors),
     ];
-    let parts = parts.iter().filter(|(us, _)| *us > 0);
-    let parts: Vec<_> = parts
-        .map(|(us, what)| format!("{} {what}", formatting::duration(*us)))
-        .collect();
-    parts.join(", ")
+    let rows = [
+        rate("sent", |t| t.rows_sent),
+        rate("changed", |t| t.rows_changed),
+    ];
+    let mean = |s: Subtotal, _| (s.count > 0).then(|| s.mean_us() as f64);
+    let per_second = |s: Subtotal, seconds| Some(s.count as f64 / seconds);
+    let by_shard = lines_by(report, total, |s| &s.shards, mean);
+    let by_user = lines_by(report, total, |s| &s.users, per_second);
+    let latency_by_user = lines_by(report, total, |s| &s.users, mean);
+    let axis = TimeAxis::of(report);
+    vec![
+        axis.chart("QPS", Unit::PerSecond, &rates),
+        axis.chart("Latency", Unit::Microseconds, &charts::latency(report)),
+        axis.chart("Rows per second", Unit::PerSecond, &rows),
+        axis.chart(
+            "Average response time by shard",
+            Unit::Microseconds,
+            &by_shard,
+        ),
+        axis.chart("QPS by user", Unit::PerSecond, &by_user),
+        axis.chart(
+            "Average latency by user",
+            Unit::Microseconds,
+            &latency_by_user,
+        ),
+    ]
 }
 
-fn row(s: SlowView) -> Slow {
-    let (proxy, s) = (s.proxy, s.statement);
-    let wait = |t: &ShardTime| {
-        let percent = formatting::percent(t.waited_us, s.total_us);
-        (t.to_string(), percent, formatting::duration(t.waited_us))
+fn facts(totals: &StatementTotals) -> Vec<(&'static str, String)> {
+    let n = totals.count.max(1);
+    let errors = match totals.errors {
+        0 => "0".to_string(),
+        errors => format!("{}, last {}", formatting::count(errors), totals.last_error),
     };
-    Slow {
-        at: formatting::timestamp(s.at_ms),
-        time: formatting::duration(s.total_us),
-        breakdown: breakdown(&s),
-        waits: match s.waits.len() {
-            0 | 1 => Vec::new(),
-            _ => s.waits.iter().map(wait).collect(),
-        },
-        user: s.user,
-        host: s.host,
-        proxy,
-        session: s.session,
-        shards: s.shards.join(", "),
-        rows: formatting::count(s.rows_sent + s.rows_changed),
-        error: s.error,
-        text: s.text,
-        plan: s.plan,
-        transaction: s.transaction,
-    }
+    vec![
+        ("Executions", formatting::count(totals.count)),
+        ("Total time", formatting::duration(totals.total_us)),
+        ("Errors", errors),
+        ("Avg rows sent", formatting::average(totals.rows_sent, n)),
+        (
+            "Avg rows changed",
+            formatting::average(totals.rows_changed, n),
+        ),
+        ("Avg bytes from shards", formatting::bytes(totals.bytes / n)),
+        (
+            "Avg shards",
+            statements::shards(totals.shards, totals.count),
+        ),
+        ("Last seen", formatting::timestamp(totals.last_ms)),
+    ]
+}
+
+fn phases(totals: &StatementTotals) -> Vec<Share> {
+    let share = |(name, us): (&str, u64)| {
+        let mean = formatting::duration(us / totals.count.max(1));
+        (
+            name.to_string(),
+            formatting::percent(us, totals.total_us),
+            mean,
+        )
+    };
+    let phases = [
+        ("connection wait", totals.wait_us),
+        ("on shards", totals.shards_us()),
+        ("merging", totals.merge_us),
+        ("sending to client", totals.client_us),
+    ];
+    phases.map(share).into()
+}
+
+fn shares(subtotals: &BTreeMap<String, Subtotal>) -> Vec<Share> {
+    let total_us = subtotals.values().map(|s| s.total_us).sum();
+    let share = |(name, s): (&String, &Subtotal)| {
+        let detail = format!(
+            "{} × {}",
+            formatting::count(s.count),
+            formatting::duration(s.mean_us())
+        );
+        (
+            name.clone(),
+            formatting::percent(s.total_us, total_us),
+            detail,
+        )
+    };
+    subtotals.iter().map(share).collect()
 }

@@ -1,18 +1,18 @@
-//! The Jobs page: unfinished resharding jobs, schema changes and imports.
+//! The Jobs page: unfinished resharding jobs, schema changes and imports, and forms to start a resharding.
 
-use super::access::audit_name;
+use super::access::can_operate;
 use super::live::Snapshot;
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
-use admin_types::command::{AdminCommand, CommandRequest};
-use admin_types::job::JobRequest;
 use admin_types::reshard::ReshardView;
 use askama::Template;
-use axum::extract::{Form, State};
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use catalog::Job;
-use catalog::reshard::Goal;
-use serde::Deserialize;
+use catalog::reshard::ReshardLimits;
+
+/// Maximum number of table or shard names that a field suggests.
+const SUGGESTIONS_MAX: usize = 1_000;
 
 /// A schema change or import job, formatted for display.
 struct JobRow {
@@ -33,13 +33,34 @@ struct ReshardRow {
     is_paused: bool,
 }
 
+/// A text field of a resharding form.
+#[derive(Clone, Copy)]
+struct Field {
+    name: &'static str,
+    label: &'static str,
+    example: &'static str,
+    /// The id of the list of suggestions; empty if there is none.
+    list: &'static str,
+    is_required: bool,
+}
+
+/// The form of one resharding operation.
+struct OperationForm {
+    name: &'static str,
+    title: &'static str,
+    fields: Vec<Field>,
+}
+
 #[derive(Template)]
 #[template(path = "jobs.html")]
 struct Jobs {
     layout: Layout,
     live: String,
-    /// Success or error message of the submitted form, if any.
-    notice: Option<Result<String, String>>,
+    /// Empty for a viewer.
+    operations: Vec<OperationForm>,
+    tables: Vec<String>,
+    shards: Vec<String>,
+    default_pause_ms: u32,
 }
 
 #[derive(Template)]
@@ -48,9 +69,10 @@ struct Live {
     reshards: Vec<ReshardRow>,
     jobs: Vec<JobRow>,
     secret: String,
+    has_buttons: bool,
 }
 
-fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
+fn render_live(dashboard: &Dashboard, snapshot: &Snapshot, has_buttons: bool) -> String {
     let catalog = dashboard.controller.meta().watch().borrow().clone();
     let row = |job: &Job| {
         let objects: Vec<_> = job.objects.iter().map(|o| o.to_string()).collect();
@@ -67,6 +89,7 @@ fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
         reshards: snapshot.reshards.iter().map(reshard).collect(),
         jobs: catalog.jobs.values().map(row).collect(),
         secret: dashboard.logins.form_secret.clone(),
+        has_buttons,
     };
     live.render().unwrap_or_default()
 }
@@ -98,62 +121,67 @@ fn reshard(view: &ReshardView) -> ReshardRow {
     }
 }
 
-async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
+pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     let snapshot = dashboard.snapshot().await;
+    let catalog = dashboard.current_catalog();
+    let tables = catalog.tables.values().filter(|t| !t.is_view());
+    let tables = tables.take(SUGGESTIONS_MAX).map(|t| t.name.to_string());
+    let shards = catalog.shards.values().take(SUGGESTIONS_MAX);
+    let operations = if can_operate() {
+        operation_forms()
+    } else {
+        Vec::new()
+    };
     html(&Jobs {
         layout: dashboard.layout("Jobs", "/jobs"),
-        live: render_live(&dashboard, &snapshot),
-        notice,
+        live: render_live(&dashboard, &snapshot, can_operate()),
+        operations,
+        tables: tables.collect(),
+        shards: shards.map(|s| s.name.clone()).collect(),
+        default_pause_ms: ReshardLimits::default().pause_ms_max,
     })
 }
 
-pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    page(dashboard, None).await
-}
-
 pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoResponse {
-    dashboard.send_live(render_live)
+    // The updates are rendered after the request has been handled, when its user is no longer known.
+    let has_buttons = can_operate();
+    dashboard.send_live(move |dashboard, snapshot| render_live(dashboard, snapshot, has_buttons))
 }
 
-/// The action of a resharding job's button.
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum JobAction {
-    Cutover,
-    Rollback,
-    Finish,
-    Cancel,
-    Pause,
-    Resume,
-}
-
-/// The form that a resharding job's buttons submit.
-#[derive(Deserialize)]
-pub(super) struct JobForm {
-    job: u64,
-    job_action: JobAction,
-}
-
-pub(super) async fn update(
-    State(dashboard): State<Dashboard>,
-    Form(JobForm { job, job_action }): Form<JobForm>,
-) -> Response {
-    let set_goal = |goal| AdminCommand::SetReshardGoal { job, goal };
-    let control = |request| AdminCommand::ControlJob { job, request };
-    let command = match job_action {
-        JobAction::Cutover => set_goal(Goal::CutOver),
-        JobAction::Rollback => set_goal(Goal::RolledBack),
-        JobAction::Finish => set_goal(Goal::Finished),
-        JobAction::Pause => control(JobRequest::Pause),
-        JobAction::Resume => control(JobRequest::Resume),
-        JobAction::Cancel => control(JobRequest::Cancel),
+/// Returns the forms of the common resharding operations. `action_form` reads their fields.
+fn operation_forms() -> Vec<OperationForm> {
+    let field = |name, label, example, list| Field {
+        name,
+        label,
+        example,
+        list,
+        is_required: true,
     };
-    let request = CommandRequest {
-        command,
-        dry_run: false,
-        expected_epoch: None,
+    let form = |name, title, fields| OperationForm {
+        name,
+        title,
+        fields,
     };
-    let done = dashboard.controller.execute(&audit_name(), request).await;
-    let notice = done.map(|_| format!("Updated resharding job {job}."));
-    page(dashboard, Some(notice.map_err(|e| e.to_string()))).await
+    let table = field("table", "Table", "database.table", "tables");
+    let any_table = Field {
+        example: "all sharded tables",
+        is_required: false,
+        ..table
+    };
+    let source = field("shard", "Shard", "", "shards");
+    let target = field("shard", "To shard", "", "shards");
+    let clause = field("clause", "SHARD BY", "HASH (customer_id)", "");
+    let partition = field("partition", "Partition", "p3", "");
+    let key = field("key", "Key", "4711", "");
+    vec![
+        form("spread", "Spread tables over all shards", vec![any_table]),
+        form("drain", "Move all rows off a shard", vec![source]),
+        form("rule", "Change a sharding rule", vec![table, clause]),
+        form(
+            "partition",
+            "Move a partition",
+            vec![table, partition, target],
+        ),
+        form("key", "Move the rows of one key", vec![table, key, target]),
+    ]
 }

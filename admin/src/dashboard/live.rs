@@ -5,13 +5,11 @@ use super::Dashboard;
 use crate::api::reshards;
 use admin_types::reshard::ReshardView;
 use admin_types::session::SessionList;
-use admin_types::statistics::{DigestList, LoadList};
+use admin_types::statistics::LoadList;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures_util::Stream;
 use futures_util::stream::unfold;
 use meta_client::clock::now_ms;
-use peers::call::DigestsRequest;
-use stats::DigestOrder;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,18 +17,13 @@ use tokio::time::Instant;
 
 /// Interval between updates, and the maximum age of their data.
 const SECOND: Duration = Duration::from_secs(1);
-/// Number of digests on the overview page.
-const DIGESTS: usize = 5;
-/// Time range of the charts, in seconds.
-const CHARTS_S: u64 = 300;
+/// How much recent load a snapshot has, in seconds.
+const LOAD_S: u64 = 61;
 
 /// Data collected from all proxies at one point in time.
 pub(super) struct Snapshot {
-    pub(super) now_ms: u64,
     pub(super) load: LoadList,
     pub(super) sessions: SessionList,
-    /// The digests with the most total time.
-    pub(super) digests: DigestList,
     /// The unfinished resharding jobs.
     pub(super) reshards: Vec<ReshardView>,
 }
@@ -48,24 +41,12 @@ impl Dashboard {
         {
             return snapshot.clone();
         }
-        let now_ms = now_ms();
-        let digests = DigestsRequest {
-            order: DigestOrder::Time,
-            limit: DIGESTS,
-            only: None,
-        };
-        let proxies = self.controller.proxies();
-        let (load, sessions, digests) = tokio::join!(
-            proxies.load(now_ms / 1_000 - CHARTS_S),
-            proxies.sessions(),
-            proxies.digests(digests)
-        );
+        let load = self.controller.proxies().load(now_ms() / 1_000 - LOAD_S);
+        let (load, sessions) = tokio::join!(load, self.controller.sessions());
         let snapshot = Arc::new(Snapshot {
             reshards: self.reshards().await,
-            now_ms,
             load,
             sessions,
-            digests,
         });
         // Measure the age from the replies, because an unreachable proxy delays them.
         *last = Some((Instant::now(), snapshot.clone()));
@@ -85,15 +66,29 @@ impl Dashboard {
     /// Streams the HTML that `render` builds from each second's snapshot, until the browser disconnects.
     pub(super) fn send_live(
         self,
-        render: impl Fn(&Dashboard, &Snapshot) -> String + Send + 'static,
+        render: impl Fn(&Dashboard, &Snapshot) -> String + Send + Sync + 'static,
     ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-        let seconds = unfold((self, render), |(dashboard, render)| async move {
-            tokio::time::sleep(SECOND).await;
-            let snapshot = dashboard.snapshot().await;
-            // A server-sent event must not contain a carriage return.
-            let html = render(&dashboard, &snapshot).replace('\r', "");
-            Some((Ok(Event::default().data(html)), (dashboard, render)))
-        });
-        Sse::new(seconds).keep_alive(KeepAlive::default())
+        let render = Arc::new(render);
+        send_every(SECOND, move || {
+            let (dashboard, render) = (self.clone(), render.clone());
+            async move { render(&dashboard, &*dashboard.snapshot().await) }
+        })
     }
+}
+
+/// Streams the HTML that `render` builds after each `pause`, until the browser disconnects.
+pub(super) fn send_every<F: Future<Output = String> + Send>(
+    pause: Duration,
+    render: impl Fn() -> F + Send + 'static,
+) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+    let updates = unfold(render, move |render| async move {
+        tokio::time::sleep(pause).await;
+        let html = render();
+        // A server-sent event must not contain a carriage return.
+        Some((
+            Ok(Event::default().data(html.await.replace('\r', ""))),
+            render,
+        ))
+    });
+    Sse::new(updates).keep_alive(KeepAlive::default())
 }

@@ -3,7 +3,8 @@
 use super::live::Snapshot;
 use super::page::{Layout, html};
 use super::running::{Row, rows};
-use super::{Dashboard, charts, formatting, statements};
+use super::time_range::PageRange;
+use super::{Dashboard, formatting, trends};
 use admin_types::shard::ShardHealth;
 use askama::Template;
 use axum::extract::State;
@@ -32,30 +33,26 @@ struct Tile {
 struct Overview {
     layout: Layout,
     live: String,
+    trends: String,
 }
 
 #[derive(Template)]
 #[template(path = "overview_live.html")]
 struct Live {
     tiles: Vec<Tile>,
-    throughput: String,
-    latency: String,
-    errors: String,
-    has_errors: bool,
-    is_idle: bool,
-    digests: Vec<statements::Row>,
     running: Vec<Row>,
     shard_errors: Vec<String>,
     secret: String,
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let snapshot = dashboard.snapshot().await;
-    let load = &snapshot.load;
-    let layout = dashboard.layout("Overview", "/");
+    let range = PageRange::current();
+    let (snapshot, (trends, coverage)) =
+        tokio::join!(dashboard.snapshot(), trends::render(&dashboard, &range));
     html(&Overview {
-        layout: layout.warn_unreachable(&load.unreachable, load.stale.as_ref()),
+        layout: dashboard.layout("Overview", "/").with_history(&coverage),
         live: render_live(&dashboard, &snapshot),
+        trends,
     })
 }
 
@@ -64,27 +61,15 @@ pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoRespons
 }
 
 fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
-    let seconds = &snapshot.load.seconds[..];
     let shards = dashboard.controller.shard_health();
     let mut running = rows(&snapshot.sessions, LONG_S);
     running.truncate(LONG_MAX);
-    let total = snapshot.digests.digests.iter().map(|d| d.totals.total_us);
-    let total = total.sum::<u64>() + snapshot.digests.others.total_us;
-    let digests = snapshot.digests.digests.iter();
     let error = |s: &ShardHealth| {
         let error = s.error.as_ref()?;
         Some(format!("shard {}: {error}", s.name))
     };
     let live = Live {
         tiles: tiles(snapshot, &shards),
-        throughput: charts::throughput(seconds),
-        latency: charts::latency(seconds),
-        errors: charts::errors(seconds),
-        has_errors: seconds.iter().any(|s| s.load.errors > 0),
-        is_idle: seconds.iter().all(|s| s.load.latency.count() == 0),
-        digests: digests
-            .map(|d| statements::Row::new(d, total, snapshot.now_ms))
-            .collect(),
         running,
         shard_errors: shards.iter().filter_map(error).collect(),
         secret: dashboard.logins.form_secret.clone(),
@@ -131,7 +116,10 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
             "Statements",
             formatting::rate(n, last.len() as u64),
             "/s",
-            format!("{} in 5 minutes", formatting::count(all.latency.count())),
+            format!(
+                "{} in the last minute",
+                formatting::count(all.latency.count())
+            ),
         ),
         plain("Latency p99", latency.0, "", latency.1),
         Tile {
@@ -140,7 +128,7 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
                 "Errors",
                 formatting::rate(now.errors, last.len() as u64),
                 "/s",
-                format!("{} in 5 minutes", formatting::count(all.errors)),
+                format!("{} in the last minute", formatting::count(all.errors)),
             )
         },
         Tile {
@@ -149,7 +137,7 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
                 "Slow statements",
                 formatting::count(all.slow),
                 "",
-                "in 5 minutes".to_string(),
+                "in the last minute".to_string(),
             )
         },
         plain(

@@ -1,14 +1,16 @@
 //! The layout shared by all pages, and the simple login and message pages.
 
 use super::Dashboard;
+use super::time_range::{PRESETS, PageRange};
 use crate::api::ApiAccess;
 use admin_types::session::UnreachableProxy;
+use admin_types::statistics::Coverage;
 use askama::Template;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
 /// Path and title of each page, in menu order.
-pub(super) const PAGES: [(&str, &str); 12] = [
+pub(super) const PAGES: [(&str, &str); 13] = [
     ("/", "Overview"),
     ("/statements", "Slow SQL"),
     ("/running", "Running"),
@@ -18,9 +20,19 @@ pub(super) const PAGES: [(&str, &str); 12] = [
     ("/partitions", "Partitions"),
     ("/jobs", "Jobs"),
     ("/backups", "Backups"),
+    ("/inspection", "Inspection"),
     ("/transactions", "Transactions"),
     ("/settings", "Settings"),
     ("/audit", "Audit"),
+];
+
+/// The menu entry, path and title of the pages that share an entry.
+const TABS: [(&str, &str, &str); 5] = [
+    ("/statements", "/statements", "Digests"),
+    ("/statements", "/slow", "Slow log"),
+    ("/statements", "/compare", "Compare periods"),
+    ("/running", "/running", "Sessions"),
+    ("/running", "/locks", "Locks and deadlocks"),
 ];
 
 /// Data for the shared page layout (`base.html`).
@@ -38,6 +50,9 @@ pub(super) struct Layout {
     pub(super) person: String,
     /// Warnings about data that the page could not load.
     pub(super) warnings: Vec<String>,
+    pub(super) range: PageRange,
+    /// Set if the page shows history, and so has controls for the range.
+    pub(super) coverage: Option<Coverage>,
 }
 
 impl Dashboard {
@@ -52,6 +67,8 @@ impl Dashboard {
             role: super::access::role().name(),
             person: super::access::person().unwrap_or_default(),
             warnings: Vec::new(),
+            range: PageRange::current(),
+            coverage: None,
         }
     }
 
@@ -73,6 +90,28 @@ impl Dashboard {
 }
 
 impl Layout {
+    /// Marks the page as showing history, and reports what is missing from it.
+    pub(super) fn with_history(mut self, coverage: &Coverage) -> Self {
+        for error in &coverage.errors {
+            if !self.warnings.contains(error) {
+                self.warnings.push(error.clone());
+            }
+        }
+        self.coverage.get_or_insert_with(|| coverage.clone());
+        self
+    }
+
+    /// Path and title of the pages under the current menu entry.
+    pub(super) fn tabs(&self) -> Vec<(&'static str, &'static str)> {
+        let tabs = TABS.iter().filter(|(entry, ..)| *entry == self.at);
+        tabs.map(|(_, path, title)| (*path, *title)).collect()
+    }
+
+    /// The lengths of range that have a button, and whether each is selected.
+    pub(super) fn presets(&self) -> [(&'static str, bool); PRESETS.len()] {
+        PRESETS.map(|length| (length, self.range.is_preset(length)))
+    }
+
     /// Adds a warning for each unreachable proxy, and one if the list of proxies is stale.
     pub(super) fn warn_unreachable(
         mut self,

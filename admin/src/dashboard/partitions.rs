@@ -1,7 +1,8 @@
 //! The Partitions page: table groups with the placement, load and size of their partitions.
 
 use super::page::{Layout, html};
-use super::{Dashboard, formatting};
+use super::time_range::PageRange;
+use super::{Dashboard, formatting, heat_map};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
@@ -9,7 +10,8 @@ use catalog::function::BoundLiteral;
 use catalog::group::{Bounds, Partition, TableGroup};
 use catalog::{Catalog, Placement, ShardId, Table};
 use schema::size::TableSizes;
-use stats::{PartitionKey, PartitionLoad};
+use stats::history::{HistoryReport, Selection};
+use stats::{PartitionKey, PartitionLoad, merge_partitions};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +71,8 @@ struct PartitionStats<'a> {
 /// The catalog, loads and sizes from which the page is built.
 struct PartitionData<'a> {
     catalog: &'a Catalog,
+    history: &'a HistoryReport,
+    /// The load of the whole time range.
     loads: BTreeMap<PartitionKey, PartitionLoad>,
     sizes: Option<Arc<TableSizes>>,
 }
@@ -77,6 +81,7 @@ struct Group {
     tables: String,
     function: String,
     strip: Vec<StripCell>,
+    heat_map: String,
     partitions: Vec<PartitionRow>,
     /// Number of partitions that are not listed.
     more: usize,
@@ -100,18 +105,21 @@ struct Partitions {
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     let catalog = dashboard.controller.meta().watch().borrow().clone();
     let proxies = dashboard.controller.proxies();
-    let (loads, sizes) = tokio::join!(
-        proxies.partitions(),
+    let (history, sizes) = tokio::join!(
+        proxies.history(PageRange::current().resolve(), Selection::Partitions),
         dashboard.controller.table_sizes(SIZES_TIMEOUT)
     );
-    let mut layout = dashboard.layout("Partitions", "/partitions");
+    let mut layout = dashboard
+        .layout("Partitions", "/partitions")
+        .with_history(&history.coverage);
     if sizes.is_none() {
         let why = "table sizes are still being collected; reload the page in a moment";
         layout.warnings.push(why.to_string());
     }
     let known = PartitionData {
         catalog: &catalog,
-        loads,
+        history: &history.report,
+        loads: merge_partitions(history.report.series.values().map(|p| p.partitions.clone())),
         sizes,
     };
     let references = catalog.tables.values();
@@ -146,6 +154,7 @@ impl PartitionData<'_> {
             tables: names.join(", "),
             function: format!("{} ({})", group.kind().name(), key.join(", ")),
             strip,
+            heat_map: heat_map::render(group, self.history),
             more: all.len().saturating_sub(ROWS_MAX),
             partitions: all
                 .iter()

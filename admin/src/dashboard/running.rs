@@ -1,5 +1,6 @@
 //! The Running page: active sessions, with buttons to kill a query or a session.
 
+use super::access::audit_name;
 use super::live::Snapshot;
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
@@ -115,19 +116,26 @@ pub(super) struct Kill {
     scope: String,
 }
 
-pub(super) async fn kill(State(dashboard): State<Dashboard>, Form(kill): Form<Kill>) -> Response {
+/// Kills a query or a session on behalf of `who`, and records that. Returns the message to show.
+async fn kill_and_record(dashboard: Dashboard, who: String, kill: Kill) -> Result<String, String> {
     let query = kill.scope != "session";
     let killed = dashboard.controller.proxies().kill(kill.id, query).await;
+    killed.map_err(|e| e.to_string())?;
     let what = if query {
-        "the query of session"
+        format!("the query of session {}", kill.id)
     } else {
-        "session"
+        format!("session {}", kill.id)
     };
-    let notice = killed
-        .map_err(|e| e.to_string())
-        .map(|()| format!("Killed {what} {}.", kill.id));
-    if notice.is_ok() {
-        tracing::info!(session = kill.id, query, "killed from the dashboard");
-    }
+    let record = format!("killed {what}");
+    Ok(match dashboard.record_action(&who, record).await {
+        Ok(()) => format!("Killed {what}."),
+        Err(warning) => format!("Killed {what}. {warning}"),
+    })
+}
+
+pub(super) async fn kill(State(dashboard): State<Dashboard>, Form(kill): Form<Kill>) -> Response {
+    // A task of its own writes the audit record even if the browser disconnects.
+    let task = tokio::spawn(kill_and_record(dashboard.clone(), audit_name(), kill));
+    let notice = task.await.unwrap_or_else(|e| Err(e.to_string()));
     page(dashboard, Some(notice)).await
 }

@@ -1,27 +1,29 @@
-//! The Slow SQL page: statement digests, filtered and sorted by their statistics.
+//! The Slow SQL page: the digests of a time range, filtered and sorted by their statistics.
 
 use super::page::{Layout, html};
-use super::{Dashboard, formatting};
+use super::time_range::PageRange;
+use super::{Dashboard, charts, formatting};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use meta_client::clock::now_ms;
-use peers::call::DigestsRequest;
 use serde::Deserialize;
+use stats::history::{HistoryReport, Selection};
 use stats::{DigestOrder, DigestView};
 
-/// Number of digests fetched before filtering.
-const FETCH_MAX: usize = 2_000;
 /// Maximum number of digests listed.
 const ROWS_MAX: usize = 100;
 /// Maximum number of characters of statement text in a row.
-const TEXT_CHARS_MAX: usize = 240;
+pub(super) const TEXT_CHARS_MAX: usize = 240;
 
 /// A digest, formatted for a table row.
 pub(super) struct Row {
     pub(super) id: String,
     pub(super) text: String,
     pub(super) database: String,
+    /// The names of the diagnosed causes.
+    pub(super) causes: Vec<&'static str>,
+    /// The SVG of the total time per step.
+    pub(super) sparkline: String,
     /// Percentage of the total time of all statements.
     pub(super) share: u64,
     pub(super) total: String,
@@ -29,42 +31,66 @@ pub(super) struct Row {
     pub(super) mean: String,
     pub(super) p95: String,
     pub(super) slowest: String,
+    pub(super) slow: String,
     pub(super) errors: String,
     pub(super) rows: String,
     pub(super) shards: String,
     /// True if the statement uses more than one shard on average.
     pub(super) is_cross_shard: bool,
-    pub(super) last: String,
 }
 
-impl Row {
-    /// Formats a digest. `total_us` is the total time of all statements.
-    pub(super) fn new(d: &DigestView, total_us: u64, now_ms: u64) -> Self {
-        let f = &d.totals;
-        let text = match d.text.char_indices().nth(TEXT_CHARS_MAX) {
-            Some((end, _)) => format!("{} …", &d.text[..end]),
-            None => d.text.clone(),
-        };
-        Self {
-            id: d.id.to_string(),
-            text,
-            database: d.database.clone(),
-            share: formatting::percent(f.total_us, total_us),
-            total: formatting::duration(f.total_us),
-            count: formatting::count(f.count),
-            mean: formatting::duration(f.mean_us()),
-            p95: formatting::duration(d.latency.quantile(950)),
-            slowest: formatting::duration(f.max_us),
-            errors: match f.errors {
-                0 => String::new(),
-                n => formatting::count(n),
-            },
-            rows: formatting::average(f.rows_sent + f.rows_changed, f.count),
-            shards: shards(f.shards, f.count),
-            is_cross_shard: f.shards > f.count,
-            last: formatting::ago(f.last_ms, now_ms),
+/// Formats some `digests` of `report`, and reads their sparklines.
+pub(super) async fn rows(
+    dashboard: &Dashboard,
+    report: &HistoryReport,
+    digests: &[&DigestView],
+) -> Vec<Row> {
+    let selection = Selection::Sparklines(digests.iter().map(|d| d.id).collect());
+    let series = dashboard
+        .controller
+        .proxies()
+        .history(report.range, selection)
+        .await
+        .report;
+    let unless_zero = |n| {
+        if n == 0 {
+            String::new()
+        } else {
+            formatting::count(n)
         }
-    }
+    };
+    let row = |d: &&DigestView| {
+        let totals = &d.stats.totals;
+        let loads = series.steps().map(|(at_s, point)| {
+            let us = point?.digests_us.get(&d.id).copied().unwrap_or(0);
+            // A step that has only just begun would show a spike.
+            Some(us as f64 / series.seconds_of(at_s).max(series.step_s / 2) as f64)
+        });
+        Row {
+            id: d.id.to_string(),
+            text: formatting::shorten(&d.text, TEXT_CHARS_MAX),
+            database: d.database.clone(),
+            causes: d
+                .stats
+                .main_causes()
+                .iter()
+                .map(|(cause, _)| cause.name())
+                .collect(),
+            sparkline: charts::sparkline(&Vec::from_iter(loads)),
+            share: formatting::percent(totals.total_us, report.summary.stats.totals.total_us),
+            total: formatting::duration(totals.total_us),
+            count: formatting::count(totals.count),
+            mean: formatting::duration(totals.mean_us()),
+            p95: formatting::duration(d.stats.quantile_us(950)),
+            slowest: formatting::duration(totals.max_us),
+            slow: unless_zero(totals.slow),
+            errors: unless_zero(totals.errors),
+            rows: formatting::average(totals.rows_sent + totals.rows_changed, totals.count),
+            shards: shards(totals.shards, totals.count),
+            is_cross_shard: totals.shards > totals.count,
+        }
+    };
+    digests.iter().map(row).collect()
 }
 
 /// Formats the average number of shards per execution.
@@ -75,14 +101,8 @@ pub(super) fn shards(shards: u64, count: u64) -> String {
     }
 }
 
-/// An option of a drop-down list.
-struct Choice {
-    value: &'static str,
-    name: &'static str,
-    chosen: bool,
-}
-
-const ORDERS: [(&str, &str); 8] = [
+/// The value and label of each of [`DigestOrder::ALL`].
+const ORDERS: [(&str, &str); DigestOrder::ALL.len()] = [
     ("time", "total time"),
     ("slowest", "max latency"),
     ("mean", "average latency"),
@@ -91,14 +111,7 @@ const ORDERS: [(&str, &str); 8] = [
     ("rows", "rows"),
     ("shards", "shards per execution"),
     ("latest", "last seen"),
-];
-
-/// Options of the "last seen" filter: minutes and label.
-const SINCE: [(&str, &str); 4] = [
-    ("", "any time"),
-    ("60", "last hour"),
-    ("10", "last 10 minutes"),
-    ("1", "last minute"),
+    ("slow", "slow executions"),
 ];
 
 /// The filter form above the list.
@@ -110,7 +123,6 @@ pub(super) struct FilterParams {
     database: String,
     user: String,
     shard: String,
-    since: String,
 }
 
 impl FilterParams {
@@ -119,25 +131,13 @@ impl FilterParams {
         DigestOrder::ALL[at.unwrap_or(0)]
     }
 
-    fn matches(&self, d: &DigestView, now_ms: u64) -> bool {
-        let has = |all: &str, part: &str| all.to_lowercase().contains(&part.trim().to_lowercase());
-        let minutes = self.since.parse().unwrap_or(u64::MAX / 60_000);
-        has(&d.text, &self.text)
+    fn matches(&self, d: &DigestView) -> bool {
+        d.text
+            .to_lowercase()
+            .contains(&self.text.trim().to_lowercase())
             && (self.database.is_empty() || d.database == self.database.trim())
-            && (self.user.is_empty() || d.users.contains(self.user.trim()))
-            && (self.shard.is_empty() || d.shards.contains_key(self.shard.trim()))
-            && now_ms.saturating_sub(d.totals.last_ms) <= minutes * 60_000
-    }
-
-    fn is_filter(&self) -> bool {
-        let fields = [
-            &self.text,
-            &self.database,
-            &self.user,
-            &self.shard,
-            &self.since,
-        ];
-        fields.iter().any(|f| !f.is_empty())
+            && (self.user.is_empty() || d.stats.users.contains_key(self.user.trim()))
+            && (self.shard.is_empty() || d.stats.shards.contains_key(self.shard.trim()))
     }
 }
 
@@ -146,58 +146,54 @@ impl FilterParams {
 struct Statements {
     layout: Layout,
     params: FilterParams,
-    orders: Vec<Choice>,
-    since: Vec<Choice>,
+    /// Each order's value and label, and whether it is selected.
+    orders: Vec<(&'static str, &'static str, bool)>,
     rows: Vec<Row>,
+    query: String,
     /// Number of digests that match the filter.
     found: usize,
-    is_filtered: bool,
-    others: Option<(String, String)>,
-}
-
-fn choices(all: &[(&'static str, &'static str)], chosen: &str) -> Vec<Choice> {
-    let choice = |(value, name): &(&'static str, &'static str)| Choice {
-        value,
-        name,
-        chosen: *value == chosen,
-    };
-    all.iter().map(choice).collect()
+    has_digests: bool,
+    /// Number of all statements.
+    count: String,
+    /// Number of the statements whose digest was not tracked.
+    untracked: u64,
 }
 
 pub(super) async fn show(
     State(dashboard): State<Dashboard>,
     Query(params): Query<FilterParams>,
 ) -> Response {
-    let list = dashboard.controller.proxies().digests(DigestsRequest {
-        order: params.order(),
-        limit: FETCH_MAX,
-        only: None,
-    });
-    let (list, now_ms) = (list.await, now_ms());
-    let time = list.digests.iter().map(|d| d.totals.total_us);
-    let total_us = time.sum::<u64>() + list.others.total_us;
-    let found = list.digests.iter().filter(|d| params.matches(d, now_ms));
-    let found: Vec<_> = found.collect();
-    let others = &list.others;
+    let range = PageRange::current();
+    let history = dashboard
+        .controller
+        .proxies()
+        .history(range.resolve(), Selection::Digests)
+        .await;
+    let (digests, count) = (
+        &history.report.digests,
+        history.report.summary.stats.totals.count,
+    );
+    let mut found = digests.sorted(params.order());
+    found.retain(|d| params.matches(d));
+    let rows = rows(
+        &dashboard,
+        &history.report,
+        &found[..found.len().min(ROWS_MAX)],
+    )
+    .await;
     html(&Statements {
         layout: dashboard
             .layout("Slow SQL", "/statements")
-            .warn_unreachable(&list.unreachable, list.stale.as_ref()),
-        orders: choices(&ORDERS, &params.order),
-        since: choices(&SINCE, &params.since),
-        rows: found
-            .iter()
-            .take(ROWS_MAX)
-            .map(|d| Row::new(d, total_us, now_ms))
-            .collect(),
+            .with_history(&history.coverage),
+        orders: ORDERS
+            .map(|(value, label)| (value, label, value == params.order))
+            .into(),
+        rows,
+        query: range.query(),
         found: found.len(),
-        is_filtered: params.is_filter(),
-        others: (others.count > 0).then(|| {
-            (
-                formatting::count(others.count),
-                formatting::duration(others.total_us),
-            )
-        }),
+        has_digests: digests.iter().len() > 0,
+        count: formatting::count(count),
+        untracked: count.saturating_sub(digests.iter().map(|d| d.stats.totals.count).sum()),
         params,
     })
 }

@@ -1,6 +1,8 @@
-//! The Topology page: shards, instances, proxies and metadata nodes.
+//! The Topology page: a picture and lists of shards, instances, proxies and metadata nodes.
 
+use super::access::can_operate;
 use super::page::{Layout, html};
+use super::topology_diagram::{Node, draw};
 use super::{Dashboard, formatting};
 use admin_types::instance::InstanceView;
 use admin_types::shard::ShardHealth;
@@ -34,6 +36,9 @@ struct NodeRow {
 #[template(path = "topology.html")]
 struct Topology {
     layout: Layout,
+    /// The picture, as HTML.
+    diagram: String,
+    can_operate: bool,
     shards: Vec<ShardHealth>,
     /// Empty if no shard has a replica.
     instances: Vec<InstanceView>,
@@ -81,12 +86,17 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         Err(e) => (Vec::new(), Some(e.to_string())),
     };
     let mut instances = dashboard.controller.instances().await;
+    let shards = dashboard.controller.shard_health();
+    let proxy_nodes = Vec::from_iter(rows.iter().map(proxy_node));
+    let diagram = draw(&shards, &instances, &proxy_nodes, &metadata_nodes(&nodes));
     if instances.iter().all(InstanceView::is_primary) {
         instances.clear();
     }
     html(&Topology {
         layout,
-        shards: dashboard.controller.shard_health(),
+        diagram,
+        can_operate: can_operate(),
+        shards,
         instances,
         proxies: rows,
         nodes,
@@ -113,6 +123,50 @@ fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
         is_healthy: heartbeat_age.is_none(),
         state,
     }
+}
+
+fn proxy_node(row: &ProxyRow) -> Node {
+    let (health, detail) = match row.state.as_str() {
+        _ if !row.is_healthy => ("critical", row.state.clone()),
+        "serving" => ("good", format!("sessions: {}", row.sessions)),
+        "resharding worker" => ("good", row.state.clone()),
+        _ => ("warning", row.state.clone()),
+    };
+    Node {
+        name: row.name.clone(),
+        role: String::new(),
+        detail,
+        health,
+    }
+}
+
+/// Returns the metadata nodes for the picture. `rows` is empty if the service did not respond.
+fn metadata_nodes(rows: &[NodeRow]) -> Vec<Node> {
+    if rows.is_empty() {
+        return vec![Node {
+            name: "unavailable".to_string(),
+            role: String::new(),
+            detail: "no node responds".to_string(),
+            health: "critical",
+        }];
+    }
+    let has_leader = rows.iter().any(|row| row.role == "leader");
+    let node = |row: &NodeRow| {
+        let (health, detail) = match row.role.as_str() {
+            _ if !has_leader => ("critical", "there is no leader"),
+            "leader" if row.address.is_empty() => ("good", "embedded in the proxy"),
+            "leader" => ("good", row.address.as_str()),
+            // The service does not report whether a follower is up.
+            _ => ("unknown", row.address.as_str()),
+        };
+        Node {
+            name: format!("node {}", row.id),
+            role: row.role.clone(),
+            detail: detail.to_string(),
+            health,
+        }
+    };
+    rows.iter().map(node).collect()
 }
 
 fn nodes(view: &ClusterView) -> Vec<NodeRow> {

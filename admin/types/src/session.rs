@@ -31,7 +31,7 @@ pub struct ClientSession {
     pub command: String,
     /// Seconds since the current command started, or since the last one ended.
     pub seconds: u64,
-    /// The running statement, if any.
+    /// The running statement, if any, without literals unless `slow_log.values` is set.
     pub statement: Option<String>,
     /// True if a transaction is open.
     pub in_transaction: bool,

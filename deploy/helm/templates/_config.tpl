@@ -11,6 +11,13 @@
 {{- end -}}
 {{- end }}
 
+{{/* Half the history volume: the store can briefly exceed its budget, and a full emptyDir evicts the pod. */}}
+{{- define "shardwright.historyBytes" -}}
+{{- $size := .Values.proxy.persistence.size -}}
+{{- $mebibytes := get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (trunc -2 $size) -}}
+{{- div (mul (regexFind "^[0-9]+" $size | atoi) $mebibytes 1048576) 2 -}}
+{{- end }}
+
 {{/* The chart's part of the proxy's configuration, as YAML. */}}
 {{- define "shardwright.defaultConfig" -}}
 {{- $account := dict "manager_user" .Values.shardAccount.user "manager_password_file" "/etc/shardwright/secrets/shard.password" -}}
@@ -28,6 +35,9 @@ meta:
   token_file: /etc/shardwright/secrets/cluster.token
   tls_ca: /etc/shardwright/secrets/meta-ca.crt
   dir: /var/lib/shardwright/proxy
+history:
+  dir: /var/lib/shardwright-history/proxy
+  disk_bytes: {{ include "shardwright.historyBytes" . }}
 peers:
   listen: 0.0.0.0:3308
 admin:

@@ -31,6 +31,11 @@ localhost
 {{- range .Values.proxy.hosts }} {{ . }}{{ end -}}
 {{- end }}
 
+{{/* The proxies' workload kind. Only a StatefulSet gives each pod its own volume and a stable name. */}}
+{{- define "shardwright.proxyKind" -}}
+{{ ternary "StatefulSet" "Deployment" .Values.proxy.persistence.enabled }}
+{{- end }}
+
 {{- define "shardwright.tokenSecret" -}}
 {{ .Values.tokenSecret | default (print (include "shardwright.name" .) "-tokens") }}
 {{- end }}

@@ -51,7 +51,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: No proxy is running in namespace {{ .Release.Namespace }}
-            description: Clients cannot connect. Run `kubectl describe deployment {{ $name }}-proxy`.
+            description: Clients cannot connect. Run `kubectl describe {{ include "shardwright.proxyKind" . | lower }} {{ $name }}-proxy`.
         - alert: ShardwrightMetadataPodsMissing
           expr: (sum(up{job="shardwright-meta", namespace="{{ .Release.Namespace }}"}) or vector(0)) < {{ .Values.meta.replicas }}
           for: 5m

@@ -1,6 +1,7 @@
 {{- $name := print (include "shardwright.name" .) "-proxy" }}
 {{- $proxy := list $ "proxy" }}
 {{- $values := .Values.proxy }}
+{{- $kind := include "shardwright.proxyKind" . }}
 {{- $config := include "shardwright.config" . | trim }}
 apiVersion: v1
 kind: ConfigMap
@@ -9,9 +10,23 @@ metadata:
   labels: {{- include "shardwright.labels" $proxy | nindent 4 }}
 data:
   shardwright.toml: | {{- $config | nindent 4 }}
+{{- if $values.persistence.enabled }}
+---
+# A StatefulSet requires a headless Service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- include "shardwright.labels" $proxy | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- include "shardwright.selector" $proxy | nindent 4 }}
+  ports:
+    - {name: peers, port: 3308, targetPort: peers}
+{{- end }}
 ---
 apiVersion: apps/v1
-kind: Deployment
+kind: {{ $kind }}
 metadata:
   name: {{ $name }}
   labels: {{- include "shardwright.labels" $proxy | nindent 4 }}
@@ -19,9 +34,25 @@ spec:
   {{- if not $values.autoscaling.enabled }}
   replicas: {{ $values.replicas }}
   {{- end }}
+  {{- if $values.persistence.enabled }}
+  serviceName: {{ $name }}
+  # Proxies do not depend on each other. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata:
+        name: history
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $values.persistence.storageClass }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ $values.persistence.size | quote }}}
+  {{- else }}
   # A pod is stopped only when its replacement is ready.
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- end }}
   selector:
     matchLabels: {{- include "shardwright.selector" $proxy | nindent 6 }}
   template:
@@ -60,12 +91,17 @@ spec:
             - {name: config, mountPath: /etc/shardwright/config, readOnly: true}
             - {name: secrets, mountPath: /etc/shardwright/secrets, readOnly: true}
             - {name: cache, mountPath: /var/lib/shardwright}
+            - {name: history, mountPath: /var/lib/shardwright-history}
             {{- with $values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
         - name: cache
           emptyDir: {}
+        {{- if not $values.persistence.enabled }}
+        - name: history
+          emptyDir: {sizeLimit: {{ $values.persistence.size | quote }}}
+        {{- end }}
         - name: secrets
           projected:
             defaultMode: 288 # 0440
@@ -107,7 +143,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "shardwright.labels" $proxy | nindent 4 }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ $name }}}
+  scaleTargetRef: {apiVersion: apps/v1, kind: {{ $kind }}, name: {{ $name }}}
   minReplicas: {{ .minReplicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:

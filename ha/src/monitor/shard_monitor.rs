@@ -332,7 +332,7 @@ impl ShardMonitor {
     }
 
     fn audit(&self, instance: &str, what: &str) {
-        let record = Change::RecordRepair(format!("instance {instance}: {what}"));
+        let record = Change::RecordAction(format!("instance {instance}: {what}"));
         tokio::spawn(timeout(
             ACTION_TIMEOUT,
             self.monitor.meta.submit(AUDIT_USER, record, None),

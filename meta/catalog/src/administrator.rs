@@ -21,8 +21,8 @@ const ITERATIONS: RangeInclusive<u32> = 100_000..=5_000_000;
 pub enum AccessRole {
     /// Read-only access.
     Viewer,
-    /// On-call actions: kill statements, manage traffic rules and silences, control existing resharding jobs,
-    /// drain proxies, evacuate zones, replace primaries without data loss, and ask for sharding advice.
+    /// On-call actions: kill statements, manage traffic rules and silences, reshard, control jobs, start
+    /// backups, drain proxies, evacuate zones, replace primaries without data loss, and ask for advice.
     Operator,
     /// Full access.
     Admin,

@@ -101,8 +101,10 @@ pub enum Change {
         /// True to keep the transaction's changes on the shards, false to undo them.
         keep: bool,
     },
-    /// Records a repair that the failover leader has made on a server. Affects only the audit log.
-    RecordRepair(String),
+    /// Records an action outside the catalog, such as a repair by the failover leader or a kill from the
+    /// dashboard. Affects only the audit log. The serialized name is the one that older versions read.
+    #[serde(rename = "RecordRepair")]
+    RecordAction(String),
     /// Reports the progress of a resharding job, for display.
     ReportReshardProgress {
         /// Job id.
@@ -292,7 +294,7 @@ impl State {
                     self.sequences.insert(imported.id.0, *next);
                 }
             }
-            Change::ResolveTransaction { .. } | Change::RecordRepair(_) => {}
+            Change::ResolveTransaction { .. } | Change::RecordAction(_) => {}
             Change::ReportJobError { job, error } => self.job_history.record_error(*job, error),
             Change::ReportReshardProgress { job, progress } => {
                 let running = &self.catalog.reshards;
@@ -401,7 +403,7 @@ impl Change {
                 let how = if *keep { "kept" } else { "undone" };
                 format!("resolved transaction {transaction} manually: {how}")
             }
-            Change::RecordRepair(what) => what.clone(),
+            Change::RecordAction(what) => what.clone(),
             Change::ReportReshardProgress { .. }
             | Change::ReportProvisionProgress { .. }
             | Change::ReportJobError { .. } => return None,

@@ -3,6 +3,8 @@
 //!
 //! Layer 1. Independent of routes and tokens.
 
+pub mod metrics;
+
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};

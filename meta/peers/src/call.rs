@@ -19,11 +19,16 @@ pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
-pub use statistics::{DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest};
+pub use statistics::{
+    DigestsRequest, LoadRequest, PartitionsRequest, ServerThread, SlowLogRequest,
+    ThreadClientsRequest,
+};
 
 use epochs::{EpochLag, EpochRequest};
 use ids::{BorrowIds, BorrowedIds, ExcludeIds, IdExclusion, IdRefusal};
 use serde::{Deserialize, Serialize};
+use stats::evidence::LockClient;
+use stats::history::{HistoryQuery, HistoryReport};
 use stats::{DigestReport, LoadSecond, PartitionKey, PartitionLoad, SlowStatement};
 use std::time::Duration;
 
@@ -75,6 +80,10 @@ pub enum PeerCall {
     Load(LoadRequest),
     /// Read the load per partition.
     Partitions(PartitionsRequest),
+    /// Query the statement history.
+    History(HistoryQuery),
+    /// Find the sessions that use server threads.
+    ThreadClients(ThreadClientsRequest),
     /// Read or set the log filter.
     Log(LogFilterRequest),
 }
@@ -118,6 +127,10 @@ pub enum PeerReply {
     Load(Vec<LoadSecond>),
     /// To [`PeerCall::Partitions`].
     Partitions(Vec<(PartitionKey, PartitionLoad)>),
+    /// To [`PeerCall::History`]: `None` if the history's disk is too slow.
+    History(Option<Box<HistoryReport>>),
+    /// To [`PeerCall::ThreadClients`].
+    ThreadClients(Vec<(ServerThread, LockClient)>),
     /// To [`PeerCall::Log`].
     Log(LogFilterResult),
 }
@@ -163,7 +176,7 @@ impl Rpc for HoldCommits {
 }
 
 macro_rules! rpc {
-    ($call:ident ($request:ty) -> $reply:ty, idempotent: $idempotent:literal) => {
+    ($call:ident ($request:ty) -> $reply:ty, idempotent: $idempotent:literal $(, wait: $wait:expr)?) => {
         impl From<$request> for PeerCall {
             fn from(request: $request) -> PeerCall {
                 PeerCall::$call(request)
@@ -173,6 +186,10 @@ macro_rules! rpc {
         impl Rpc for $request {
             type Reply = $reply;
             const IDEMPOTENT: bool = $idempotent;
+
+            $(fn wait(&self) -> Duration {
+                $wait
+            })?
 
             fn extract_reply(reply: PeerReply) -> Option<$reply> {
                 match reply {
@@ -201,3 +218,5 @@ rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);
 rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
 rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);
 rpc!(Partitions(PartitionsRequest) -> Vec<(PartitionKey, PartitionLoad)>, idempotent: true);
+rpc!(History(HistoryQuery) -> Option<Box<HistoryReport>>, idempotent: true, wait: Duration::from_secs(4));
+rpc!(ThreadClients(ThreadClientsRequest) -> Vec<(ServerThread, LockClient)>, idempotent: true);

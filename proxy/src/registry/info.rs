@@ -3,6 +3,8 @@
 
 use super::redaction::redact_passwords;
 use peers::call::{BlockedReshard, SessionView};
+use sampling::Literals;
+use stats::evidence::{LockClient, Sample, Samples};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
@@ -58,6 +60,10 @@ struct Text {
     pins: String,
     /// Progress of a long-running statement.
     progress: String,
+    /// The number of the running or last command.
+    number: u64,
+    /// The samples of the running statement.
+    samples: Option<Box<Samples>>,
 }
 
 fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -123,7 +129,7 @@ impl SessionInfo {
     /// Records the start of a command.
     pub fn begin(&self, command: &'static str, statement: &[u8], now_ms: u64) {
         let mut t = lock(&self.text);
-        t.command = command;
+        (t.command, t.number, t.samples) = (command, t.number + 1, None);
         t.statement.clear();
         let n = statement.len().min(STATEMENT_BYTES_MAX);
         t.statement.extend_from_slice(&statement[..n]);
@@ -138,6 +144,37 @@ impl SessionInfo {
     /// Returns the running or last statement, truncated and with passwords redacted.
     pub(crate) fn redacted_statement(&self) -> String {
         redact_passwords(&lock(&self.text).statement)
+    }
+
+    /// Returns the number of the running or last command.
+    pub(crate) fn command_number(&self) -> u64 {
+        lock(&self.text).number
+    }
+
+    /// Adds a sample, taken after `age_us`, unless the session has begun another command than `number`.
+    pub(crate) fn add_sample(&self, number: u64, age_us: u64, sample: Sample) {
+        let mut t = lock(&self.text);
+        if t.number == number {
+            t.samples.get_or_insert_default().add(age_us, sample);
+        }
+    }
+
+    /// Takes the samples of the running statement.
+    pub(crate) fn take_samples(&self) -> Option<Box<Samples>> {
+        lock(&self.text).samples.take()
+    }
+
+    /// Describes the session as the client of a server thread.
+    pub(crate) fn lock_client(&self, thread: u64, now_ms: u64, literals: Literals) -> LockClient {
+        LockClient {
+            session: Some(self.id),
+            thread,
+            user: self.user(),
+            host: self.host.clone(),
+            statement: literals.display(&self.redacted_statement()),
+            is_running: self.idle_ms(now_ms).is_none(),
+            seconds: now_ms.saturating_sub(self.since_ms()) / 1_000,
+        }
     }
 
     /// Records the progress of a long-running statement.

@@ -68,6 +68,10 @@ impl CallHandler for RpcHandler {
                     PeerReply::Load(s.statistics.seconds_after(request.after_s))
                 }
                 (PeerCall::Partitions(_), Some(s)) => PeerReply::Partitions(s.partitions().await),
+                (PeerCall::History(query), Some(s)) => PeerReply::History(s.history(query).await),
+                (PeerCall::ThreadClients(request), Some(s)) => {
+                    PeerReply::ThreadClients(s.thread_clients(request))
+                }
                 (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
                 (PeerCall::BorrowIds(call), Some(s)) => {
                     PeerReply::BorrowIds(s.ids.lend(call).await)
@@ -100,6 +104,8 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
         PeerCall::Load(_) => PeerReply::Load(Vec::new()),
         PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
+        PeerCall::History(_) => PeerReply::History(None),
+        PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
         PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
         PeerCall::BorrowIds(_) => PeerReply::BorrowIds(Err(IdRefusal::NotHolder)),
         PeerCall::ExcludeIds(_) => PeerReply::ExcludeIds(None),

@@ -347,7 +347,10 @@ impl Branches {
     ) -> Result<Branch, ShardError> {
         let shares = &worker.user_shares;
         let permit = if shares.are_limited() {
-            Some(Box::pin(shares.take(&client.user.name, (shard, pool))).await?)
+            let started = Instant::now();
+            let permit = Box::pin(shares.take(&client.user.name, (shard, pool))).await;
+            self.calls.add_pool_wait(started.elapsed());
+            Some(permit?)
         } else {
             None
         };

@@ -1,6 +1,7 @@
-//! Builds a statement's records for the slow log and for traces.
+//! Builds a statement's records for the slow log, for traces and for the deadlock history.
 
 use super::Session;
+use crate::statistics::DeadlockVictim;
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use catalog::ShardId;
 use shard::ShardCall;
@@ -57,20 +58,38 @@ impl Session {
         }
     }
 
-    /// Builds the slow log record of a statement.
+    /// Describes the statement, which has failed with a deadlock error.
+    pub(super) fn deadlock_victim(&self, at_ms: u64, calls: &[ShardCall]) -> DeadlockVictim {
+        let (shared, catalog) = (&self.worker.shared, self.worker.catalog());
+        let thread = |c: &ShardCall| {
+            (
+                catalog.shard_name(ShardId(c.shard)).to_string(),
+                c.thread_id.into(),
+            )
+        };
+        let (now_ms, literals) = (shared.registry.now_ms(), shared.statistics.literals());
+        DeadlockVictim {
+            at_ms,
+            client: self.client.info.lock_client(0, now_ms, literals),
+            threads: calls.iter().map(thread).collect(),
+        }
+    }
+
+    /// Builds the slow log record of a statement, with its diagnosis.
     pub(super) fn slow_statement(
         &self,
         m: &Measurement<'_>,
-        running: RunningStatement,
+        running: &mut RunningStatement,
         calls: &[ShardCall],
     ) -> SlowStatement {
         let (client, catalog) = (&self.client, self.worker.catalog());
         let name = |(n, _): &(u32, u64)| catalog.shard_name(ShardId(*n)).to_string();
         let digest = running.digest.as_deref();
-        let mut waits = self.shard_times(&running, calls);
+        let mut waits = self.shard_times(running, calls);
         waits.truncate(SLOW_CALLS_MAX);
         let with_values = self.worker.shared.statistics.slow.values;
-        SlowStatement {
+        let samples = client.info.take_samples();
+        let mut slow = SlowStatement {
             number: 0,
             at_ms: m.at_ms,
             session: client.info.id,
@@ -85,6 +104,7 @@ impl Session {
             },
             total_us: m.total_us,
             wait_us: m.wait_us,
+            pool_wait_us: micros(self.branches.calls.pool_wait.get()),
             client_us: m.client_us,
             merge_us: m.merge_us,
             rows_sent: m.rows_sent,
@@ -93,8 +113,12 @@ impl Session {
             error: m.error,
             shards: m.shards.iter().map(name).collect(),
             waits,
-            plan: running.plan,
+            plan: std::mem::take(&mut running.plan),
             transaction: self.branches.transaction.gid().map(|g| g.to_string()),
-        }
+            evidence: samples.and_then(|samples| samples.finish(m.total_us)),
+            diagnosis: None,
+        };
+        slow.diagnosis = stats::diagnose(&slow);
+        slow
     }
 }

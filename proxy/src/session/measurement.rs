@@ -13,9 +13,13 @@ use std::time::Instant;
 
 /// ER_QUERY_INTERRUPTED, recorded for a statement whose client disconnected before the response.
 const INTERRUPTED: u16 = 1317;
+/// ER_CON_COUNT_ERROR.
+const NO_CONNECTION: u16 = 1040;
+/// ER_LOCK_DEADLOCK.
+const DEADLOCK: u16 = 1213;
 
-/// Returns the ids of a statement's shards with the microseconds spent waiting for each. An error names no
-/// shards, so they are then taken from the requests.
+/// Returns the ids of a statement's shards with the response time of each, in microseconds. An error names
+/// no shards, so they are then taken from the requests.
 fn shards_of(done: &ExecResult, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]> {
     let waited_us = |shard| {
         let of_shard = calls.iter().filter(|c| c.shard == shard);
@@ -40,6 +44,7 @@ impl Session {
         self.client.counters.questions += 1;
         let now_ms = self.worker.shared.registry.ms_at(began);
         self.client.info.begin(command, text, now_ms);
+        self.branches.calls.session.set(self.client.info.id);
         let traces = self.worker.shared.statistics.traces.as_ref();
         self.client.running = Some(RunningStatement {
             began,
@@ -108,13 +113,21 @@ impl Session {
             Err(ExecError::Server(e)) => Some(e.code),
             Err(ExecError::Gone) => Some(INTERRUPTED),
         };
+        m.bytes = m.bytes.max(calls.all().iter().map(|call| call.bytes).sum());
+        if m.error == Some(NO_CONNECTION) {
+            let on_shards = calls.all().iter().map(|call| call.waited).max();
+            calls
+                .pool_wait
+                .set((ended - running.began).saturating_sub(on_shards.unwrap_or_default()));
+        }
+        m.wait_us = m.wait_us.max(micros(calls.pool_wait.get()));
         let mut shards = shards_of(done, &calls.all());
         if let [(_, waited_us)] = &mut shards[..] {
             // All waiting was for this one shard, and a pipelined connection records no requests.
             *waited_us = m.shards_us();
         }
         m.shards = &shards;
-        self.note_measured(&m, running, &calls.all());
+        self.note_measured(m, running, &calls.all());
         calls.clear();
     }
 
@@ -133,25 +146,42 @@ impl Session {
     }
 
     /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
-    fn note_measured(&self, m: &Measurement<'_>, running: RunningStatement, calls: &[ShardCall]) {
+    fn note_measured(
+        &self,
+        mut m: Measurement<'_>,
+        mut running: RunningStatement,
+        calls: &[ShardCall],
+    ) {
         let (recorder, statistics) = (&self.worker.recorder, &self.worker.shared.statistics);
         if let (Some(context), Some(traces)) = (running.trace, &statistics.traces) {
-            traces.put(self.traced(context, m, &running, calls));
+            traces.put(self.traced(context, &m, &running, calls));
         }
         if let Some(event) = running.event {
             let what = || (digest_text_of(running.digest.as_deref()), m.error);
             let who = (m.user, &*self.client.info);
             statistics.audit(event, who, what);
         } else if let Some(audited) = &running.audited {
-            self.audit_dml(audited, m);
+            self.audit_dml(audited, &m);
         }
-        if recorder.add(&running, m) {
-            let is_kept = running.is_logged;
-            if is_kept.unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000)) {
-                statistics.log_slow(self.slow_statement(m, running, calls))
-            } else {
-                statistics.count_dropped()
-            }
+        if m.error == Some(DEADLOCK) {
+            statistics.report_deadlock_victim(self.deadlock_victim(m.at_ms, calls));
+        }
+        let digest = running.digest.as_ref().map(|d| d.id);
+        m.is_slow = m.total_us >= statistics.slow.threshold_us(m.user, digest);
+        let catalog = || self.worker.catalog();
+        if !m.is_slow {
+            recorder.add(&running, &m, catalog);
+        } else if running
+            .is_logged
+            .unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000))
+        {
+            let slow = self.slow_statement(&m, &mut running, calls);
+            m.cause = slow.diagnosis.as_ref().map(|d| d.cause);
+            recorder.add(&running, &m, catalog);
+            recorder.log_slow(slow);
+        } else {
+            recorder.add(&running, &m, catalog);
+            statistics.count_dropped();
         }
     }
 }

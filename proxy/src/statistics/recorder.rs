@@ -6,15 +6,13 @@ use crate::cached_plan::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
 use catalog::{Catalog, GroupId, PartitionId, ShardId};
-use peers::call::DigestsRequest;
 use router::plan::routing::partitions::UsedPartitions;
 use router::{Local, Plan};
 use smallvec::SmallVec;
 use stats::audit::AuditEvent;
+use stats::history::{Interval, MINUTE_S};
 use stats::trace::TraceContext;
-use stats::{
-    Digest, DigestReport, DigestTable, Measurement, PartitionKey, PartitionLoad, PartitionTable,
-};
+use stats::{Digest, DigestTable, Measurement, PartitionKey, SlowStatement};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,7 +27,10 @@ pub(crate) struct Recorder {
     shared: Arc<Statistics>,
     worker: usize,
     digests: RefCell<DigestTable>,
-    partitions: RefCell<PartitionTable>,
+    /// The partition load and the slow statements since the last handover.
+    interval: RefCell<Interval>,
+    /// The minute of what has been counted since the last handover, since the Unix epoch.
+    minute: Cell<Option<u64>>,
     /// Random state for partition sampling; never 0.
     rng: Cell<u64>,
     /// The current second on the registry's clock, and the number of slow statements in it.
@@ -112,7 +113,8 @@ impl Recorder {
             digests: RefCell::new(DigestTable::new(shared.digests_bytes())),
             shared,
             worker,
-            partitions: RefCell::default(),
+            interval: RefCell::default(),
+            minute: Cell::new(None),
             rng: Cell::new(worker as u64 + 1),
             slow: Cell::default(),
         }
@@ -128,25 +130,32 @@ impl Recorder {
         self.shared.start_ms.load(Ordering::Relaxed) + registry.ms_at(moment)
     }
 
-    /// Returns the worker's digest statistics.
-    pub(crate) fn digests(&self, request: &DigestsRequest, catalog: &Catalog) -> DigestReport {
+    /// Hands what has been counted so far to the process.
+    pub(crate) fn hand_over(&self, catalog: &Catalog) {
+        let Some(minute) = self.minute.take() else {
+            return;
+        };
         let shard = |n| catalog.shard_name(ShardId(n)).to_string();
-        let digests = self.digests.borrow();
-        digests.report(request.order, request.limit, request.only, shard)
+        let (counts, mut interval) = (self.digests.borrow_mut().take(shard), self.interval.take());
+        (interval.digests, interval.summary.stats) = (counts.digests, counts.others);
+        self.shared.add_batch(minute * MINUTE_S, interval);
     }
 
-    /// Returns the worker's load by partition.
-    pub(crate) fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
-        self.partitions.borrow().all()
-    }
-
-    /// Records a finished statement. Returns true if it was slow.
-    pub(crate) fn add(&self, running: &RunningStatement, m: &Measurement<'_>) -> bool {
+    /// Records a finished statement.
+    pub(crate) fn add(
+        &self,
+        running: &RunningStatement,
+        m: &Measurement<'_>,
+        catalog: impl FnOnce() -> Arc<Catalog>,
+    ) {
+        let minute = Some(m.at_ms / (MINUTE_S * 1_000));
+        if self.minute.get() != minute {
+            self.hand_over(&catalog());
+            self.minute.set(minute);
+        }
         self.add_partitions(running, m);
-        let digest = running.digest.as_ref().map(|d| d.id);
-        let slow = m.total_us >= self.shared.slow.threshold_us(m.user, digest);
         if let Some(totals) = self.shared.totals.get(self.worker) {
-            totals.add(m.total_us, m.error.is_some(), slow);
+            totals.add(m.total_us, m.error.is_some(), m.is_slow);
         }
         let mut digests = self.digests.borrow_mut();
         match running
@@ -157,7 +166,12 @@ impl Recorder {
             Some(digest) => digests.add(digest, m),
             None => digests.add_other(m),
         }
-        slow
+    }
+
+    /// Logs the statement that was added last, which is slow.
+    pub(crate) fn log_slow(&self, statement: SlowStatement) {
+        let numbered = self.shared.log_slow(statement);
+        self.interval.borrow_mut().add_slow((*numbered).clone());
     }
 
     fn add_partitions(&self, running: &RunningStatement, m: &Measurement<'_>) {
@@ -171,7 +185,7 @@ impl Recorder {
         };
         let keys: SmallVec<[PartitionKey; 4]> = partitions.iter().map(key).collect();
         let rows = m.rows_sent + m.rows_changed;
-        let mut table = self.partitions.borrow_mut();
+        let table = &mut self.interval.borrow_mut().partitions;
         table.add(&keys, PARTITION_SAMPLE_RATE, *writes, rows);
     }
 

@@ -161,7 +161,7 @@ impl LockWaits {
     pub(super) fn contenders(&self) -> Vec<Contender> {
         let connection = |held: &BranchThread| BranchConnection {
             shard: held.shard,
-            server: address(&held.pool.login),
+            server: held.pool.login.address(),
             thread_id: held.thread_id,
         };
         let list = self.list.borrow();
@@ -201,11 +201,6 @@ impl LockWaits {
         );
         VictimKill::Killed
     }
-}
-
-/// Returns a server's `host:port`, which identifies it to all proxies.
-pub(crate) fn address(login: &Login) -> String {
-    format!("{}:{}", login.host, login.port)
 }
 
 fn spawn_kill(login: Login, thread_id: u32) -> JoinHandle<()> {

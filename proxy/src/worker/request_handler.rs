@@ -25,12 +25,9 @@ impl Worker {
                     WorkerRequest::Contenders(reply) => {
                         reply.send(self.lock_waits.contenders()).is_ok()
                     }
-                    WorkerRequest::Digests(query, reply) => {
-                        let digests = self.recorder.digests(&query, &self.catalog());
-                        reply.send(digests).is_ok()
-                    }
-                    WorkerRequest::Partitions(reply) => {
-                        reply.send(self.recorder.partitions()).is_ok()
+                    WorkerRequest::HandOverStatistics(reply) => {
+                        self.recorder.hand_over(&self.catalog());
+                        reply.send(()).is_ok()
                     }
                     WorkerRequest::KillVictim(number, reply) => {
                         reply.send(self.kill_victim(number)).is_ok()

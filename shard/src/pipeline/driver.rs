@@ -191,7 +191,11 @@ impl Driver {
             }
             self.timer = None;
             if since.elapsed() >= self.stall {
-                self.pipe.inner.borrow_mut().detach_followers();
+                let mut inner = self.pipe.inner.borrow_mut();
+                inner.detach_followers();
+                let stalled = inner.queue.front().map(|p| p.slot.session.get());
+                self.conn.set_owner(stalled.unwrap_or(0));
+                drop(inner);
                 self.lease.convert_to_lease();
                 return;
             }

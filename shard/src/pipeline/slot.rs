@@ -41,6 +41,8 @@ pub(super) enum SlotState {
 pub struct ReplySlot {
     /// Bytes received and not yet consumed.
     pub bytes: RefCell<Vec<u8>>,
+    /// CONNECTION_ID() of the session.
+    pub session: Cell<u32>,
     state: Cell<SlotState>,
     received: Cell<usize>,
     refusal: RefCell<Option<ShardError>>,
@@ -67,6 +69,7 @@ impl Default for ReplySlot {
     fn default() -> Self {
         Self {
             bytes: RefCell::default(),
+            session: Cell::new(0),
             state: Cell::new(SlotState::Idle),
             received: Cell::new(0),
             refusal: RefCell::default(),

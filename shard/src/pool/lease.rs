@@ -9,6 +9,7 @@ use crate::login::Login;
 use crate::profile::Profile;
 use errors::AvailabilityError;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// A connection owned by one session or pipeline until dropped. A connection with a pending response or
 /// session-specific state is closed instead of returned to the pool.
@@ -19,6 +20,8 @@ pub struct Lease {
     conn: Option<Box<ServerConn>>,
     /// True if the connection was discarded with no request running.
     was_idle: bool,
+    /// How long the lease waited for a free slot.
+    pub(super) queued: Duration,
 }
 
 impl Lease {
@@ -32,6 +35,7 @@ impl Lease {
             purpose,
             conn,
             was_idle: false,
+            queued: Duration::ZERO,
         }
     }
 
@@ -84,6 +88,7 @@ impl Lease {
 
     /// Records the connection's wait times in `calls`, under shard number `shard`.
     pub fn note_calls(&mut self, calls: &Rc<ShardCalls>, shard: u32) {
+        calls.add_pool_wait(std::mem::take(&mut self.queued));
         if let Some(conn) = &mut self.conn {
             conn.start_timing(calls, shard);
         }

@@ -158,6 +158,7 @@ def transfers():
 
 def bad_values_and_privileged_pods_are_refused():
     for setting, reason in [("meta.replicas=2", "replicas"), ("proxy.worker=4", "worker"),
+                            ("proxy.persistence.size=2GB", "size"),
                             ("shardAccount.passwordSecret=", "passwordSecret")]:
         result = helm("template", "--set", setting)
         assert result.returncode and reason in result.stderr, (setting, result.stderr)
@@ -337,6 +338,28 @@ def a_reinstallation_with_existing_secrets_finds_its_data():
     check_catalog_changes("reinstalled")
 
 
+def proxies_with_persistence_keep_their_names_and_history_volumes():
+    for pod in node.ready("proxy"):
+        wait_for("the history in the emptyDir", (pod.dir / "history/proxy").is_dir)
+    VALUES["proxy"]["persistence"] = {"enabled": True}
+    deploy("upgrade")
+    names = {"shardwright-proxy-0", "shardwright-proxy-1"}
+    wait_for("the StatefulSet's pods", lambda: {pod.name for pod in node.ready("proxy")} == names)
+
+    def volumes():
+        claims = api.list("persistentvolumeclaims")
+        return [STATE / claims[f"history-{name}"]["metadata"]["uid"] for name in sorted(names)]
+    before, pods = volumes(), set(node.ready("proxy"))
+    wait_for("the history on the volumes", lambda: all((volume / "proxy").is_dir() for volume in before))
+    with transfers():
+        VALUES["image"]["tag"] = "second"
+        deploy("upgrade")
+        wait_for("the new pods", lambda: len(set(node.ready("proxy")) - pods) == 2)
+    assert volumes() == before
+    listed = json.dumps(shardctl("proxy", "list"))
+    assert all(name in listed for name in names), listed
+
+
 STATE.mkdir()
 for directory in (STATE, "/run"):
     run("mount", "-t", "tmpfs", "tmpfs", directory)
@@ -356,6 +379,7 @@ for step in [
     a_node_with_a_lost_volume_is_replaced,
     certificates_are_renewed_without_a_restart,
     a_reinstallation_with_existing_secrets_finds_its_data,
+    proxies_with_persistence_keep_their_names_and_history_volumes,
 ]:
     print(f"helm: {step.__name__.replace('_', ' ')}")
     try:

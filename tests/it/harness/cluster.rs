@@ -59,7 +59,9 @@ impl Cluster {
         let _ = std::fs::hard_link(&zones, dir.join(TIME_ZONES));
         let mut child = Command::new(crate::harness::binaries::SHARDWRIGHT)
             .envs(cached_install_env())
-            .args(["quickstart", "--until-stdin-closes", "--no-demo"])
+            .args(["quickstart", "--until-stdin-closes"])
+            // The demo workload needs the demo database.
+            .args((!more.contains(&"--load")).then_some("--no-demo"))
             .args([
                 "--shards",
                 &shards.to_string(),
@@ -75,6 +77,8 @@ impl Cluster {
             .args(["--server-ports-from", &free_block().to_string()])
             // Many servers run at once, and none needs a production-sized redo log.
             .args(["--shard-option", "innodb-log-file-size=16M"])
+            // Samples would add connections and queries, at random, to those that tests count on the servers.
+            .args(["--samples-per-second", "0"])
             .args(more)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

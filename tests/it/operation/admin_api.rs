@@ -69,7 +69,8 @@ fn requests_for_a_foreign_host_are_refused() {
 
 #[test]
 fn metrics_match_the_documentation() {
-    let page = get(shared().admin, "/metrics");
+    let head = "GET /metrics HTTP/1.1\r\nHost: localhost\r\nAccept: application/openmetrics-text";
+    let page = http(shared().admin, head);
     assert!(page.contains("application/openmetrics-text"), "{page}");
     assert!(page.ends_with("# EOF\n"), "{page}");
     let types = page.lines().filter_map(|l| l.strip_prefix("# TYPE "));

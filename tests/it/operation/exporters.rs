@@ -4,6 +4,7 @@
 use crate::client_protocol::malformed_packets::{Raw, TRACEPARENT};
 use crate::harness::cluster::{connect_as, shared, try_connect};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::meta_node::MetaNodes;
 use crate::harness::ports::free_port;
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::harness::wait::{DEADLINE, within_deadline};
@@ -17,7 +18,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 use wire::caps::*;
@@ -349,6 +350,57 @@ fn dashboard_requires_a_token() {
     assert!(with_cookie("/").starts_with("HTTP/1.1 303"));
 }
 
+/// Runs `promtool check metrics`, which also lints names and types.
+fn check_with_promtool(page: &str) {
+    let promtool = Command::new("promtool")
+        .args(["check", "metrics"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let Ok(mut promtool) = promtool else {
+        eprintln!("NOT TESTED: promtool check metrics (promtool is not installed)");
+        return;
+    };
+    let mut stdin = promtool.stdin.take().unwrap();
+    stdin.write_all(page.as_bytes()).unwrap();
+    drop(stdin);
+    let checked = promtool.wait_with_output().unwrap();
+    assert!(checked.status.success(), "{checked:?}\n{page}");
+}
+
+#[tokio::test]
+async fn metrics_follow_the_accept_header_and_pass_promtool() {
+    let mut nodes = MetaNodes::new(1, false);
+    nodes.start(1).await;
+    nodes.init(&[1]);
+    let address = nodes.address(1).to_string();
+    let node_port: u16 = address.rsplit(':').next().unwrap().parse().unwrap();
+    for port in [shared().admin, node_port] {
+        let scrape = |accept: &str| {
+            let head = format!("GET /metrics HTTP/1.1\r\nHost: localhost\r\nAccept: {accept}");
+            http(port, &head)
+        };
+        let page = scrape("text/plain;q=0.4, application/openmetrics-text;version=1.0.0;q=0.5");
+        assert!(
+            page.contains("type: application/openmetrics-text"),
+            "{page}"
+        );
+        assert!(page.ends_with("# EOF\n"), "{page}");
+        for page in [
+            get(port, "/metrics"),
+            scrape("*/*"),
+            scrape("application/openmetrics-text;q=0.5, text/plain"),
+        ] {
+            let (head, body) = page.split_once("\r\n\r\n").unwrap();
+            assert!(head.contains("type: text/plain; version=0.0.4"), "{head}");
+            assert!(body.contains("\nshardwright_"), "{body}");
+            assert!(!body.contains("# EOF"), "{body}");
+            check_with_promtool(body);
+        }
+    }
+}
+
 #[test]
 fn a_real_prometheus_reads_the_metrics_and_the_rules() {
     let is_available = Command::new("prometheus").arg("--version").output().is_ok();
@@ -381,7 +433,7 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
             dir.join("data").display()
         ))
         .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-        .stderr(std::process::Stdio::null())
+        .stderr(Stdio::null())
         .spawn()
         .unwrap();
     let fetch = |path: &str| {

@@ -76,7 +76,7 @@ async fn statements_are_aggregated_by_digest() {
     );
     assert_eq!([total(&one, "shards"), total(&one, "errors")], [30, 0]);
     assert!(total(&one, "total_us") >= total(&one, "max_us") && total(&one, "min_us") > 0);
-    assert_eq!(one["users"], serde_json::json!(["root"]));
+    assert_eq!(one["users"]["root"]["count"], 30);
     let all = digest(cluster.admin, "all_shards").unwrap();
     assert_eq!([total(&all, "shards"), total(&all, "rows_sent")], [2, 5]);
     let wrong = digest(cluster.admin, "wrong").unwrap();
@@ -101,11 +101,11 @@ async fn digest_records_wait_time_per_shard() {
     let sql = "SELECT id FROM uneven AS waits WHERE SLEEP(0.5) = 0";
     let _: Vec<i32> = c.query(sql).await.unwrap();
     let waits = digest(cluster.admin, "waits").unwrap();
-    let of = |shard: &str| waits["shards"][shard]["waited_us"].as_u64().unwrap();
+    let of = |shard: &str| waits["shards"][shard]["total_us"].as_u64().unwrap();
     assert!(of("s2") > 450_000 && of("s1") < of("s2"), "{waits}");
     let id = waits["id"].as_str().unwrap();
     let page = get(cluster.admin, &format!("/statements/{id}"));
-    assert!(page.contains("for s2, and "), "{page}");
+    assert!(page.contains("<dt>s2</dt>"), "{page}");
 }
 
 /// Starts another proxy on this module's shards, with a slow log.
@@ -363,6 +363,9 @@ async fn dashboard_pages_load_and_escape_statement_text() {
         "/",
         "/statements?order=latest",
         &one,
+        "/slow?from=now-30d&order=slowest",
+        "/compare?baseline_from=now-1h&baseline_to=now",
+        "/locks",
         "/running",
         "/rules",
         "/alerts",
@@ -372,6 +375,7 @@ async fn dashboard_pages_load_and_escape_statement_text() {
         "/transactions",
         "/settings",
         "/backups",
+        "/inspection",
         "/audit",
     ] {
         let page = page(cluster.admin, path);
@@ -382,7 +386,8 @@ async fn dashboard_pages_load_and_escape_statement_text() {
             "{head}"
         );
     }
-    assert!(page(cluster.admin, &one).contains("Each statement runs on 2 shards"));
+    assert!(page(cluster.admin, &one).contains("Time by shard"));
+    assert!(page(cluster.admin, "/?from=%22%3E&to=x").contains("invalid time"));
     let other = "GET / HTTP/1.1\r\nHost: evil.example";
     assert!(http(cluster.admin, other).starts_with("HTTP/1.1 421"));
 }

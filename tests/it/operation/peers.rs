@@ -30,8 +30,13 @@ impl MultiProxy {
 
     /// Starts a cluster with `shards` shards.
     pub fn with_shards(name: &str, shards: u16) -> Self {
+        Self::with_options(name, shards, &[])
+    }
+
+    /// Like `with_shards`; `more` holds extra arguments of the quickstart.
+    pub fn with_options(name: &str, shards: u16, more: &[&str]) -> Self {
         Self {
-            first: Cluster::start(name, shards, &["--meta", "1"]),
+            first: Cluster::start(name, shards, &[&["--meta", "1"], more].concat()),
             shards,
             dir: TestDir::new(&format!("{name}-more")),
         }

@@ -178,6 +178,12 @@ pub const OVERRIDES: &[Setting] = &[
         "Slow log entries per worker and second.",
     ),
     key(
+        "slow_log.samples_per_second_max",
+        0,
+        100,
+        "Samples of running statements per proxy and second, for their diagnosis; 0 takes none.",
+    ),
+    key(
         "alerts.pending_period_s",
         0,
         86_400,

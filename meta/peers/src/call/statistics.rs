@@ -9,7 +9,7 @@ use stats::{DigestId, DigestOrder};
 pub struct DigestsRequest {
     /// Sort order.
     pub order: DigestOrder,
-    /// Maximum digests per worker; the rest are added to `others`.
+    /// Maximum number of digests; the rest are added to `others`.
     pub limit: usize,
     /// Report only this digest.
     pub only: Option<DigestId>,
@@ -36,3 +36,19 @@ pub struct LoadRequest {
 /// Requests the load per partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionsRequest {}
+
+/// A thread on a server.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ServerThread {
+    /// Host and port of the server.
+    pub server: String,
+    /// The thread id.
+    pub id: u64,
+}
+
+/// Requests the sessions that use these server threads.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadClientsRequest {
+    /// The threads.
+    pub threads: Vec<ServerThread>,
+}

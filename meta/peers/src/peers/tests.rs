@@ -114,6 +114,8 @@ impl CallHandler for Fake {
             PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
             PeerCall::Load(_) => PeerReply::Load(Vec::new()),
             PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
+            PeerCall::History(_) => PeerReply::History(None),
+            PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
             PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
             PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
             PeerCall::KeyMove(_) => PeerReply::KeyMove(()),

@@ -170,6 +170,7 @@ async fn submit(
     plan: &CachedPlan,
     write: impl FnOnce(&mut Vec<u8>),
 ) -> Result<Option<SlotEnd>, ExecError> {
+    s.slot.session.set(s.client.info.id);
     if !pipe.submit(&s.slot, Expect::Result, write) {
         return Ok(None);
     }

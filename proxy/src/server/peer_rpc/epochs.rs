@@ -2,7 +2,7 @@
 //! expires.
 
 use crate::process_state::Shared;
-use crate::worker_request::{EpochCheck, WorkerRequest};
+use crate::worker_request::{EpochCheck, WORKER_TIMEOUT, WorkerRequest};
 use catalog::TableName;
 use peers::call::epochs::{EpochLag, EpochRequest, LaggingWorker};
 use std::sync::Arc;
@@ -14,9 +14,6 @@ use tokio::time::Instant;
 /// Initial poll interval; it doubles up to `STEP_MAX`.
 const STEP: Duration = Duration::from_millis(1);
 const STEP_MAX: Duration = Duration::from_millis(20);
-/// A worker that does not reply within this time counts as lagging.
-pub(super) const WORKER_TIMEOUT: Duration = Duration::from_millis(200);
-
 impl Shared {
     /// Waits up to the request's `wait_ms` for all workers and statements to reach the epoch. Returns those
     /// that still lag.

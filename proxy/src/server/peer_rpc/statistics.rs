@@ -1,15 +1,18 @@
-//! Collects statement statistics from the workers.
+//! Serves statement statistics, their history, and the sessions behind server threads.
 
 use crate::process_state::Shared;
-use crate::worker_request::WorkerRequest;
-use peers::call::{DigestsRequest, SlowLogRequest};
-use stats::{DigestReport, PartitionKey, PartitionLoad, SlowStatement, merge_partitions};
+use meta_client::clock::now_ms;
+use peers::call::{DigestsRequest, ServerThread, SlowLogRequest, ThreadClientsRequest};
+use stats::evidence::LockClient;
+use stats::history::{HistoryQuery, HistoryReport};
+use stats::{DigestReport, PartitionKey, PartitionLoad, SlowStatement};
+use std::collections::BTreeSet;
 
 impl Shared {
-    /// Returns the load of each partition, summed over all workers.
+    /// Returns the load of each partition since startup.
     pub(super) async fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
-        let parts = self.ask_workers(WorkerRequest::Partitions).await;
-        merge_partitions(parts).into_iter().collect()
+        self.collect_statistics().await;
+        self.statistics.partitions()
     }
 
     /// Returns the slow statements that are visible to the caller.
@@ -19,9 +22,37 @@ impl Shared {
         statistics.slow_statements(request.digest, request.limit, is_visible)
     }
 
-    /// Returns the digest statistics, merged over all workers.
+    /// Returns the digest statistics since startup.
     pub(super) async fn digests(&self, request: DigestsRequest) -> DigestReport {
-        let parts = self.ask_workers(|reply| WorkerRequest::Digests(request, reply));
-        DigestReport::merged(parts.await, request.order)
+        self.collect_statistics().await;
+        self.statistics.digests(&request)
+    }
+
+    /// Queries the history, including the statements that have just ended.
+    pub(super) async fn history(&self, query: HistoryQuery) -> Option<Box<HistoryReport>> {
+        self.collect_statistics().await;
+        let report = self.statistics.history.query(query, now_ms() / 1_000).await;
+        report.ok().map(Box::new)
+    }
+
+    /// Returns the sessions that use any of the requested server threads.
+    pub(super) fn thread_clients(
+        &self,
+        request: ThreadClientsRequest,
+    ) -> Vec<(ServerThread, LockClient)> {
+        let (wanted, now_ms) = (BTreeSet::from_iter(request.threads), self.registry.now_ms());
+        let client = |thread: std::sync::Arc<shard::PooledThread>| {
+            let (server, id) = (thread.login.address(), thread.id.into());
+            let found = wanted.get(&ServerThread { server, id })?;
+            let session = self.registry.get(thread.session()?)?;
+            Some((
+                found.clone(),
+                session.lock_client(id, now_ms, self.statistics.literals()),
+            ))
+        };
+        shard::leased_threads()
+            .into_iter()
+            .filter_map(client)
+            .collect()
     }
 }

@@ -105,7 +105,7 @@ async fn branches_of_a_dead_proxy_are_resolved_without_delay() {
         assert!(round < 8, "the proxy waits for the recovery delay");
         let text = bed.steps()[round % 2];
         kill_and_wait(&mut bed, text).await;
-        if !get(survivor.admin, "/metrics").contains("recovered_branches 0") {
+        if !get(survivor.admin, "/metrics").contains("recovered_branches_total 0") {
             break;
         }
     }

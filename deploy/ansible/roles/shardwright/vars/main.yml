@@ -39,6 +39,8 @@ sw_proxy_config:
     token_file: /etc/shardwright/cluster.token
     tls_ca: /etc/shardwright/ca.pem
     dir: /var/lib/shardwright/proxy
+  history:
+    dir: /var/lib/shardwright/proxy/history
   peers:
     listen: 0.0.0.0:{{ shardwright_peer_port }}
     advertise: "{{ sw_address }}:{{ shardwright_peer_port }}"

@@ -74,6 +74,7 @@ const SLOW_LOG: Columns = &[
     ("shards", Text),
     ("waited_for", Text),
     ("gid", Text),
+    ("cause", Text),
 ];
 const SESSIONS: Columns = &[
     ("proxy", Text),

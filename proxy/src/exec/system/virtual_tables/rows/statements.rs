@@ -8,11 +8,10 @@ use std::cmp::Reverse;
 
 pub(super) fn digests(replies: PeerReplies<DigestReport>) -> Rows {
     let parts = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
-    let mut sum = DigestReport::merged(parts, DigestOrder::Time);
-    sum.truncate(ROWS_MAX);
+    let sum = DigestReport::merged(parts, DigestOrder::Time, ROWS_MAX);
     let row = |d: &DigestView| {
-        let f = &d.totals;
-        let shards: Vec<_> = d.shards.keys().map(String::as_str).collect();
+        let f = &d.stats.totals;
+        let shards: Vec<_> = d.stats.shards.keys().map(String::as_str).collect();
         vec![
             d.id.to_string().into(),
             d.database.as_str().into(),
@@ -21,7 +20,7 @@ pub(super) fn digests(replies: PeerReplies<DigestReport>) -> Rows {
             f.errors.into(),
             f.total_us.into(),
             f.mean_us().into(),
-            d.latency.quantile(950).into(),
+            d.stats.quantile_us(950).into(),
             f.max_us.into(),
             f.wait_us.into(),
             f.client_us.into(),
@@ -75,6 +74,7 @@ pub(super) fn slow_log(replies: PeerReplies<Vec<SlowStatement>>) -> Rows {
             s.shards.join(",").into(),
             waits(s).into(),
             s.transaction.clone().into(),
+            s.cause_name().into(),
         ]
     };
     // Keep the newest entries across all proxies.

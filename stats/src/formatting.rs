@@ -1,6 +1,6 @@
 //! Formats numbers, durations, sizes and timestamps for display.
 
-use stats::UtcTimestamp;
+use crate::timestamp::UtcTimestamp;
 
 /// Formats a value with about three significant digits: 0.42, 1.25, 12.5, 125.
 fn short(value: f64) -> String {
@@ -21,7 +21,7 @@ fn scaled(value: f64, step: f64, units: &[&str]) -> String {
 }
 
 /// Formats microseconds as a duration.
-pub(super) fn duration(us: u64) -> String {
+pub fn duration(us: u64) -> String {
     match us {
         0..1_000 => format!("{us} µs"),
         1_000..120_000_000 => scaled(us as f64 / 1_000.0, 1_000.0, &["ms", "s"]),
@@ -30,7 +30,7 @@ pub(super) fn duration(us: u64) -> String {
 }
 
 /// Formats seconds as an approximate duration.
-pub(super) fn span(seconds: u64) -> String {
+pub fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),
         120..7_200 => format!("{} min", seconds / 60),
@@ -39,7 +39,8 @@ pub(super) fn span(seconds: u64) -> String {
     }
 }
 
-pub(super) fn count(n: u64) -> String {
+/// Formats a count: 12,345 or 1.50 M.
+pub fn count(n: u64) -> String {
     match n {
         0..100_000 => grouped(n),
         _ => scaled(n as f64 / 1_000.0, 1_000.0, &["k", "M", "G", "T"]),
@@ -47,7 +48,7 @@ pub(super) fn count(n: u64) -> String {
 }
 
 /// Formats the average `sum / of`.
-pub(super) fn average(sum: u64, of: u64) -> String {
+pub fn average(sum: u64, of: u64) -> String {
     match (sum, of.max(1)) {
         (sum, of) if sum % of == 0 || sum >= 10 * of => count(sum / of),
         (sum, of) => format!("{:.1}", sum as f64 / of as f64),
@@ -63,7 +64,7 @@ fn grouped(n: u64) -> String {
 }
 
 /// Formats `n` events in `seconds` as a rate per second.
-pub(super) fn rate(n: u64, seconds: u64) -> String {
+pub fn rate(n: u64, seconds: u64) -> String {
     let rate = n as f64 / seconds.max(1) as f64;
     match rate {
         r if r >= 1_000.0 => count(r as u64),
@@ -72,7 +73,8 @@ pub(super) fn rate(n: u64, seconds: u64) -> String {
     }
 }
 
-pub(super) fn bytes(n: u64) -> String {
+/// Formats a size in binary units.
+pub fn bytes(n: u64) -> String {
     match n {
         0..1_024 => format!("{n} B"),
         _ => scaled(n as f64 / 1_024.0, 1_024.0, &["KiB", "MiB", "GiB", "TiB"]),
@@ -80,12 +82,12 @@ pub(super) fn bytes(n: u64) -> String {
 }
 
 /// Returns `part` as a rounded percentage of `whole`.
-pub(super) fn percent(part: u64, whole: u64) -> u64 {
+pub fn percent(part: u64, whole: u64) -> u64 {
     (part as f64 * 100.0 / whole.max(1) as f64).round() as u64
 }
 
 /// Formats how long ago `at_ms` was.
-pub(super) fn ago(at_ms: u64, now_ms: u64) -> String {
+pub fn ago(at_ms: u64, now_ms: u64) -> String {
     match now_ms.saturating_sub(at_ms) / 1_000 {
         0..2 => "now".to_string(),
         seconds => format!("{} ago", span(seconds)),
@@ -93,13 +95,21 @@ pub(super) fn ago(at_ms: u64, now_ms: u64) -> String {
 }
 
 /// Formats the UTC time of day.
-pub(super) fn time_of_day(at_ms: u64) -> String {
+pub fn time_of_day(at_ms: u64) -> String {
     UtcTimestamp(at_ms).time_of_day()
 }
 
 /// Formats the UTC date and time.
-pub(super) fn timestamp(at_ms: u64) -> String {
+pub fn timestamp(at_ms: u64) -> String {
     UtcTimestamp(at_ms).date_and_time()
+}
+
+/// Shortens a statement to at most `chars` characters and an ellipsis.
+pub fn shorten(text: &str, chars: usize) -> String {
+    match text.char_indices().nth(chars) {
+        Some((end, _)) => format!("{} …", &text[..end]),
+        None => text.to_string(),
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,142 @@
+//! `/v1/history`: statement statistics, slow statements and deadlocks of a time range.
+
+use super::statistics::{LIMIT_DEFAULT, LIMIT_MAX};
+use super::{ApiError, ApiResult, App};
+use admin_types::statistics::{DeadlockHistory, DigestHistory, SlowHistory};
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use catalog::Rejected;
+use control::ClusterHistory;
+use meta_client::clock::now_ms;
+use serde::Deserialize;
+use stats::history::{Selection, SlowOrder, TimeRange};
+use stats::{DigestId, DigestOrder};
+use utoipa::IntoParams;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+pub(super) fn routes() -> OpenApiRouter<App> {
+    OpenApiRouter::new()
+        .routes(routes!(get_digest_history))
+        .routes(routes!(get_slow_history))
+        .routes(routes!(get_deadlock_history))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct RangeParams {
+    /// Start of the range: `now-15m` (s, m, h or d), Unix seconds, or a UTC time such as `2026-12-17T19:30`.
+    #[param(default = "now-1h")]
+    from: Option<String>,
+    /// End of the range, like `from`.
+    #[param(default = "now")]
+    to: Option<String>,
+}
+
+impl RangeParams {
+    async fn read(&self, app: &App, selection: Selection) -> Result<ClusterHistory, ApiError> {
+        let (from, to) = (
+            self.from.as_deref().unwrap_or("now-1h"),
+            self.to.as_deref().unwrap_or("now"),
+        );
+        let range = TimeRange::parse(from, to, now_ms() / 1_000);
+        let range = range.map_err(|e| {
+            (
+                StatusCode::BAD_REQUEST,
+                Json(Rejected::Invalid(e.to_string()).into()),
+            )
+        })?;
+        Ok(app.controller.proxies().history(range, selection).await)
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct DigestParams {
+    /// Sort order.
+    #[serde(default)]
+    #[param(inline)]
+    order: DigestOrder,
+    /// Maximum number of digests.
+    #[param(default = json!(LIMIT_DEFAULT))]
+    limit: Option<usize>,
+}
+
+/// Get the statistics of a time range, by digest.
+#[utoipa::path(get, path = "/v1/history/digests", params(RangeParams, DigestParams),
+    responses((status = 200, body = DigestHistory)))]
+async fn get_digest_history(
+    State(app): State<App>,
+    Query(range): Query<RangeParams>,
+    Query(params): Query<DigestParams>,
+) -> ApiResult<DigestHistory> {
+    let ClusterHistory {
+        report, coverage, ..
+    } = range.read(&app, Selection::Digests).await?;
+    let limit = params.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
+    let digests = report.digests.sorted(params.order).into_iter().take(limit);
+    Ok(Json(DigestHistory {
+        coverage,
+        digests: digests.cloned().collect(),
+        total: report.summary.stats,
+        markers: report.summary.markers,
+    }))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct SlowParams {
+    /// Sort order.
+    #[serde(default)]
+    #[param(inline)]
+    order: SlowOrder,
+    /// Maximum number of statements.
+    #[param(default = json!(LIMIT_DEFAULT))]
+    limit: Option<usize>,
+    /// Restricts the list to the digest with this id.
+    #[param(value_type = Option<String>)]
+    digest: Option<DigestId>,
+}
+
+/// List the slow statements of a time range, with their diagnosis.
+#[utoipa::path(get, path = "/v1/history/slow", params(RangeParams, SlowParams),
+    responses((status = 200, body = SlowHistory)))]
+async fn get_slow_history(
+    State(app): State<App>,
+    Query(range): Query<RangeParams>,
+    Query(SlowParams {
+        order,
+        limit,
+        digest,
+    }): Query<SlowParams>,
+) -> ApiResult<SlowHistory> {
+    let limit = limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
+    let history = range
+        .read(
+            &app,
+            Selection::Slow {
+                digest,
+                order,
+                limit,
+            },
+        )
+        .await?;
+    Ok(Json(SlowHistory {
+        coverage: history.coverage,
+        statements: history.slow,
+    }))
+}
+
+/// List the latest deadlocks of a time range.
+#[utoipa::path(get, path = "/v1/history/deadlocks", params(RangeParams),
+    responses((status = 200, body = DeadlockHistory)))]
+async fn get_deadlock_history(
+    State(app): State<App>,
+    Query(range): Query<RangeParams>,
+) -> ApiResult<DeadlockHistory> {
+    let history = range.read(&app, Selection::Deadlocks).await?;
+    Ok(Json(DeadlockHistory {
+        coverage: history.coverage,
+        deadlocks: history.report.deadlocks,
+    }))
+}

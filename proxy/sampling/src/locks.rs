@@ -1,0 +1,169 @@
+//! The lock waits of a server, and the clients behind its threads.
+
+use crate::literals::Literals;
+use peers::Peers;
+use peers::call::{ServerThread, ThreadClientsRequest};
+use shard::commands::activity::ThreadActivity;
+use shard::commands::lock_waits::ServerLockWait;
+use shard::{ServerConn, ShardError};
+use stats::evidence::{LockClient, ObservedWait};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Blockers reported per wait.
+const BLOCKERS_MAX: usize = 5;
+/// Threads described per server.
+const THREADS_MAX: usize = 500;
+/// InnoDB refreshes its list of transactions once nobody has read it for 0.1 s.
+const STALE_PAUSE: Duration = Duration::from_millis(110);
+/// How long other proxies may take to name their sessions.
+const PEERS_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The kind of lock that a thread waits for, unless it is a row lock, which no thread state shows.
+pub(crate) fn lock_of_state(state: &str) -> Option<&str> {
+    match state {
+        "User lock" => Some("named lock"),
+        _ => state
+            .strip_prefix("Waiting for ")
+            .filter(|lock| lock.ends_with(" lock")),
+    }
+}
+
+/// Returns the sessions that use these threads, from all proxies that reply in time.
+pub async fn describe_threads(
+    peers: &Peers,
+    threads: Vec<ServerThread>,
+) -> BTreeMap<ServerThread, LockClient> {
+    let request = ThreadClientsRequest { threads };
+    let (known, me) = (peers.cached_proxies(), peers.me().registered().incarnation);
+    // One call per proxy, so that a silent one does not hide the replies of the others.
+    let others = known.iter().filter(|proxy| proxy.incarnation != me);
+    let targets = others.map(std::slice::from_ref).chain([&[][..]]);
+    let calls = targets
+        .map(|one| tokio::time::timeout(PEERS_TIMEOUT, peers.call_with(one, request.clone())));
+    let replies = futures_util::future::join_all(calls)
+        .await
+        .into_iter()
+        .flatten();
+    let lists = replies
+        .flat_map(|r| r.per_proxy)
+        .filter_map(|r| r.result.ok());
+    lists.flatten().collect()
+}
+
+/// The lock waits of one server at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct ServerLocks {
+    shard: String,
+    /// Each waiting thread's kind of lock and its blockers.
+    waits: BTreeMap<u64, (String, ServerLockWait)>,
+    clients: BTreeMap<u64, LockClient>,
+}
+
+impl ServerLocks {
+    /// Reads the lock waits of the server at `address`; `None` if other readers keep its list stale.
+    pub async fn read(
+        conn: &mut ServerConn,
+        address: &str,
+        peers: &Peers,
+        literals: Literals,
+    ) -> Result<Option<Self>, ShardError> {
+        let mut waits = Some(Vec::new());
+        if conn.has_row_lock_waits().await? || !conn.activity(&[]).await?.is_empty() {
+            waits = conn.lock_waits().await?;
+        }
+        if waits.is_none() {
+            tokio::time::sleep(STALE_PAUSE).await;
+            waits = conn.lock_waits().await?;
+        }
+        let Some(waits) = waits else {
+            return Ok(None);
+        };
+        let blockers = waits.iter().flat_map(|w| w.all_of.iter().chain(&w.one_of));
+        let ids = blockers
+            .map(|b| b.thread_id)
+            .chain(waits.iter().map(|w| w.thread_id));
+        let ids = Vec::from_iter(BTreeSet::from_iter(ids).into_iter().take(THREADS_MAX));
+        let threads = conn.activity(&ids).await?;
+        let mut locks = Self::of(conn.shard.to_string(), waits, &threads, literals);
+        if !threads.is_empty() {
+            let thread = |t: &ThreadActivity| ServerThread {
+                server: address.to_string(),
+                id: t.id,
+            };
+            let sessions = describe_threads(peers, threads.iter().map(thread).collect()).await;
+            locks
+                .clients
+                .extend(sessions.into_iter().map(|(t, client)| (t.id, client)));
+        }
+        Ok(Some(locks))
+    }
+
+    fn of(
+        shard: String,
+        waits: Vec<ServerLockWait>,
+        threads: &[ThreadActivity],
+        literals: Literals,
+    ) -> Self {
+        let waits = waits
+            .into_iter()
+            .map(|w| (w.thread_id, ("row lock".to_string(), w)));
+        let (mut waits, mut clients) = (BTreeMap::from_iter(waits), BTreeMap::new());
+        for thread in threads {
+            if let Some(lock) = lock_of_state(&thread.state) {
+                waits.entry(thread.id).or_default().0 = lock.to_string();
+            }
+            let client = LockClient {
+                session: None,
+                thread: thread.id,
+                user: thread.user.clone(),
+                host: thread.host.clone(),
+                statement: literals.display(&thread.statement),
+                is_running: thread.is_running,
+                seconds: thread.seconds,
+            };
+            clients.insert(thread.id, client);
+        }
+        Self {
+            shard,
+            waits,
+            clients,
+        }
+    }
+
+    fn client(&self, thread: u64) -> LockClient {
+        self.clients.get(&thread).cloned().unwrap_or(LockClient {
+            thread,
+            ..Default::default()
+        })
+    }
+
+    /// The wait of a thread, if it waits. Blockers that do not wait themselves come first.
+    pub(crate) fn wait_of(&self, thread: u64) -> Option<ObservedWait> {
+        let (lock, wait) = self.waits.get(&thread)?;
+        let is_certain = !wait.all_of.is_empty();
+        let blockers = if is_certain {
+            &wait.all_of
+        } else {
+            &wait.one_of
+        };
+        let mut blockers = Vec::from_iter(blockers.iter().map(|b| b.thread_id));
+        blockers.sort_by_key(|id| self.waits.contains_key(id));
+        Some(ObservedWait {
+            shard: self.shard.clone(),
+            lock: lock.clone(),
+            blockers: blockers
+                .into_iter()
+                .take(BLOCKERS_MAX)
+                .map(|id| self.client(id))
+                .collect(),
+            is_certain,
+        })
+    }
+
+    /// Every waiting client, with its wait.
+    pub fn waits(&self) -> impl Iterator<Item = (LockClient, ObservedWait)> {
+        let threads = self.waits.keys().take(THREADS_MAX);
+        threads.filter_map(|id| Some((self.client(*id), self.wait_of(*id)?)))
+    }
+}

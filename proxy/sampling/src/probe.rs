@@ -1,0 +1,260 @@
+//! Takes one sample of a running statement from its servers.
+
+use crate::conditions::{FilteredTable, filtered_tables};
+use crate::connections::Connections;
+use crate::index_advice::{SCAN_ROWS_MIN, Scan, missing_index, unused_key};
+use crate::literals::Literals;
+use crate::locks::{ServerLocks, lock_of_state};
+use catalog::{Catalog, SameName};
+use futures_util::future::join_all;
+use peers::Peers;
+use shard::account::AccountId;
+use shard::commands::activity::{NamedRow, ThreadActivity};
+use shard::{Login, PooledThread, ServerConn, ShardError};
+use sql::Flavor;
+use stats::evidence::{ExplainRow, MissingIndex, ObservedExecution, ObservedWait, Sample};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A server that takes longer to list a thread is unresponsive.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time between reads of a server's lock waits, per proxy of the cluster. Each read keeps InnoDB's list stale
+/// for 0.1 s, which delays the detection of cross-shard deadlocks.
+const LOCK_READ_INTERVAL: Duration = Duration::from_millis(400);
+/// Plan rows per sample.
+const PLAN_ROWS_MAX: usize = 16;
+/// Scanned tables that are checked per sample.
+const SCANS_MAX: usize = 3;
+/// An index does not help if more of the scanned rows match, in percent.
+const MATCHING_PERCENT_MAX: f64 = 20.0;
+
+/// The latest read of a server's lock waits: when it began, and its result once it has one.
+type LockRead = (Instant, Option<Rc<ServerLocks>>);
+
+/// What one thread of a statement is doing.
+enum ThreadState {
+    Idle,
+    /// The server's reply does not allow a conclusion.
+    Unknown,
+    Running(ThreadActivity),
+    Decided(Sample),
+}
+
+/// Samples running statements.
+pub struct Prober {
+    peers: Peers,
+    literals: Literals,
+    /// The prober's connections.
+    pub connections: Connections,
+    /// By server address.
+    lock_reads: RefCell<HashMap<String, LockRead>>,
+}
+
+fn text(row: &NamedRow, column: &str) -> String {
+    row.get(column).cloned().unwrap_or_default()
+}
+
+fn number(row: &NamedRow, column: &str) -> Option<f64> {
+    row.get(column)?.parse().ok()
+}
+
+fn explain_row(row: &NamedRow) -> ExplainRow {
+    ExplainRow {
+        table: text(row, "table"),
+        access: text(row, "type"),
+        key: text(row, "key"),
+        rows: number(row, "rows").unwrap_or_default() as u64,
+        extra: text(row, "Extra"),
+    }
+}
+
+/// The scan of a table in a plan, if it reads many rows and discards most.
+fn scan_in(plan: &[NamedRow], table: &FilteredTable) -> Option<Scan> {
+    let at = plan
+        .iter()
+        .position(|row| text(row, "table").is_name(&table.alias))?;
+    let (row, explained) = (&plan[at], explain_row(&plan[at]));
+    let is_inner = at > 0;
+    // Rows of an inner table are discarded by the join, which `r_filtered` omits.
+    let most_match = !is_inner && number(row, "r_filtered") > Some(MATCHING_PERCENT_MAX);
+    let uses_index = explained.access == "ref";
+    let is_scan = uses_index
+        || ["ALL", "index", "hash_ALL", "hash_index"].contains(&explained.access.as_str());
+    (is_scan && !most_match).then_some(Scan {
+        rows: explained.rows,
+        uses_index,
+        is_inner,
+    })
+}
+
+/// Finds the missing indexes by the plan, or, if there is none, among all `tables`.
+async fn missing_indexes(
+    conn: &mut ServerConn,
+    tables: &[FilteredTable],
+    plan: &[NamedRow],
+) -> Result<Vec<MissingIndex>, ShardError> {
+    let mut scans = Vec::new();
+    for table in tables
+        .iter()
+        .filter(|table| !table.columns.is_empty())
+        .take(PLAN_ROWS_MAX)
+    {
+        let scan = match plan {
+            [] => Some(Scan {
+                rows: conn.estimated_rows(&table.table.name).await?,
+                uses_index: false,
+                is_inner: true,
+            }),
+            _ => scan_in(plan, table),
+        };
+        scans.extend(
+            scan.filter(|scan| scan.rows >= SCAN_ROWS_MIN)
+                .map(|scan| (table, scan)),
+        );
+    }
+    scans.sort_by_key(|(_, scan)| std::cmp::Reverse(scan.rows));
+    let mut missing = Vec::new();
+    for (table, scan) in scans.into_iter().take(SCANS_MAX) {
+        let indexes = conn.index_columns(&table.table.name).await?;
+        missing
+            .extend(missing_index(table, scan, &indexes).filter(|index| !missing.contains(index)));
+    }
+    Ok(missing)
+}
+
+impl Prober {
+    /// Creates a prober that asks `peers` for the sessions behind blocking threads.
+    pub fn new(peers: Peers, literals: Literals) -> Self {
+        Self {
+            peers,
+            literals,
+            connections: Connections::default(),
+            lock_reads: RefCell::default(),
+        }
+    }
+
+    /// Samples a statement that began at `began` and has these `threads`. Returns `None` if no server is
+    /// running it, or if its state could not be determined.
+    pub async fn sample(
+        &self,
+        threads: &[Arc<PooledThread>],
+        began: Instant,
+        (catalog, flavor): (&Catalog, Flavor),
+    ) -> Option<Sample> {
+        let states = join_all(threads.iter().map(|thread| self.state_of(thread, began))).await;
+        let (mut running, mut is_complete) = (None, true);
+        for (thread, state) in threads.iter().zip(states) {
+            match state {
+                ThreadState::Idle => {}
+                ThreadState::Unknown => is_complete = false,
+                ThreadState::Running(activity) => running = running.or(Some((thread, activity))),
+                ThreadState::Decided(sample) => return Some(sample),
+            }
+        }
+        let (thread, activity) = running.filter(|_| is_complete)?;
+        let tables = filtered_tables(&activity.statement, &activity.database, catalog, flavor);
+        let mut execution = ObservedExecution {
+            shard: thread.login.shard.to_string(),
+            state: activity.state,
+            unused_key: unused_key(&tables),
+            ..Default::default()
+        };
+        // Whatever its plan, a sleeping statement is not slow because of it.
+        if execution.state != "User sleep" {
+            // Without a plan, the sample still rules out a lock wait.
+            let _ = self.explain(thread, &tables, &mut execution).await;
+        }
+        Some(Sample::Executing(execution))
+    }
+
+    async fn state_of(&self, thread: &PooledThread, began: Instant) -> ThreadState {
+        let (own, id) = (thread.login.with_account(AccountId::OWN), thread.id.into());
+        let listed = self.connections.with(&own, async |conn| {
+            Ok((
+                conn.activity(&[id]).await?,
+                conn.has_row_lock_waits().await?,
+            ))
+        });
+        let (threads, has_row_waits) = match tokio::time::timeout(RESPONSE_TIMEOUT, listed).await {
+            Ok(Ok(listed)) => listed,
+            Ok(Err(_)) => return ThreadState::Unknown,
+            Err(_) => return ThreadState::Decided(Sample::Unresponsive(own.shard.to_string())),
+        };
+        let Some(activity) = threads.into_iter().find(|t| t.id == id && t.is_running) else {
+            return ThreadState::Idle;
+        };
+        let lock = lock_of_state(&activity.state);
+        if !has_row_waits && lock.is_none() {
+            return ThreadState::Running(activity);
+        }
+        let locks = self.locks(&own, began).await;
+        let unnamed = lock.map(|lock| ObservedWait {
+            shard: own.shard.to_string(),
+            lock: lock.to_string(),
+            ..Default::default()
+        });
+        match (
+            locks
+                .as_ref()
+                .and_then(|locks| locks.wait_of(id))
+                .or(unnamed),
+            locks,
+        ) {
+            (Some(wait), _) => ThreadState::Decided(Sample::Waiting(wait)),
+            (None, Some(_)) => ThreadState::Running(activity),
+            (None, None) => ThreadState::Unknown,
+        }
+    }
+
+    /// Returns a server's lock waits from after `began`; `None` if it may not be asked again yet.
+    async fn locks(&self, own: &Login, began: Instant) -> Option<Rc<ServerLocks>> {
+        let (address, now) = (own.address(), Instant::now());
+        let interval = LOCK_READ_INTERVAL * self.peers.cached_proxies().len().max(1) as u32;
+        {
+            let mut reads = self.lock_reads.borrow_mut();
+            reads.retain(|_, (at, _)| at.elapsed() < interval);
+            if let Some((at, locks)) = reads.get(&address) {
+                // An earlier read may have come before the statement reached its lock.
+                return locks.clone().filter(|_| *at >= began + (now - began) / 2);
+            }
+            reads.insert(address.clone(), (now, None));
+        }
+        let read = async |conn: &mut ServerConn| {
+            ServerLocks::read(conn, &address, &self.peers, self.literals).await
+        };
+        let locks = self.connections.with(own, read).await.ok()?.map(Rc::new);
+        self.lock_reads
+            .borrow_mut()
+            .insert(address, (now, locks.clone()));
+        locks
+    }
+
+    /// Adds the server's plan and the missing indexes. MySQL explains a thread only to its own account.
+    async fn explain(
+        &self,
+        thread: &PooledThread,
+        tables: &[FilteredTable],
+        execution: &mut ObservedExecution,
+    ) -> Result<(), ShardError> {
+        let (login, connections) = (&thread.login, &self.connections);
+        let plan = connections
+            .with(login, async |conn| conn.explain_thread(thread.id).await)
+            .await?;
+        execution.plan = plan.iter().take(PLAN_ROWS_MAX).map(explain_row).collect();
+        let examined: f64 = plan.iter().filter_map(|row| number(row, "r_rows")).sum();
+        execution.rows_examined = Some(examined as u64).filter(|rows| *rows > 0);
+        if tables.iter().all(|table| table.columns.is_empty()) {
+            return Ok(());
+        }
+        let own = login.with_account(AccountId::OWN);
+        let is_flagged = async |conn: &mut ServerConn| conn.scans_without_index(thread.id).await;
+        if !plan.is_empty() || connections.with(&own, is_flagged).await? {
+            let find = async |conn: &mut ServerConn| missing_indexes(conn, tables, &plan).await;
+            execution.missing_indexes = connections.with(login, find).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,112 @@
+//! Moves the workers' statistics into the history, and marks changes of the cluster in it.
+
+use crate::process_state::Shared;
+use crate::worker_request::WorkerRequest;
+use catalog::{Catalog, Table};
+use meta_client::clock::now_ms;
+use stats::history::{Marker, MarkerKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+const MINUTE_MS: u64 = 60_000;
+/// Tables named in the marker of a schema change.
+const NAMES_MAX: usize = 3;
+
+/// The changes between two catalogs that may explain a change in performance.
+fn changes(old: &Catalog, new: &Catalog) -> Vec<(MarkerKind, String)> {
+    let mut changes = Vec::new();
+    for (id, shard) in &new.shards {
+        if old.shards.get(id).is_some_and(|old| old.term != shard.term) {
+            let text = format!("New primary of {}: {}", shard.name, shard.primary().name);
+            changes.push((MarkerKind::Failover, text));
+        }
+    }
+    for (id, before) in &old.reshards {
+        let was = before.phase.is_cut_over();
+        if new
+            .reshards
+            .get(id)
+            .is_some_and(|now| now.phase.is_cut_over() != was)
+        {
+            let what = if was { "Rollback" } else { "Cutover" };
+            let text = format!("{what} of job {}: {}", id.0, before.spec.text);
+            changes.push((MarkerKind::Cutover, text));
+        }
+    }
+    let differs = |table: &Arc<Table>, other: &Catalog| {
+        other
+            .tables
+            .get(&table.name)
+            .is_none_or(|t| t.definition != table.definition)
+    };
+    if !Arc::ptr_eq(&old.tables, &new.tables) && changes.is_empty() {
+        let changed = new.visible_tables().filter(|t| differs(t, old));
+        let dropped = old
+            .visible_tables()
+            .filter(|t| !new.tables.contains_key(&t.name));
+        let names = Vec::from_iter(
+            changed
+                .chain(dropped)
+                .take(NAMES_MAX)
+                .map(|t| t.name.to_string()),
+        );
+        changes.extend((!names.is_empty()).then(|| schema_change(&names.join(", "))));
+    }
+    // The catalog does not hold secondary indexes, so only its job shows that one was created.
+    for job in old
+        .jobs
+        .values()
+        .filter(|job| !new.jobs.contains_key(&job.id))
+    {
+        let tables = job.objects.iter().filter(|name| !name.table.is_empty());
+        let names = Vec::from_iter(tables.take(NAMES_MAX).map(|name| name.to_string()));
+        changes.extend((!names.is_empty()).then(|| schema_change(&names.join(", "))));
+    }
+    changes
+}
+
+fn schema_change(tables: &str) -> (MarkerKind, String) {
+    (
+        MarkerKind::SchemaChange,
+        format!("Schema change of {tables}"),
+    )
+}
+
+impl Shared {
+    /// Collects what the workers have counted, so that a following query sees it.
+    pub(crate) async fn collect_statistics(&self) {
+        self.ask_workers(WorkerRequest::HandOverStatistics).await;
+        let proxies = self.peers.cached_proxies();
+        let serving = proxies.iter().filter(|proxy| !proxy.resharding_worker);
+        self.statistics
+            .collect(serving.map(|proxy| proxy.name.clone()).collect());
+    }
+
+    /// Records the history for the lifetime of the runtime.
+    pub async fn record_history(self: Arc<Self>) {
+        let mut updates = self.meta.watch();
+        let mut catalog = updates.borrow_and_update().clone();
+        loop {
+            let rest = Duration::from_millis(MINUTE_MS - now_ms() % MINUTE_MS);
+            tokio::select! {
+                () = tokio::time::sleep(rest) => self.collect_statistics().await,
+                Ok(()) = updates.changed() => {
+                    let new = updates.borrow_and_update().clone();
+                    for (kind, text) in changes(&catalog, &new) {
+                        self.statistics.add_marker(Marker { at_ms: now_ms(), kind, text });
+                    }
+                    catalog = new;
+                }
+            }
+            supervisor::succeeded();
+        }
+    }
+
+    /// Stores the history of the current minute. Call it after the workers have stopped.
+    pub async fn save_history(&self) {
+        self.statistics.collect(Default::default());
+        if let Err(error) = self.statistics.history.checkpoint().await {
+            tracing::warn!(%error, "the statement history of the last minute may be lost");
+        }
+    }
+}

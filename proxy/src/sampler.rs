@@ -1,0 +1,213 @@
+//! Samples statements that are becoming slow, and reads the deadlocks that servers have resolved. It runs
+//! outside the workers, within `slow_log.samples_per_second_max`.
+
+use crate::process_state::Shared;
+use crate::registry::SessionInfo;
+use crate::statistics::DeadlockVictim;
+use sampling::{Prober, ServerDeadlock};
+use shard::{PooledThread, ServerConn};
+use stats::history::Deadlock;
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+
+/// Interval at which running statements are checked.
+const TICK: Duration = Duration::from_millis(50);
+/// A younger statement would end before its sample does, in milliseconds.
+const AGE_MS_MIN: u64 = 20;
+/// The time between the samples of a statement grows up to this, and then with a quarter of its age.
+const INTERVAL_MS: u64 = 1_000;
+/// Samples in progress.
+const CONCURRENT_MAX: usize = 4;
+/// Limit for one sample, or one read of a deadlock.
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A running statement that has been sampled.
+#[derive(Debug, Clone, Copy)]
+struct Schedule {
+    /// The session's command number.
+    number: u64,
+    samples: u32,
+    /// The age at which the next sample is due, in milliseconds.
+    due_ms: u64,
+}
+
+/// A statement that is due for a sample.
+struct Candidate {
+    session: Arc<SessionInfo>,
+    threads: Vec<Arc<PooledThread>>,
+    schedule: Schedule,
+    age_ms: u64,
+}
+
+struct Sampler {
+    shared: Arc<Shared>,
+    prober: Rc<Prober>,
+    /// By session id.
+    schedules: HashMap<u32, Schedule>,
+    /// The samples that may be taken now.
+    allowance: f64,
+    /// Each task returns its session's id, and whether it got a sample.
+    tasks: JoinSet<(u32, bool)>,
+}
+
+impl Shared {
+    /// Samples running statements for the lifetime of the runtime.
+    pub async fn sample_statements(self: Arc<Self>) {
+        let rate = self.statistics.slow.samples_per_second_max.clone();
+        let mut sampler = Sampler {
+            prober: Rc::new(Prober::new(self.peers.clone(), self.statistics.literals())),
+            shared: self,
+            schedules: HashMap::new(),
+            allowance: 0.0,
+            tasks: JoinSet::new(),
+        };
+        loop {
+            tokio::time::sleep(TICK).await;
+            let rate = rate.get() as f64;
+            sampler.allowance = rate.min(sampler.allowance + rate * TICK.as_secs_f64());
+            sampler.tick();
+            supervisor::succeeded();
+        }
+    }
+
+    /// Records the deadlocks of single servers for the lifetime of the runtime, at most one per second.
+    pub async fn record_deadlocks(self: Arc<Self>) {
+        let mut recorded = HashMap::new();
+        loop {
+            let victim = self.statistics.next_deadlock_victim().await;
+            if self.statistics.slow.samples_per_second_max.get() == 0 {
+                continue;
+            }
+            let found = tokio::time::timeout(SAMPLE_TIMEOUT, self.server_deadlock(&victim)).await;
+            // The proxy also uses the deadlock error for other transactions that can be retried.
+            if let Ok(Some((shard, mut found))) = found
+                && recorded.insert(shard.clone(), found.id.clone()) != Some(found.id)
+            {
+                if let Some(first) = found.clients.first_mut() {
+                    *first = victim.client;
+                }
+                self.statistics.add_deadlock(Deadlock {
+                    at_ms: victim.at_ms,
+                    shards: vec![shard],
+                    indexes: found.indexes,
+                    clients: found.clients,
+                });
+            }
+            supervisor::succeeded();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+
+    /// Finds the shard whose latest deadlock rolled back a thread of the victim.
+    async fn server_deadlock(&self, victim: &DeadlockVictim) -> Option<(String, ServerDeadlock)> {
+        let (shards, connections) = (self.shards(), sampling::Connections::default());
+        for (name, thread) in &victim.threads {
+            let read = async |conn: &mut ServerConn| conn.innodb_status().await;
+            let status = connections.with(&shards.get(name)?.login, read).await;
+            let found =
+                ServerDeadlock::parse(&status.unwrap_or_default(), self.statistics.literals());
+            if let Some(found) =
+                found.filter(|d| d.clients.first().is_some_and(|c| c.thread == *thread))
+            {
+                return Some((name.clone(), found));
+            }
+        }
+        None
+    }
+}
+
+impl Sampler {
+    fn tick(&mut self) {
+        while let Some(done) = self.tasks.try_join_next() {
+            // A statement without a first sample stays due.
+            if let Ok((session, false)) = done
+                && let Some(schedule) = self.schedules.get_mut(&session).filter(|s| s.samples <= 3)
+            {
+                schedule.due_ms = 0;
+            }
+        }
+        self.prober.connections.close_idle();
+        if self.allowance < 1.0 {
+            return;
+        }
+        let mut due = self.due();
+        // New statements first, and of those the youngest, which end soonest.
+        due.sort_by_key(|c| (c.schedule.samples, c.age_ms));
+        let room = CONCURRENT_MAX.saturating_sub(self.tasks.len());
+        for candidate in due.into_iter().take(room.min(self.allowance as usize)) {
+            self.allowance -= 1.0;
+            self.start(candidate);
+        }
+    }
+
+    /// Lists the statements that are due, and forgets the sessions that no longer have a connection.
+    fn due(&mut self) -> Vec<Candidate> {
+        let mut by_session: BTreeMap<u32, Vec<_>> = BTreeMap::new();
+        for thread in shard::leased_threads() {
+            by_session
+                .entry(thread.session().unwrap_or(0))
+                .or_default()
+                .push(thread);
+        }
+        self.schedules.retain(|id, _| by_session.contains_key(id));
+        let (registry, slow) = (&self.shared.registry, &self.shared.statistics.slow);
+        let (now_ms, first_ms) = (
+            registry.now_ms(),
+            AGE_MS_MIN.max(slow.lowest_threshold_ms() / 2),
+        );
+        let candidate = |(id, threads)| {
+            let session = registry.get(id).filter(|s| s.idle_ms(now_ms).is_none())?;
+            let age_ms = now_ms
+                .checked_sub(session.since_ms())
+                .filter(|ms| *ms >= first_ms)?;
+            let number = session.command_number();
+            let known = self.schedules.get(&id).filter(|s| s.number == number);
+            let schedule = known.copied().unwrap_or(Schedule {
+                number,
+                samples: 0,
+                due_ms: 0,
+            });
+            (age_ms >= schedule.due_ms).then_some(Candidate {
+                session,
+                threads,
+                schedule,
+                age_ms,
+            })
+        };
+        by_session.into_iter().filter_map(candidate).collect()
+    }
+
+    fn start(&mut self, candidate: Candidate) {
+        let Candidate {
+            session,
+            threads,
+            mut schedule,
+            age_ms,
+        } = candidate;
+        schedule.samples += 1;
+        schedule.due_ms = age_ms + age_ms.min(INTERVAL_MS.max(age_ms / 4));
+        self.schedules.insert(session.id, schedule);
+        let (shared, prober) = (self.shared.clone(), self.prober.clone());
+        self.tasks.spawn_local(async move {
+            let (now, catalog) = (Instant::now(), shared.catalog());
+            let began = now
+                .checked_sub(Duration::from_millis(age_ms))
+                .unwrap_or(now);
+            let sample = prober.sample(&threads, began, (&catalog, shared.flavor()));
+            let sample = tokio::time::timeout(SAMPLE_TIMEOUT, sample)
+                .await
+                .ok()
+                .flatten();
+            // A thread that was returned to the pool may have run another user's statement.
+            let is_own = threads.iter().all(|t| t.session() == Some(session.id));
+            let Some(sample) = sample.filter(|_| is_own) else {
+                return (session.id, false);
+            };
+            session.add_sample(schedule.number, age_ms * 1_000, sample);
+            (session.id, true)
+        });
+    }
+}

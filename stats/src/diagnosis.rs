@@ -1,0 +1,188 @@
+//! Names the cause of a slow statement from its measured times and its samples.
+//!
+//! A cause must account for at least half of the time. Causes that timing alone cannot tell from a lock wait
+//! or a scan need a sample. If no rule applies, the cause is unknown.
+
+use crate::cause::{Cause, Diagnosis};
+use crate::evidence::{Evidence, ObservedExecution};
+use crate::formatting::{bytes, count, duration};
+use crate::slow_statement::SlowStatement;
+
+#[cfg(test)]
+mod tests;
+
+/// ER_LOCK_WAIT_TIMEOUT.
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
+/// A shard is slow if it takes this many times as long as the next slowest.
+const SLOW_SHARD_FACTOR: u64 = 3;
+/// Size from which a transfer is large.
+const TRANSFER_BYTES_MIN: u64 = 1 << 20;
+/// A statement that moves less per second spends its time on something else.
+const TRANSFER_BYTES_PER_SECOND_MIN: u64 = 2 << 20;
+/// An index helps if the statement returns or changes at most one in this many of the scanned rows.
+const SELECTIVE_ONE_IN: u64 = 5;
+/// The kinds of plan in which all shards do the same work.
+const UNIFORM_PLANS: [&str; 7] = [
+    "scatter",
+    "merge",
+    "fold",
+    "partial aggregation",
+    "write",
+    "replicate",
+    "insert",
+];
+
+/// Returns the cause of a slow statement, or `None` if the evidence does not show one.
+pub fn diagnose(s: &SlowStatement) -> Option<Diagnosis> {
+    let rules = [
+        pool_exhaustion,
+        lock_wait,
+        unresponsive_shard,
+        missing_index,
+        large_transfer,
+        slow_shard,
+        missing_sharding_key,
+    ];
+    rules.iter().find_map(|rule| rule(s))
+}
+
+fn found(cause: Cause, finding: String, advice: impl Into<String>) -> Diagnosis {
+    Diagnosis {
+        cause,
+        finding,
+        advice: advice.into(),
+        statements: Vec::new(),
+    }
+}
+
+fn dominates(s: &SlowStatement, us: u64) -> bool {
+    us > 0 && us >= s.total_us / 2
+}
+
+fn has_uniform_plan(s: &SlowStatement) -> bool {
+    let kind = s.plan.iter().find(|(item, _)| item == "kind");
+    kind.is_some_and(|(_, kind)| UNIFORM_PLANS.contains(&kind.as_str()))
+}
+
+/// The sampled execution, if the statement spent most of its time executing on servers.
+fn execution(s: &SlowStatement) -> Option<&ObservedExecution> {
+    let executes = |e: &&Evidence| dominates(s, e.executing_us.min(s.shards_us()));
+    s.evidence.as_ref().filter(executes)?.execution.as_ref()
+}
+
+fn pool_exhaustion(s: &SlowStatement) -> Option<Diagnosis> {
+    dominates(s, s.pool_wait_us).then(|| {
+        let (waited, total) = (duration(s.pool_wait_us), duration(s.total_us));
+        found(
+            Cause::PoolExhaustion,
+            format!("All pooled connections were in use: it waited {waited} of {total} for one."),
+            "Look for long transactions among the running sessions. If there are none, raise \
+             max_connections on the shards, or pool.connections_per_shard if it is set.",
+        )
+    })
+}
+
+fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
+    let advice = "Shorten the transaction that holds the lock, or kill its session.";
+    let timed_out = s.error == Some(LOCK_WAIT_TIMEOUT);
+    let wait = s.evidence.as_ref().and_then(|e| e.wait.as_ref());
+    let Some((wait, us)) = wait.zip(s.lock_us().filter(|us| timed_out || dominates(s, *us))) else {
+        let finding = "It failed with a lock wait timeout.".to_string();
+        return timed_out.then(|| found(Cause::LockWait, finding, advice));
+    };
+    let (waited, lock, shard) = (duration(us), &wait.lock, &wait.shard);
+    let mut finding = format!("It waited about {waited} for a {lock} on {shard}");
+    let mut statements = Vec::new();
+    match &wait.blockers[..] {
+        [] => finding += ". The server does not name the holder.",
+        [one, more @ ..] if wait.is_certain || more.is_empty() => {
+            let state = if one.is_running { "running" } else { "idle" };
+            finding += &format!(", blocked by {one}, which was {state}.");
+            if !one.statement.is_empty() {
+                finding += " The blocker's last statement:";
+                statements.push(one.statement.clone());
+            }
+        }
+        all => {
+            let names = Vec::from_iter(all.iter().map(|client| client.to_string()));
+            finding += &format!(", blocked by one of: {}.", names.join(", "));
+        }
+    }
+    Some(Diagnosis {
+        statements,
+        ..found(Cause::LockWait, finding, advice)
+    })
+}
+
+fn shard_advice(shard: &str) -> String {
+    format!("Check the load, disk and network of {shard}, and whether it holds more of the rows.")
+}
+
+fn unresponsive_shard(s: &SlowStatement) -> Option<Diagnosis> {
+    let e = s.evidence.as_ref()?;
+    let shard = e.unresponsive.as_ref()?;
+    dominates(s, e.unresponsive_us.min(s.shards_us())).then(|| {
+        let finding = format!("Shard {shard} did not respond even to a trivial query.");
+        found(Cause::SlowShard, finding, shard_advice(shard))
+    })
+}
+
+fn missing_index(s: &SlowStatement) -> Option<Diagnosis> {
+    let execution = execution(s)?;
+    let used = (s.rows_sent + s.rows_changed) / s.shards.len().max(1) as u64;
+    let indexes = execution.missing_indexes.iter();
+    let indexes = Vec::from_iter(indexes.filter(|i| used <= i.rows / SELECTIVE_ONE_IN));
+    let (first, shard) = (indexes.first()?, &execution.shard);
+    let finding = format!(
+        "Shard {shard} scanned about {} rows of {}, because no index matches the conditions.",
+        count(first.rows),
+        first.table
+    );
+    Some(Diagnosis {
+        statements: indexes.iter().map(|index| index.create.clone()).collect(),
+        ..found(
+            Cause::MissingIndex,
+            finding,
+            "Create the index through a proxy.",
+        )
+    })
+}
+
+fn large_transfer(s: &SlowStatement) -> Option<Diagnosis> {
+    let per_second = s.bytes.saturating_mul(1_000_000) / s.total_us.max(1);
+    let is_large = s.bytes >= TRANSFER_BYTES_MIN && per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
+    (is_large && s.shards.len() > 1 && !dominates(s, s.client_us)).then(|| {
+        let (size, shards, rows) = (bytes(s.bytes), s.shards.len(), count(s.rows_sent));
+        found(
+            Cause::LargeTransfer,
+            format!("It read {size} from {shards} shards to return {rows} rows."),
+            "Select fewer columns and rows, or let the shards do the work: join on the sharding key, or \
+             make small tables reference tables.",
+        )
+    })
+}
+
+fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
+    let slowest = s.waits.first()?;
+    let next = s.waits.iter().find(|t| t.shard != slowest.shard)?;
+    let is_comparable = !slowest.step.is_empty() || has_uniform_plan(s);
+    let stands_out = slowest.waited_us >= next.waited_us.saturating_mul(SLOW_SHARD_FACTOR);
+    execution(s)?;
+    (is_comparable && stands_out && dominates(s, slowest.waited_us)).then(|| {
+        let (slow, others) = (duration(slowest.waited_us), duration(next.waited_us));
+        let finding = format!("Shard {slowest} took {slow}, and no other more than {others}.");
+        found(Cause::SlowShard, finding, shard_advice(&slowest.shard))
+    })
+}
+
+fn missing_sharding_key(s: &SlowStatement) -> Option<Diagnosis> {
+    let (table, key) = execution(s)?.unused_key.as_ref()?;
+    let shards = s.shards.len();
+    (shards > 1 && has_uniform_plan(s)).then(|| {
+        found(
+            Cause::MissingShardingKey,
+            format!("It ran on {shards} shards, because it does not filter {table} by {key}."),
+            format!("Add a condition on {key}, or shard the table by the column that is searched."),
+        )
+    })
+}

@@ -1,0 +1,33 @@
+//! The diagnosis of slow statements with MySQL's own sources of evidence.
+
+use super::{MySql, shard};
+use crate::harness::cluster::connect_as;
+use crate::harness::configured::ProxyProcess;
+use crate::harness::temp_dir::TestDir;
+use crate::operation::diagnosis::{UNINDEXED, create_tables, plant, plant_lock_wait, plant_query};
+use crate::security::logins::{PASSWORD, users};
+use mysql_async::prelude::Queryable;
+
+#[tokio::test]
+async fn lock_waits_and_missing_indexes_are_named() {
+    let dir = TestDir::new("mysql-causes");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let settings = [("SHARDWRIGHT_SLOW_LOG__THRESHOLD_MS", "100")];
+    let proxy = ProxyProcess::start_with_env(
+        "mysql-causes-proxy",
+        &servers.each_ref().map(shard),
+        &users(),
+        &settings,
+    );
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    create_tables(&mut c).await;
+    plant_lock_wait(&mut c, &mut connect_as(proxy.port, "sha2", PASSWORD).await).await;
+    let sql = format!("SELECT id AS scanning {UNINDEXED} 7");
+    plant_query(&mut c, ("scanning", "missing index"), &sql).await;
+    // MySQL does not explain a running prepared statement.
+    let sql = format!("SELECT id AS prepared {UNINDEXED} ?");
+    plant(&mut c, "prepared", "missing index", async |c| {
+        c.exec_drop(&sql, (7,)).await.unwrap()
+    })
+    .await;
+}
