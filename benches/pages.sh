@@ -47,7 +47,7 @@ for n in $(seq "$digests"); do echo "SELECT 1 AS \`number $n\`;"; done | sql >/d
 curl -sf -c "$dir/jar" -o /dev/null -H "Origin: $url" --data "token=$(cat "$dir/token")" $url/login
 echo "| page | KiB | ms |"
 echo "|---|---|---|"
-for page in / /statements /running /topology /partitions /jobs /transactions /settings /alerts /audit; do
+for page in / /statements /slow /compare /running /topology /partitions /jobs /transactions /settings /alerts /audit; do
   for _ in 1 2 3 4 5; do
     curl -sf -b "$dir/jar" -o /dev/null -w '%{size_download} %{time_total}\n' $url$page
   done | awk -v p="$page" '{ b = $1; if ($2 > t) t = $2 } END { printf "| %s | %.0f | %.0f |\n", p, b / 1024, t * 1000 }'

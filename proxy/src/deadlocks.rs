@@ -10,7 +10,7 @@
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::AvailabilityError;
-use peers::call::{AbortVictim, Contender, ContendersRequest, ServerThread};
+use peers::call::{AbortVictim, Contender, ContendersRequest, ThreadAddress};
 use shard::commands::lock_waits::{LockBlocker, ServerLockWait};
 use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardError};
 use stats::history::Deadlock;
@@ -169,7 +169,7 @@ impl Detector {
         let is_waiting = |thread: &&Thread| snapshot.waits.iter().any(|w| w.thread == **thread);
         let cycle = snapshot.cycle_of(victim).into_iter();
         let waiting = cycle.filter_map(|s| s.connections.iter().find(is_waiting));
-        let threads = Vec::from_iter(waiting.map(|thread| ServerThread {
+        let threads = Vec::from_iter(waiting.map(|thread| ThreadAddress {
             server: thread.server.to_string(),
             id: thread.id,
         }));
@@ -180,7 +180,7 @@ impl Detector {
             .iter()
             .filter(|(_, h)| threads.iter().any(|t| t.server == h.login.address()));
         let shards = BTreeSet::from_iter(involved.map(|(name, _)| name.clone()));
-        let client = |thread: &ServerThread| {
+        let client = |thread: &ThreadAddress| {
             clients
                 .remove(thread)
                 .unwrap_or(stats::evidence::LockClient {

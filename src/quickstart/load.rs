@@ -169,34 +169,30 @@ async fn run_problems(proxy: SocketAddr) {
     while let Err(error) = fill_large_tables(proxy).await {
         back_off(error).await;
     }
+    while let Err(error) = cycle_problems(proxy).await {
+        back_off(error).await;
+    }
+}
+
+async fn cycle_problems(proxy: SocketAddr) -> Result<()> {
+    let (mut first, mut second) = (connect(proxy).await?, connect(proxy).await?);
     // The first cycle has no pauses, so that the dashboard soon shows every problem.
     let mut pause = Duration::ZERO;
     loop {
         for problem in PROBLEMS {
             sleep(pause).await;
-            if let Err(error) = cause(proxy, problem).await {
-                back_off(error).await;
+            match problem {
+                Problem::LockWait => lock_wait(&mut first, &mut second).await?,
+                Problem::Deadlock => deadlock(&mut first, &mut second).await?,
+                Problem::SlowQuery(sql) => drop(first.run(sql).await?),
             }
         }
         pause = PROBLEM_INTERVAL;
     }
 }
 
-async fn cause(proxy: SocketAddr, problem: Problem) -> Result<()> {
-    match problem {
-        Problem::LockWait => lock_wait(proxy).await,
-        Problem::Deadlock => deadlock(proxy).await,
-        Problem::SlowQuery(sql) => {
-            let mut conn = connect(proxy).await?;
-            conn.run(sql).await?;
-            Ok(())
-        }
-    }
-}
-
 /// Updates a row by its primary key while an idle transaction has it locked.
-async fn lock_wait(proxy: SocketAddr) -> Result<()> {
-    let (mut blocker, mut waiter) = (connect(proxy).await?, connect(proxy).await?);
+async fn lock_wait(blocker: &mut ServerConn, waiter: &mut ServerConn) -> Result<()> {
     let id = WALLETS + 1;
     let lock = format!("SELECT balance FROM wallets WHERE id = {id} FOR UPDATE");
     let update = format!("UPDATE wallets SET credit_limit = 500 WHERE id = {id}");
@@ -211,8 +207,7 @@ async fn lock_wait(proxy: SocketAddr) -> Result<()> {
 }
 
 /// Updates two rows in opposite order in two transactions.
-async fn deadlock(proxy: SocketAddr) -> Result<()> {
-    let (mut first, mut second) = (connect(proxy).await?, connect(proxy).await?);
+async fn deadlock(first: &mut ServerConn, second: &mut ServerConn) -> Result<()> {
     let update = |id: u64| format!("UPDATE wallets SET points = points + 1 WHERE id = {id}");
     let (one, other) = (update(WALLETS + 2), update(WALLETS + 3));
     first.run("BEGIN").await?;

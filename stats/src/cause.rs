@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 /// Why a statement was slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Cause {
+pub enum SlowCause {
     /// The statement waited for a lock that another client held.
     LockWait,
     /// The server scanned a table for rows that an index could find.
@@ -21,16 +21,16 @@ pub enum Cause {
     PoolExhaustion,
 }
 
-impl Cause {
+impl SlowCause {
     /// The name for display.
     pub fn name(self) -> &'static str {
         match self {
-            Cause::LockWait => "lock wait",
-            Cause::MissingIndex => "missing index",
-            Cause::MissingShardingKey => "missing sharding key",
-            Cause::LargeTransfer => "large cross-shard transfer",
-            Cause::SlowShard => "one slow shard",
-            Cause::PoolExhaustion => "pool exhaustion",
+            SlowCause::LockWait => "lock wait",
+            SlowCause::MissingIndex => "missing index",
+            SlowCause::MissingShardingKey => "missing sharding key",
+            SlowCause::LargeTransfer => "large cross-shard transfer",
+            SlowCause::SlowShard => "one slow shard",
+            SlowCause::PoolExhaustion => "pool exhaustion",
         }
     }
 }
@@ -39,7 +39,7 @@ impl Cause {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Diagnosis {
     /// The cause.
-    pub cause: Cause,
+    pub cause: SlowCause,
     /// What was observed, as sentences.
     pub finding: String,
     /// What to do, as sentences.

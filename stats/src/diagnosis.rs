@@ -3,7 +3,7 @@
 //! A cause must account for at least half of the time. Causes that timing alone cannot tell from a lock wait
 //! or a scan need a sample. If no rule applies, the cause is unknown.
 
-use crate::cause::{Cause, Diagnosis};
+use crate::cause::{Diagnosis, SlowCause};
 use crate::evidence::{Evidence, ObservedExecution};
 use crate::formatting::{bytes, count, duration};
 use crate::slow_statement::SlowStatement;
@@ -46,7 +46,7 @@ pub fn diagnose(s: &SlowStatement) -> Option<Diagnosis> {
     rules.iter().find_map(|rule| rule(s))
 }
 
-fn found(cause: Cause, finding: String, advice: impl Into<String>) -> Diagnosis {
+fn found(cause: SlowCause, finding: String, advice: impl Into<String>) -> Diagnosis {
     Diagnosis {
         cause,
         finding,
@@ -74,7 +74,7 @@ fn pool_exhaustion(s: &SlowStatement) -> Option<Diagnosis> {
     dominates(s, s.pool_wait_us).then(|| {
         let (waited, total) = (duration(s.pool_wait_us), duration(s.total_us));
         found(
-            Cause::PoolExhaustion,
+            SlowCause::PoolExhaustion,
             format!("All pooled connections were in use: it waited {waited} of {total} for one."),
             "Look for long transactions among the running sessions. If there are none, raise \
              max_connections on the shards, or pool.connections_per_shard if it is set.",
@@ -88,7 +88,7 @@ fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
     let wait = s.evidence.as_ref().and_then(|e| e.wait.as_ref());
     let Some((wait, us)) = wait.zip(s.lock_us().filter(|us| timed_out || dominates(s, *us))) else {
         let finding = "It failed with a lock wait timeout.".to_string();
-        return timed_out.then(|| found(Cause::LockWait, finding, advice));
+        return timed_out.then(|| found(SlowCause::LockWait, finding, advice));
     };
     let (waited, lock, shard) = (duration(us), &wait.lock, &wait.shard);
     let mut finding = format!("It waited about {waited} for a {lock} on {shard}");
@@ -110,7 +110,7 @@ fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
     }
     Some(Diagnosis {
         statements,
-        ..found(Cause::LockWait, finding, advice)
+        ..found(SlowCause::LockWait, finding, advice)
     })
 }
 
@@ -123,7 +123,7 @@ fn unresponsive_shard(s: &SlowStatement) -> Option<Diagnosis> {
     let shard = e.unresponsive.as_ref()?;
     dominates(s, e.unresponsive_us.min(s.shards_us())).then(|| {
         let finding = format!("Shard {shard} did not respond even to a trivial query.");
-        found(Cause::SlowShard, finding, shard_advice(shard))
+        found(SlowCause::SlowShard, finding, shard_advice(shard))
     })
 }
 
@@ -141,7 +141,7 @@ fn missing_index(s: &SlowStatement) -> Option<Diagnosis> {
     Some(Diagnosis {
         statements: indexes.iter().map(|index| index.create.clone()).collect(),
         ..found(
-            Cause::MissingIndex,
+            SlowCause::MissingIndex,
             finding,
             "Create the index through a proxy.",
         )
@@ -154,7 +154,7 @@ fn large_transfer(s: &SlowStatement) -> Option<Diagnosis> {
     (is_large && s.shards.len() > 1 && !dominates(s, s.client_us)).then(|| {
         let (size, shards, rows) = (bytes(s.bytes), s.shards.len(), count(s.rows_sent));
         found(
-            Cause::LargeTransfer,
+            SlowCause::LargeTransfer,
             format!("It read {size} from {shards} shards to return {rows} rows."),
             "Select fewer columns and rows, or let the shards do the work: join on the sharding key, or \
              make small tables reference tables.",
@@ -171,7 +171,7 @@ fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
     (is_comparable && stands_out && dominates(s, slowest.waited_us)).then(|| {
         let (slow, others) = (duration(slowest.waited_us), duration(next.waited_us));
         let finding = format!("Shard {slowest} took {slow}, and no other more than {others}.");
-        found(Cause::SlowShard, finding, shard_advice(&slowest.shard))
+        found(SlowCause::SlowShard, finding, shard_advice(&slowest.shard))
     })
 }
 
@@ -180,7 +180,7 @@ fn missing_sharding_key(s: &SlowStatement) -> Option<Diagnosis> {
     let shards = s.shards.len();
     (shards > 1 && has_uniform_plan(s)).then(|| {
         found(
-            Cause::MissingShardingKey,
+            SlowCause::MissingShardingKey,
             format!("It ran on {shards} shards, because it does not filter {table} by {key}."),
             format!("Add a condition on {key}, or shard the table by the column that is searched."),
         )

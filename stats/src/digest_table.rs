@@ -3,7 +3,7 @@
 //!
 //! Counting a statement of a tracked digest needs no allocation and no hash lookup.
 
-use crate::cause::Cause;
+use crate::cause::SlowCause;
 use crate::digest::{Digest, DigestId};
 use crate::digest_report::{DigestSet, DigestView};
 use crate::histogram::Histogram;
@@ -59,7 +59,7 @@ struct Counters {
     latency: Histogram<LATENCY_BITS>,
     shards: Subtotals<u32>,
     users: Subtotals<Box<str>>,
-    causes: BTreeMap<Cause, u64>,
+    causes: BTreeMap<SlowCause, u64>,
 }
 
 impl Counters {

@@ -123,6 +123,14 @@ impl<const BITS: u32> Buckets<BITS> {
         found.map_or(0, |(bucket, _)| upper((*bucket).into(), BITS))
     }
 
+    /// Like [`Self::quantile`], but the lower bound of its bucket, so that it never exceeds the maximum.
+    pub fn quantile_floor(&self, thousandths: u64) -> u64 {
+        let bucket = index(self.quantile(thousandths), BITS);
+        bucket
+            .checked_sub(1)
+            .map_or(0, |below| upper(below, BITS) + 1)
+    }
+
     /// Number of values below 2^`exponent`.
     pub fn below(&self, exponent: u32) -> u64 {
         let end = index(1 << exponent, BITS);
@@ -159,6 +167,7 @@ mod tests {
         assert_eq!(all.count(), 1_000);
         assert_eq!([all.quantile(500), all.quantile(990)], [100, 100]);
         assert!((1_000_000..1_016_000).contains(&all.quantile(999)));
+        assert!((984_000..=1_000_000).contains(&all.quantile_floor(999)));
         assert_eq!([all.below(6), all.below(7), all.below(20)], [0, 990, 1_000]);
         assert_eq!(all.since(&fast.buckets()), slow.buckets());
         assert_eq!(Buckets::<6>::default().quantile(990), 0);

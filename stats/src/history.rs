@@ -6,7 +6,7 @@ mod interval;
 mod query;
 mod time_range;
 
-pub use comparison::{Comparison, Regression};
+pub use comparison::{PeriodComparison, Regression};
 pub use event::{Deadlock, Marker, MarkerKind};
 pub use interval::{Interval, Summary};
 pub use query::{HistoryQuery, HistoryReport, Point, Selection, SlowOrder};

@@ -25,7 +25,7 @@ mod timestamp;
 mod totals;
 pub mod trace;
 
-pub use cause::{Cause, Diagnosis};
+pub use cause::{Diagnosis, SlowCause};
 pub use diagnosis::diagnose;
 pub use digest::{DISPLAY_BYTES_MAX, Digest, DigestId, ParseDigestError, truncate_for_display};
 pub use digest_report::{DigestOrder, DigestReport, DigestSet, DigestView};

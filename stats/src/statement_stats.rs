@@ -1,6 +1,6 @@
 //! Statistics of a set of statements, such as the executions of one digest in one minute.
 
-use crate::cause::Cause;
+use crate::cause::SlowCause;
 use crate::histogram::Buckets;
 use crate::totals::StatementTotals;
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ pub struct StatementStats {
     pub users: BTreeMap<String, Subtotal>,
     /// Number of slow statements by diagnosed cause. The other slow statements have an unknown cause.
     #[schema(value_type = BTreeMap<String, u64>)]
-    pub causes: BTreeMap<Cause, u64>,
+    pub causes: BTreeMap<SlowCause, u64>,
 }
 
 fn merge_subtotals(
@@ -90,7 +90,7 @@ impl StatementStats {
     }
 
     /// The causes that explain a substantial part of the diagnosed statements, most frequent first.
-    pub fn main_causes(&self) -> Vec<(Cause, u64)> {
+    pub fn main_causes(&self) -> Vec<(SlowCause, u64)> {
         let diagnosed: u64 = self.causes.values().sum();
         let all = self.causes.iter().map(|(cause, count)| (*cause, *count));
         let mut main = Vec::from_iter(all.filter(|(_, n)| n * REPORTED_ONE_IN >= diagnosed));

@@ -1,6 +1,6 @@
 //! Per-statement measurements and their totals.
 
-use crate::cause::Cause;
+use crate::cause::SlowCause;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -28,7 +28,7 @@ pub struct Measurement<'a> {
     /// True if the statement reached its slow threshold.
     pub is_slow: bool,
     /// The diagnosed cause of a slow statement.
-    pub cause: Option<Cause>,
+    pub cause: Option<SlowCause>,
     /// Id of each shard involved, and its response time.
     pub shards: &'a [(u32, u64)],
     /// User name.

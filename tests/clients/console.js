@@ -1,13 +1,13 @@
 // Tests the management console in a real browser: an operator previews and confirms each action, which takes
 // effect once and is audited, and a viewer can do none of them.
-// If SCREENSHOTS names a directory, the console's pages are saved there in both themes.
+// If SHOTS names a directory, the console's pages are saved there in both themes.
 "use strict";
 const { readFileSync } = require("node:fs");
 const mysql = require("mysql2/promise");
 const puppeteer = require("puppeteer-core");
 
 // ADMIN is the admin port of a proxy with logins. API is that of another proxy, where the effects are checked.
-const { ADMIN, API, PORT, PASSWORD, BACKUPS, CHROMIUM, SCREENSHOTS } = process.env;
+const { ADMIN, API, PORT, PASSWORD, BACKUPS, CHROMIUM, SHOTS } = process.env;
 // Turns a hang into a failure; it does not measure speed.
 const DEADLINE_MS = 120000;
 const at = `http://127.0.0.1:${ADMIN}`;
@@ -74,9 +74,9 @@ async function post(page, path, fields) {
 async function look(page, name) {
   const { violations } = await page.evaluate(`${axe}; axe.run({ resultTypes: ["violations"] })`);
   assert(violations.length === 0, `${name}: ${violations.map((v) => `${v.id}: ${v.nodes[0].html}`).join("\n")}`);
-  for (const theme of SCREENSHOTS ? ["dark", "light"] : []) {
+  for (const theme of SHOTS ? ["dark", "light"] : []) {
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
-    await page.screenshot({ path: `${SCREENSHOTS}/${name}-${theme}.png`, fullPage: true });
+    await page.screenshot({ path: `${SHOTS}/${name}-${theme}.png`, fullPage: true });
   }
 }
 

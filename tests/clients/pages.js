@@ -146,6 +146,7 @@ async function is_live(browser) {
 // A chart shows values on hover and zooms to a dragged range, which other pages then keep.
 async function hover_and_zoom(browser) {
   const page = await open(browser);
+  await page.setViewport({ width: 1280, height: 900 });
   await page.goto(`${at}/?from=now-1h&to=now`);
   const box = await page.$eval(".plot", (plot) => plot.getBoundingClientRect().toJSON());
   const move = (x) => page.mouse.move(box.x + x * box.width, box.y + box.height / 2);

@@ -1,5 +1,5 @@
-//! Line charts and sparklines. Lines are stretched SVG and labels are HTML, so that text keeps its size at any
-//! width. `assets/charts.js` adds values on hover and drag to zoom.
+//! Line charts and sparklines. Lines are stretched SVG and labels are HTML, so that text keeps its size at
+//! any width. `assets/charts.js` adds values on hover and drag to zoom.
 
 use super::formatting;
 use askama::Template;
@@ -201,6 +201,12 @@ impl<'a> TimeAxis<'a> {
         starts.step_by(every_s as usize).map(label).collect()
     }
 
+    /// The JSON that the script reads; `lines` holds each line's name and formatted values.
+    pub(super) fn script_data(&self, lines: serde_json::Value) -> String {
+        let TimeRange { from_s, to_s } = self.range;
+        json!({ "from": from_s, "to": to_s, "step": self.step_s, "lines": lines }).to_string()
+    }
+
     /// Renders a chart.
     pub(super) fn chart(&self, title: &str, unit: Unit, lines: &[Line]) -> String {
         let all = lines.iter().flat_map(|(_, values)| values.iter().flatten());
@@ -225,12 +231,7 @@ impl<'a> TimeAxis<'a> {
         let texts = |values: &[Option<f64>]| {
             Vec::from_iter(values.iter().map(|v| v.map(|v| unit.format(v))))
         };
-        let data = json!({
-            "from": self.range.from_s,
-            "to": self.range.to_s,
-            "step": self.step_s,
-            "lines": Vec::from_iter(lines.iter().map(|(name, values)| json!([name, texts(values)]))),
-        });
+        let data = Vec::from_iter(lines.iter().map(|(name, values)| (name, texts(values))));
         let value = |n| {
             if n == 0 {
                 "0".to_string()
@@ -252,7 +253,7 @@ impl<'a> TimeAxis<'a> {
                 .filter(|m| self.range.contains_ms(m.at_ms))
                 .map(marker)
                 .collect(),
-            data: data.to_string(),
+            data: self.script_data(json!(data)),
         };
         // If rendering fails, the chart is omitted; the page also shows the numbers.
         chart.render().unwrap_or_default()

@@ -11,7 +11,7 @@ use axum::response::Response;
 use meta_client::clock::now_ms;
 use serde::Deserialize;
 use stats::StatementStats;
-use stats::history::{Comparison, DAY_S, MINUTE_S, Regression, Selection, TimeRange};
+use stats::history::{DAY_S, MINUTE_S, PeriodComparison, Regression, Selection, TimeRange};
 
 /// Maximum number of digests per list.
 const ROWS_MAX: usize = 50;
@@ -108,8 +108,8 @@ pub(super) async fn show(
         }
         Ok(_) => None,
     };
-    let comparison = Comparison::of(&baseline.report.digests, &period.report.digests);
-    let Comparison { new, regressed } = if error.is_none() {
+    let comparison = PeriodComparison::of(&baseline.report.digests, &period.report.digests);
+    let PeriodComparison { new, regressed } = if error.is_none() {
         comparison
     } else {
         Default::default()

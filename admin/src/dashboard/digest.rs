@@ -12,7 +12,9 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use control::ClusterHistory;
 use stats::history::{HistoryReport, Selection, SlowOrder};
-use stats::{Cause, Diagnosis, DigestId, DigestView, StatementStats, StatementTotals, Subtotal};
+use stats::{
+    Diagnosis, DigestId, DigestView, SlowCause, StatementStats, StatementTotals, Subtotal,
+};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -108,7 +110,7 @@ pub(super) async fn show(
 }
 
 fn findings(stats: &StatementStats, history: &ClusterHistory) -> Vec<Finding> {
-    let finding = |(cause, count): (Cause, u64)| {
+    let finding = |(cause, count): (SlowCause, u64)| {
         let all = history.slow.iter().map(|slow| &slow.statement);
         let examples = all.filter(|s| s.diagnosis.as_ref().is_some_and(|d| d.cause == cause));
         Finding {

@@ -97,7 +97,7 @@ pub(super) fn render(group: &TableGroup, report: &HistoryReport) -> String {
     });
     let lines = Vec::from_iter(names.iter().zip(texts));
     let map = HeatMap {
-        data: json!({ "from": axis.range.from_s, "to": axis.range.to_s, "step": axis.step_s, "lines": lines }).to_string(),
+        data: axis.script_data(json!(lines)),
         names,
         cells,
         times: axis.labels(),

@@ -83,13 +83,13 @@ fn sum(seconds: &[LoadSecond]) -> LoadTotals {
     sum
 }
 
-/// Returns the p99 latency, and a note with p50 and p95.
+/// Returns the p99 latency, and a note with p50.
 fn latency(now: &LoadTotals) -> (String, String) {
-    let quantile = |thousandths| formatting::duration(now.latency.quantile(thousandths));
+    let quantile = |thousandths| formatting::duration(now.latency.quantile_floor(thousandths));
     if now.latency.count() == 0 {
         return ("–".to_string(), "no statements".to_string());
     }
-    let others = format!("p50 {}, p95 {}", quantile(500), quantile(950));
+    let others = format!("p50 {}", quantile(500));
     (quantile(990), others)
 }
 

@@ -81,7 +81,7 @@ fn from_seconds(seconds: &[LoadSecond], range: TimeRange, report: &HistoryReport
     };
     let latency = charts::latency_lines(|name, thousandths| {
         line(name, &|load, _| {
-            (load.latency.count() > 0).then(|| load.latency.quantile(thousandths) as f64)
+            (load.latency.count() > 0).then(|| load.latency.quantile_floor(thousandths) as f64)
         })
     });
     let axis = TimeAxis {

@@ -20,7 +20,7 @@ pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{
-    DigestsRequest, LoadRequest, PartitionsRequest, ServerThread, SlowLogRequest,
+    DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest, ThreadAddress,
     ThreadClientsRequest,
 };
 
@@ -130,7 +130,7 @@ pub enum PeerReply {
     /// To [`PeerCall::History`]: `None` if the history's disk is too slow.
     History(Option<Box<HistoryReport>>),
     /// To [`PeerCall::ThreadClients`].
-    ThreadClients(Vec<(ServerThread, LockClient)>),
+    ThreadClients(Vec<(ThreadAddress, LockClient)>),
     /// To [`PeerCall::Log`].
     Log(LogFilterResult),
 }
@@ -219,4 +219,4 @@ rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
 rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);
 rpc!(Partitions(PartitionsRequest) -> Vec<(PartitionKey, PartitionLoad)>, idempotent: true);
 rpc!(History(HistoryQuery) -> Option<Box<HistoryReport>>, idempotent: true, wait: Duration::from_secs(4));
-rpc!(ThreadClients(ThreadClientsRequest) -> Vec<(ServerThread, LockClient)>, idempotent: true);
+rpc!(ThreadClients(ThreadClientsRequest) -> Vec<(ThreadAddress, LockClient)>, idempotent: true);

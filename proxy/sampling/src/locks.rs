@@ -2,7 +2,7 @@
 
 use crate::literals::Literals;
 use peers::Peers;
-use peers::call::{ServerThread, ThreadClientsRequest};
+use peers::call::{ThreadAddress, ThreadClientsRequest};
 use shard::commands::activity::ThreadActivity;
 use shard::commands::lock_waits::ServerLockWait;
 use shard::{ServerConn, ShardError};
@@ -32,8 +32,8 @@ pub(crate) fn lock_of_state(state: &str) -> Option<&str> {
 /// Returns the sessions that use these threads, from all proxies that reply in time.
 pub async fn describe_threads(
     peers: &Peers,
-    threads: Vec<ServerThread>,
-) -> BTreeMap<ServerThread, LockClient> {
+    threads: Vec<ThreadAddress>,
+) -> BTreeMap<ThreadAddress, LockClient> {
     let request = ThreadClientsRequest { threads };
     let (known, me) = (peers.cached_proxies(), peers.me().registered().incarnation);
     // One call per proxy, so that a silent one does not hide the replies of the others.
@@ -87,7 +87,7 @@ impl ServerLocks {
         let threads = conn.activity(&ids).await?;
         let mut locks = Self::of(conn.shard.to_string(), waits, &threads, literals);
         if !threads.is_empty() {
-            let thread = |t: &ThreadActivity| ServerThread {
+            let thread = |t: &ThreadActivity| ThreadAddress {
                 server: address.to_string(),
                 id: t.id,
             };

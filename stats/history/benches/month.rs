@@ -4,7 +4,7 @@
 //! so that a proxy can serve it.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-use history::Timeline;
+use history::Rollups;
 use stats::config::HistoryConfig;
 use stats::history::{DAY_S, HOUR_S, HistoryQuery, Interval, Selection, TimeRange};
 use stats::{Digest, DigestTable, Measurement};
@@ -73,27 +73,27 @@ fn main() {
     let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let digests = Vec::from_iter((0..DIGESTS).map(digest));
     let mut at_s = (now_s - DAYS * DAY_S) / HOUR_S * HOUR_S;
-    let (mut timeline, mut largest) = (Timeline::open(config.clone(), at_s), 0);
+    let (mut rollups, mut largest) = (Rollups::open(config.clone(), at_s), 0);
     while at_s <= now_s {
         let length_s = if at_s + DAYS_BY_MINUTE * DAY_S < now_s {
             HOUR_S
         } else {
             60
         };
-        timeline.add(at_s, interval(&digests, at_s, length_s));
+        rollups.add(at_s, interval(&digests, at_s, length_s));
         if at_s.is_multiple_of(HOUR_S) {
             largest = largest.max(size(&dir));
         }
         at_s += length_s;
     }
-    timeline.checkpoint();
-    drop(timeline);
+    rollups.checkpoint();
+    drop(rollups);
     println!(
         "largest size: {} MiB of {}",
         largest >> 20,
         config.disk_bytes >> 20
     );
-    let mut timeline = Timeline::open(config, now_s);
+    let mut rollups = Rollups::open(config, now_s);
     let top = Vec::from_iter(digests.iter().take(100).map(|d| d.id));
     for hours in [1, 24, 7 * 24, DAYS * 24] {
         let range = TimeRange::parse(&format!("now-{hours}h"), "now", now_s).unwrap();
@@ -104,7 +104,7 @@ fn main() {
             ("one digest", Selection::Digest(top[0])),
         ] {
             let started = Instant::now();
-            timeline.query(&HistoryQuery { range, selection }, now_s);
+            rollups.query(&HistoryQuery { range, selection }, now_s);
             println!(
                 "{hours:4} h  {name:10} {:5} ms",
                 started.elapsed().as_millis()

@@ -6,9 +6,9 @@
 
 mod day_stores;
 mod record;
+mod rollups;
 mod storage;
 mod thread;
-mod timeline;
 
+pub use rollups::Rollups;
 pub use thread::{History, HistoryUnavailable};
-pub use timeline::Timeline;

@@ -201,6 +201,6 @@ mod tests {
         };
         let summary = Interval::default().summary;
         let sizes = [serialize(&summary), serialize(&slow)].map(|bytes| bytes.unwrap().len());
-        assert_eq!((FORMAT, sizes), (1, [23, 59]));
+        assert_eq!((FORMAT, sizes), (1, [23, 60]));
     }
 }

@@ -1,6 +1,6 @@
 //! The thread that owns the history, so that a slow or hung disk delays nothing else.
 
-use crate::timeline::Timeline;
+use crate::rollups::Rollups;
 use stats::config::HistoryConfig;
 use stats::history::{HistoryQuery, HistoryReport, Interval};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -32,17 +32,17 @@ pub struct History {
     queries: Semaphore,
 }
 
-fn serve(mut timeline: Timeline, requests: Receiver<Request>) {
+fn serve(mut rollups: Rollups, requests: Receiver<Request>) {
     for request in requests {
         // The caller may have stopped waiting.
         match request {
             Request::Add(all) => all
                 .into_iter()
-                .for_each(|(at_s, one)| timeline.add(at_s, one)),
+                .for_each(|(at_s, one)| rollups.add(at_s, one)),
             Request::Query(.., reply) if reply.is_closed() => {}
-            Request::Query(query, now_s, reply) => drop(reply.send(timeline.query(&query, now_s))),
+            Request::Query(query, now_s, reply) => drop(reply.send(rollups.query(&query, now_s))),
             Request::Checkpoint(reply) => {
-                timeline.checkpoint();
+                rollups.checkpoint();
                 let _ = reply.send(());
             }
         }
@@ -54,7 +54,7 @@ impl History {
     pub fn start(config: HistoryConfig, now_s: u64) -> Self {
         let (requests, receiver) = sync_channel(WAITING_MAX);
         let thread = std::thread::Builder::new().name("history".to_string());
-        if let Err(error) = thread.spawn(move || serve(Timeline::open(config, now_s), receiver)) {
+        if let Err(error) = thread.spawn(move || serve(Rollups::open(config, now_s), receiver)) {
             tracing::warn!(%error, "cannot start the statement history");
         }
         let queries = Semaphore::new(QUERIES_MAX);

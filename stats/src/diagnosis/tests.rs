@@ -25,7 +25,7 @@ fn scatter(times_ms: [u64; 2]) -> SlowStatement {
     }
 }
 
-fn cause(mut s: SlowStatement, change: impl FnOnce(&mut SlowStatement)) -> Option<Cause> {
+fn cause(mut s: SlowStatement, change: impl FnOnce(&mut SlowStatement)) -> Option<SlowCause> {
     change(&mut s);
     diagnose(&s).map(|d| d.cause)
 }
@@ -43,7 +43,7 @@ fn with_scan(s: &mut SlowStatement) {
 fn timing_alone_blames_no_shard() {
     let (even, uneven) = (scatter([1_000, 990]), scatter([1_000, 3]));
     assert_eq!(cause(even, |_| ()), None);
-    assert_eq!(cause(uneven.clone(), |_| ()), Some(Cause::SlowShard));
+    assert_eq!(cause(uneven.clone(), |_| ()), Some(SlowCause::SlowShard));
     assert_eq!(cause(uneven.clone(), |s| s.evidence = None), None);
     assert_eq!(cause(uneven, |s| s.plan[0].1 = "gather".into()), None);
 }
@@ -52,7 +52,7 @@ fn timing_alone_blames_no_shard() {
 fn the_cause_is_where_the_time_went() {
     let mut s = scatter([1_000, 3]);
     with_scan(&mut s);
-    assert_eq!(cause(s.clone(), |_| ()), Some(Cause::MissingIndex));
+    assert_eq!(cause(s.clone(), |_| ()), Some(SlowCause::MissingIndex));
     let waits = |lock_us| {
         move |s: &mut SlowStatement| {
             let e = s.evidence.as_mut().unwrap();
@@ -60,10 +60,13 @@ fn the_cause_is_where_the_time_went() {
             e.wait = Some(ObservedWait::default());
         }
     };
-    assert_eq!(cause(s.clone(), waits(900_000)), Some(Cause::LockWait));
-    assert_eq!(cause(s.clone(), waits(100_000)), Some(Cause::MissingIndex));
+    assert_eq!(cause(s.clone(), waits(900_000)), Some(SlowCause::LockWait));
+    assert_eq!(
+        cause(s.clone(), waits(100_000)),
+        Some(SlowCause::MissingIndex)
+    );
     let queued = |s: &mut SlowStatement| (s.wait_us, s.pool_wait_us) = (800_000, 800_000);
-    assert_eq!(cause(s.clone(), queued), Some(Cause::PoolExhaustion));
+    assert_eq!(cause(s.clone(), queued), Some(SlowCause::PoolExhaustion));
     // A slow login, a failover or a slow client is none of the causes.
     assert_eq!(cause(s.clone(), |s| s.wait_us = 800_000), None);
     assert_eq!(cause(s, |s| s.client_us = 800_000), None);
@@ -74,7 +77,7 @@ fn an_index_does_not_help_a_statement_that_returns_most_rows() {
     let mut s = scatter([1_000, 990]);
     with_scan(&mut s);
     (s.rows_sent, s.bytes) = (18_000, 50 << 20);
-    assert_eq!(cause(s.clone(), |_| ()), Some(Cause::LargeTransfer));
+    assert_eq!(cause(s.clone(), |_| ()), Some(SlowCause::LargeTransfer));
     // This size does not explain a minute.
     let slower = |s: &mut SlowStatement| (s.total_us, s.evidence) = (60_000_000, None);
     assert_eq!(cause(s, slower), None);

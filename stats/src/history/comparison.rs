@@ -19,14 +19,14 @@ pub struct Regression<'a> {
 
 /// The differences between a period and its baseline.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Comparison<'a> {
+pub struct PeriodComparison<'a> {
     /// Digests that are not in the baseline, by total time.
     pub new: Vec<&'a DigestView>,
     /// Digests that have become slower, by added time.
     pub regressed: Vec<Regression<'a>>,
 }
 
-impl<'a> Comparison<'a> {
+impl<'a> PeriodComparison<'a> {
     /// Compares the digests of `period` with those of `baseline`.
     pub fn of(baseline: &'a DigestSet, period: &'a DigestSet) -> Self {
         let mut comparison = Self::default();
@@ -82,7 +82,7 @@ mod tests {
             ("worse", 30_000),
             ("new", 5),
         ]);
-        let Comparison { new, regressed } = Comparison::of(&before, &after);
+        let PeriodComparison { new, regressed } = PeriodComparison::of(&before, &after);
         assert_eq!(Vec::from_iter(new.iter().map(|d| &d.text)), ["new"]);
         let regressed = Vec::from_iter(regressed.iter().map(|r| (&*r.after.text, r.added_us)));
         assert_eq!(regressed, [("worse", 20_000)]);

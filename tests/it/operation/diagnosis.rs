@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
 /// A scan that takes long because of its rows. `c` has no index.
-pub const UNINDEXED: &str = "FROM many WHERE SHA2(REPEAT(id, 9000), 512) <> 'confidential' AND c =";
+pub const UNINDEXED: &str = "FROM many WHERE SHA2(REPEAT(id, 9000), 512) <> 'confidential' AND c <";
 
 /// Creates the database `causes`, and selects it.
 pub async fn create_tables(c: &mut Conn) {

@@ -90,12 +90,13 @@ impl Screen {
             .seconds
             .iter()
             .for_each(|second| now.merge(&second.load));
-        let [p50, p99] = [500, 990].map(|q| duration(now.latency.quantile(q)));
+        let [p50, p99] = [500, 990].map(|q| duration(now.latency.quantile_floor(q)));
         let [qps, errors, slow] =
             [now.latency.count(), now.errors, now.slow].map(|n| rate(n, seconds));
         let (sessions, proxies) = (self.sessions.sessions.len(), self.load.proxies);
         format!(
-            "QPS {qps}  p50 {p50}  p99 {p99}  errors/s {errors}  slow/s {slow}  sessions {sessions}  proxies {proxies}"
+            "QPS {qps}  p50 {p50}  p99 {p99}  errors/s {errors}  slow/s {slow}  \
+             sessions {sessions}  proxies {proxies}"
         )
     }
 

@@ -39,7 +39,7 @@ pub struct PartitionsRequest {}
 
 /// A thread on a server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ServerThread {
+pub struct ThreadAddress {
     /// Host and port of the server.
     pub server: String,
     /// The thread id.
@@ -50,5 +50,5 @@ pub struct ServerThread {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThreadClientsRequest {
     /// The threads.
-    pub threads: Vec<ServerThread>,
+    pub threads: Vec<ThreadAddress>,
 }

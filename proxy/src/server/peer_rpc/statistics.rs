@@ -2,7 +2,7 @@
 
 use crate::process_state::Shared;
 use meta_client::clock::now_ms;
-use peers::call::{DigestsRequest, ServerThread, SlowLogRequest, ThreadClientsRequest};
+use peers::call::{DigestsRequest, SlowLogRequest, ThreadAddress, ThreadClientsRequest};
 use stats::evidence::LockClient;
 use stats::history::{HistoryQuery, HistoryReport};
 use stats::{DigestReport, PartitionKey, PartitionLoad, SlowStatement};
@@ -39,11 +39,11 @@ impl Shared {
     pub(super) fn thread_clients(
         &self,
         request: ThreadClientsRequest,
-    ) -> Vec<(ServerThread, LockClient)> {
+    ) -> Vec<(ThreadAddress, LockClient)> {
         let (wanted, now_ms) = (BTreeSet::from_iter(request.threads), self.registry.now_ms());
         let client = |thread: std::sync::Arc<shard::PooledThread>| {
             let (server, id) = (thread.login.address(), thread.id.into());
-            let found = wanted.get(&ServerThread { server, id })?;
+            let found = wanted.get(&ThreadAddress { server, id })?;
             let session = self.registry.get(thread.session()?)?;
             Some((
                 found.clone(),

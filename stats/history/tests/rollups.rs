@@ -1,7 +1,7 @@
 //! The history counts exactly what was added, through restarts, downsampling and damage.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-use history::Timeline;
+use history::Rollups;
 use stats::config::HistoryConfig;
 use stats::history::{DAY_S, HOUR_S, HistoryQuery, HistoryReport, Interval, Selection, TimeRange};
 use stats::{Digest, DigestTable, Measurement};
@@ -21,13 +21,13 @@ impl Dir {
         Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name))
     }
 
-    fn open(&self, disk_bytes: u64, now_s: u64) -> Timeline {
+    fn open(&self, disk_bytes: u64, now_s: u64) -> Rollups {
         let config = HistoryConfig {
             dir: Some(self.0.clone()),
             days: 3,
             disk_bytes,
         };
-        Timeline::open(config, now_s)
+        Rollups::open(config, now_s)
     }
 
     fn names(&self) -> Vec<String> {
@@ -62,10 +62,10 @@ fn one_statement() -> Interval {
 }
 
 /// Queries a range, and checks that totals, digests and series agree with the times in `sent`.
-fn check(timeline: &mut Timeline, (from_s, to_s): (u64, u64), sent: &[u64]) -> HistoryReport {
+fn check(rollups: &mut Rollups, (from_s, to_s): (u64, u64), sent: &[u64]) -> HistoryReport {
     let (range, now_s) = (TimeRange { from_s, to_s }, *sent.last().unwrap());
     let [load, digests] = [Selection::Load, Selection::Digests]
-        .map(|selection| timeline.query(&HistoryQuery { range, selection }, now_s));
+        .map(|selection| rollups.query(&HistoryQuery { range, selection }, now_s));
     let expected = sent
         .iter()
         .filter(|at_s| load.range.contains_ms(*at_s * 1_000))
@@ -85,31 +85,31 @@ fn next(seed: &mut u64, below: u64) -> u64 {
 }
 
 /// Adds a statement every 47 minutes of the first `days`, and returns their times.
-fn fill(timeline: &mut Timeline, days: u64) -> Vec<u64> {
+fn fill(rollups: &mut Rollups, days: u64) -> Vec<u64> {
     let sent = Vec::from_iter((START_S..START_S + days * DAY_S).step_by(47 * 60));
     sent.iter()
-        .for_each(|at_s| timeline.add(*at_s, one_statement()));
-    timeline.checkpoint();
+        .for_each(|at_s| rollups.add(*at_s, one_statement()));
+    rollups.checkpoint();
     sent
 }
 
 #[test]
 fn random_ranges_count_exactly_across_restarts() {
     let (dir, mut seed, mut now_s, mut sent) = (Dir::new("random"), 1, START_S, Vec::new());
-    let mut timeline = dir.open(u64::MAX, now_s);
+    let mut rollups = dir.open(u64::MAX, now_s);
     while now_s < START_S + 3 * DAY_S - 3 * HOUR_S {
         let pause_max = [20, 300, 2 * HOUR_S][next(&mut seed, 3) as usize];
         now_s += next(&mut seed, pause_max);
         if next(&mut seed, 8) == 0 {
-            timeline.checkpoint();
-            drop(timeline);
-            timeline = dir.open(u64::MAX, now_s);
+            rollups.checkpoint();
+            drop(rollups);
+            rollups = dir.open(u64::MAX, now_s);
         }
-        timeline.add(now_s, one_statement());
+        rollups.add(now_s, one_statement());
         sent.push(now_s);
         let from_s = (START_S + next(&mut seed, now_s - START_S + 1)) / 60 * 60;
         let to_s = from_s + 60 * (1 + next(&mut seed, 2_000));
-        let range = check(&mut timeline, (from_s, to_s), &sent).range;
+        let range = check(&mut rollups, (from_s, to_s), &sent).range;
         assert_eq!((range.from_s, range.to_s), (from_s, to_s.min(now_s + 1)));
     }
 }
@@ -119,8 +119,10 @@ fn old_days_lose_their_minutes_first_and_then_expire() {
     let dir = Dir::new("budget");
     let sent = fill(&mut dir.open(u64::MAX, START_S), 6);
     assert_eq!(dir.names()[0], "2026-01-03.hours");
-    // An empty store takes half a MiB.
-    let mut timeline = dir.open(3 << 20, *sent.last().unwrap());
+    let stores = fs::read_dir(&dir.0).unwrap().flatten();
+    let files = stores.flat_map(|store| fs::read_dir(store.path()).unwrap().flatten());
+    let bytes: u64 = files.map(|file| file.metadata().unwrap().len()).sum();
+    let mut rollups = dir.open(bytes * 9 / 10, *sent.last().unwrap());
     let has = |name: &str| dir.names().contains(&name.to_string());
     assert!(
         has("2026-01-03.hours") && !has("2026-01-03.minutes"),
@@ -128,7 +130,7 @@ fn old_days_lose_their_minutes_first_and_then_expire() {
         dir.names()
     );
     let hour_s = START_S + 2 * DAY_S + 5 * HOUR_S;
-    let report = check(&mut timeline, (hour_s + 120, hour_s + 180), &sent);
+    let report = check(&mut rollups, (hour_s + 120, hour_s + 180), &sent);
     assert_eq!((report.range.length_s(), report.step_s), (HOUR_S, HOUR_S));
     assert!(report.summary.stats.totals.count > 0);
 }
@@ -155,12 +157,12 @@ fn a_damaged_store_costs_only_its_history() {
             }
         }
         let now_s = START_S + 2 * DAY_S - 60;
-        let mut timeline = dir.open(u64::MAX, now_s);
-        timeline.add(now_s, one_statement());
+        let mut rollups = dir.open(u64::MAX, now_s);
+        rollups.add(now_s, one_statement());
         sent.push(now_s);
-        check(&mut timeline, (START_S, START_S + DAY_S), &sent);
-        timeline.checkpoint();
-        drop(timeline);
+        check(&mut rollups, (START_S, START_S + DAY_S), &sent);
+        rollups.checkpoint();
+        drop(rollups);
         let last = check(&mut dir.open(u64::MAX, now_s), (now_s, now_s + 60), &sent);
         assert!(last.summary.stats.totals.count > 0);
         set_aside += dir
@@ -186,11 +188,11 @@ fn a_second_process_leaves_the_directory_alone_and_uses_memory() {
 #[test]
 fn a_clock_that_is_set_back_loses_nothing() {
     let dir = Dir::new("clock");
-    let mut timeline = dir.open(u64::MAX, START_S);
+    let mut rollups = dir.open(u64::MAX, START_S);
     let sent = [0, 7_200, 60, 120, 7_260, 9_000].map(|s| START_S + s);
     sent.iter()
-        .for_each(|at_s| timeline.add(*at_s, one_statement()));
-    check(&mut timeline, (START_S, START_S + DAY_S), &sent);
+        .for_each(|at_s| rollups.add(*at_s, one_statement()));
+    check(&mut rollups, (START_S, START_S + DAY_S), &sent);
 }
 
 /// Runs itself again in a mount namespace with a small file system.
@@ -201,7 +203,7 @@ fn a_full_disk_costs_only_persistence() {
         let dir = Dir::new("full");
         fs::create_dir_all(&dir.0).unwrap();
         let mounted = |then: &str| {
-            let script = format!("mount -t tmpfs -o size=2m none \"${INSIDE}\" && {then}");
+            let script = format!("mount -t tmpfs -o size=8m none \"${INSIDE}\" && {then}");
             let mut command = std::process::Command::new("unshare");
             command
                 .args(["-rm", "sh", "-c", &script])
@@ -216,25 +218,25 @@ fn a_full_disk_costs_only_persistence() {
         }
         return assert!(mounted("exec \"$0\" a_full_disk"));
     };
-    let mut timeline = dir.open(u64::MAX, START_S);
+    let mut rollups = dir.open(u64::MAX, START_S);
     let mut sent = Vec::new();
     for hour in 0..50 {
         match hour {
-            3 => drop(fs::write(dir.0.join("filler"), vec![1; 4 << 20]).unwrap_err()),
+            3 => drop(fs::write(dir.0.join("filler"), vec![1; 9 << 20]).unwrap_err()),
             30 => fs::remove_file(dir.0.join("filler")).unwrap(),
             _ => {}
         }
         sent.push(START_S + hour * HOUR_S);
-        timeline.add(START_S + hour * HOUR_S, one_statement());
+        rollups.add(START_S + hour * HOUR_S, one_statement());
     }
-    let report = check(&mut timeline, (START_S, START_S + 3 * DAY_S), &sent);
+    let report = check(&mut rollups, (START_S, START_S + 3 * DAY_S), &sent);
     assert!(report.storage_error.unwrap().contains("No space"));
     // Writing has resumed.
-    timeline.checkpoint();
-    drop(timeline);
-    let mut timeline = dir.open(u64::MAX, START_S + 49 * HOUR_S);
+    rollups.checkpoint();
+    drop(rollups);
+    let mut rollups = dir.open(u64::MAX, START_S + 49 * HOUR_S);
     check(
-        &mut timeline,
+        &mut rollups,
         (START_S + 40 * HOUR_S, START_S + 3 * DAY_S),
         &sent,
     );

@@ -25,7 +25,7 @@ fn period(level: usize, at_s: u64) -> (u64, u64) {
 
 /// A proxy's history, with blocking I/O. Times are Unix seconds.
 #[derive(Debug)]
-pub struct Timeline {
+pub struct Rollups {
     storage: Storage,
     /// The start of the current minute.
     minute_s: u64,
@@ -33,18 +33,18 @@ pub struct Timeline {
     open: [Interval; RESOLUTIONS_S.len()],
 }
 
-impl Timeline {
+impl Rollups {
     /// Opens the history, and completes the roll-ups that the previous process left open.
     pub fn open(config: HistoryConfig, now_s: u64) -> Self {
-        let mut timeline = Self {
+        let mut rollups = Self {
             storage: Storage::open(config),
             minute_s: 0,
             open: Default::default(),
         };
-        let last_s = timeline.last_stored_minute(now_s);
-        timeline.reopen(last_s.unwrap_or(now_s));
-        timeline.advance(now_s);
-        timeline
+        let last_s = rollups.last_stored_minute(now_s);
+        rollups.reopen(last_s.unwrap_or(now_s));
+        rollups.advance(now_s);
+        rollups
     }
 
     fn last_stored_minute(&mut self, now_s: u64) -> Option<u64> {
