@@ -8,6 +8,7 @@ use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// A scan that takes long because of its rows. `c` has no index.
 pub const UNINDEXED: &str = "FROM many WHERE SHA2(REPEAT(id, 9000), 512) <> 'confidential' AND c <";
@@ -132,13 +133,15 @@ async fn plant_all(c: &mut Conn, small_pool: u16) {
     )
     .await;
     plant(c, "queued", "pool exhaustion", async |_| {
-        let mut clients = tokio::task::JoinSet::new();
+        let mut clients = Vec::new();
         for _ in 0..8 {
-            let mut client = connect_as(small_pool, "app", "pw").await;
-            let sql = "SELECT SLEEP(0.1) AS queued FROM causes.pair WHERE id = 1";
-            clients.spawn(async move { client.query_drop(sql).await.unwrap() });
+            clients.push(connect_as(small_pool, "app", "pw").await);
         }
-        clients.join_all().await;
+        let sql = "SELECT SLEEP(0.1) AS queued FROM causes.pair WHERE id = 1";
+        let run = |mut client: Conn| async move { client.query_drop(sql).await.unwrap() };
+        JoinSet::from_iter(clients.into_iter().map(run))
+            .join_all()
+            .await;
     })
     .await;
 }
