@@ -13,6 +13,7 @@ use errors::AvailabilityError;
 use peers::call::{AbortVictim, Contender, ContendersRequest, ThreadAddress};
 use shard::commands::lock_waits::{LockBlocker, ServerLockWait};
 use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardError};
+use stats::evidence::LockClient;
 use stats::history::Deadlock;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
@@ -25,6 +26,8 @@ use txn::deadlock::{
 
 /// Delay before the poll that confirms a cycle. A server may cache its lock waits for 100 ms.
 const CONFIRM_DELAY: Duration = Duration::from_millis(120);
+/// How long a kill waits for the sessions of its deadlock to be described.
+const RECORD_WAIT: Duration = Duration::from_millis(30);
 
 /// What the detector does after a poll.
 enum Next {
@@ -108,7 +111,12 @@ impl Detector {
         for &victim in &victims {
             // The sessions are described before the victim moves on to its next statement.
             if !earlier.contains(&victim) {
-                self.record(&confirmed, victim).await;
+                let recording = tokio::task::spawn_local(record(
+                    self.worker.clone(),
+                    confirmed.clone(),
+                    victim,
+                ));
+                let _ = tokio::time::timeout(RECORD_WAIT, recording).await;
             }
             let number = proxies.get(&victim.proxy).map(|(number, _)| *number);
             self.kill_victim(victim, number, own).await;
@@ -164,38 +172,6 @@ impl Detector {
         Some(all)
     }
 
-    /// Adds a deadlock to the history.
-    async fn record(&self, snapshot: &WaitSnapshot, victim: StatementId) {
-        let is_waiting = |thread: &&Thread| snapshot.waits.iter().any(|w| w.thread == **thread);
-        let cycle = snapshot.cycle_of(victim).into_iter();
-        let waiting = cycle.filter_map(|s| s.connections.iter().find(is_waiting));
-        let threads = Vec::from_iter(waiting.map(|thread| ThreadAddress {
-            server: thread.server.to_string(),
-            id: thread.id,
-        }));
-        let shared = &self.worker.shared;
-        let mut clients = sampling::describe_threads(&shared.peers, threads.clone()).await;
-        let handles = shared.shards();
-        let involved = handles
-            .iter()
-            .filter(|(_, h)| threads.iter().any(|t| t.server == h.login.address()));
-        let shards = BTreeSet::from_iter(involved.map(|(name, _)| name.clone()));
-        let client = |thread: &ThreadAddress| {
-            clients
-                .remove(thread)
-                .unwrap_or(stats::evidence::LockClient {
-                    thread: thread.id,
-                    ..Default::default()
-                })
-        };
-        shared.statistics.add_deadlock(Deadlock {
-            at_ms: meta_client::clock::now_ms(),
-            shards: shards.into_iter().collect(),
-            indexes: Vec::new(),
-            clients: threads.iter().map(client).collect(),
-        });
-    }
-
     async fn kill_victim(&self, victim: StatementId, number: Option<u16>, own: u64) {
         let (proxy, number_there) = (victim.proxy, victim.number);
         let request = AbortVictim {
@@ -210,6 +186,36 @@ impl Detector {
             shared.peers.call_by_number(number, request).await;
         }
     }
+}
+
+/// Adds a deadlock to the history.
+async fn record(worker: Rc<Worker>, snapshot: WaitSnapshot, victim: StatementId) {
+    let is_waiting = |thread: &&Thread| snapshot.waits.iter().any(|w| w.thread == **thread);
+    let cycle = snapshot.cycle_of(victim).into_iter();
+    let waiting = cycle.filter_map(|s| s.connections.iter().find(is_waiting));
+    let threads = Vec::from_iter(waiting.map(|thread| ThreadAddress {
+        server: thread.server.to_string(),
+        id: thread.id,
+    }));
+    let shared = &worker.shared;
+    let mut clients = sampling::describe_threads(&shared.peers, threads.clone()).await;
+    let handles = shared.shards();
+    let involved = handles
+        .iter()
+        .filter(|(_, h)| threads.iter().any(|t| t.server == h.login.address()));
+    let shards = BTreeSet::from_iter(involved.map(|(name, _)| name.clone()));
+    let client = |thread: &ThreadAddress| {
+        clients.remove(thread).unwrap_or(LockClient {
+            thread: thread.id,
+            ..Default::default()
+        })
+    };
+    shared.statistics.add_deadlock(Deadlock {
+        at_ms: meta_client::clock::now_ms(),
+        shards: shards.into_iter().collect(),
+        indexes: Vec::new(),
+        clients: threads.iter().map(client).collect(),
+    });
 }
 
 /// Returns the shards on which at least two statements have connections. A cross-shard cycle can only pass

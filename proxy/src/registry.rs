@@ -111,6 +111,14 @@ impl Registry {
         self.sessions().by_id.get(&id).cloned()
     }
 
+    /// Returns the sessions whose command has run for at least `age_ms`.
+    pub(crate) fn running_for(&self, age_ms: u64) -> Vec<Arc<SessionInfo>> {
+        let (now_ms, sessions) = (self.now_ms(), self.sessions());
+        let is_old =
+            |s: &&Arc<SessionInfo>| s.idle_ms(now_ms).is_none() && s.since_ms() + age_ms <= now_ms;
+        sessions.by_id.values().filter(is_old).cloned().collect()
+    }
+
     /// Returns the current number of sessions.
     pub fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)

@@ -19,6 +19,8 @@ const TICK: Duration = Duration::from_millis(50);
 const AGE_MS_MIN: u64 = 20;
 /// The time between the samples of a statement grows up to this, and then with a quarter of its age.
 const INTERVAL_MS: u64 = 1_000;
+/// In a larger cluster, a statement without a server thread is not sampled.
+const CHECKED_SHARDS_MAX: usize = 16;
 /// Samples in progress.
 const CONCURRENT_MAX: usize = 4;
 /// Limit for one sample, or one read of a deadlock.
@@ -47,6 +49,8 @@ struct Sampler {
     prober: Rc<Prober>,
     /// By session id.
     schedules: HashMap<u32, Schedule>,
+    /// Samples per second.
+    rate: f64,
     /// The samples that may be taken now.
     allowance: f64,
     /// Each task returns its session's id, and whether it got a sample.
@@ -61,12 +65,14 @@ impl Shared {
             prober: Rc::new(Prober::new(self.peers.clone(), self.statistics.literals())),
             shared: self,
             schedules: HashMap::new(),
+            rate: 0.0,
             allowance: 0.0,
             tasks: JoinSet::new(),
         };
         loop {
             tokio::time::sleep(TICK).await;
             let rate = rate.get() as f64;
+            sampler.rate = rate;
             sampler.allowance = rate.min(sampler.allowance + rate * TICK.as_secs_f64());
             sampler.tick();
             supervisor::succeeded();
@@ -134,8 +140,12 @@ impl Sampler {
             return;
         }
         let mut due = self.due();
-        // New statements first, and of those the youngest, which end soonest.
-        due.sort_by_key(|c| (c.schedule.samples, c.age_ms));
+        // New statements first, and of those the youngest, which end soonest. Many may be queued for a
+        // connection, and must not use up the allowance.
+        due.sort_by_key(|c| (c.threads.is_empty(), c.schedule.samples, c.age_ms));
+        let with_threads = due.iter().filter(|c| !c.threads.is_empty()).count();
+        let has_spare = self.allowance >= self.rate / 2.0 && self.tasks.len() < CONCURRENT_MAX / 2;
+        due.truncate(with_threads + usize::from(has_spare));
         let room = CONCURRENT_MAX.saturating_sub(self.tasks.len());
         for candidate in due.into_iter().take(room.min(self.allowance as usize)) {
             self.allowance -= 1.0;
@@ -143,33 +153,38 @@ impl Sampler {
         }
     }
 
-    /// Lists the statements that are due, and forgets the sessions that no longer have a connection.
+    /// Lists the statements that are due, and forgets those that have ended.
     fn due(&mut self) -> Vec<Candidate> {
-        let mut by_session: BTreeMap<u32, Vec<_>> = BTreeMap::new();
+        let (registry, slow) = (&self.shared.registry, &self.shared.statistics.slow);
+        let sessions = registry.running_for(AGE_MS_MIN.max(slow.lowest_threshold_ms() / 2));
+        let mut threads: BTreeMap<u32, Vec<_>> =
+            sessions.iter().map(|s| (s.id, Vec::new())).collect();
+        self.schedules.retain(|id, _| threads.contains_key(id));
+        if sessions.is_empty() {
+            return Vec::new();
+        }
         for thread in shard::leased_threads() {
-            by_session
+            threads
                 .entry(thread.session().unwrap_or(0))
                 .or_default()
                 .push(thread);
         }
-        self.schedules.retain(|id, _| by_session.contains_key(id));
-        let (registry, slow) = (&self.shared.registry, &self.shared.statistics.slow);
-        let (now_ms, first_ms) = (
-            registry.now_ms(),
-            AGE_MS_MIN.max(slow.lowest_threshold_ms() / 2),
-        );
-        let candidate = |(id, threads)| {
-            let session = registry.get(id).filter(|s| s.idle_ms(now_ms).is_none())?;
-            let age_ms = now_ms
-                .checked_sub(session.since_ms())
-                .filter(|ms| *ms >= first_ms)?;
-            let number = session.command_number();
-            let known = self.schedules.get(&id).filter(|s| s.number == number);
+        let now_ms = registry.now_ms();
+        let candidate = |session: Arc<SessionInfo>| {
+            let (age_ms, number) = (
+                now_ms.saturating_sub(session.since_ms()),
+                session.command_number(),
+            );
+            let known = self
+                .schedules
+                .get(&session.id)
+                .filter(|s| s.number == number);
             let schedule = known.copied().unwrap_or(Schedule {
                 number,
                 samples: 0,
                 due_ms: 0,
             });
+            let threads = threads.remove(&session.id)?;
             (age_ms >= schedule.due_ms).then_some(Candidate {
                 session,
                 threads,
@@ -177,7 +192,7 @@ impl Sampler {
                 age_ms,
             })
         };
-        by_session.into_iter().filter_map(candidate).collect()
+        sessions.into_iter().filter_map(candidate).collect()
     }
 
     fn start(&mut self, candidate: Candidate) {
@@ -196,7 +211,17 @@ impl Sampler {
             let began = now
                 .checked_sub(Duration::from_millis(age_ms))
                 .unwrap_or(now);
-            let sample = prober.sample(&threads, began, (&catalog, shared.flavor()));
+            let shards = shared.shards();
+            let sample = async {
+                if threads.is_empty() && shards.len() <= CHECKED_SHARDS_MAX {
+                    let primaries =
+                        Vec::from_iter(shards.values().map(|shard| shard.login.clone()));
+                    return prober.sample_servers(&primaries).await;
+                }
+                prober
+                    .sample(&threads, began, (&catalog, shared.flavor()))
+                    .await
+            };
             let sample = tokio::time::timeout(SAMPLE_TIMEOUT, sample)
                 .await
                 .ok()

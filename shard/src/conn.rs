@@ -349,6 +349,12 @@ impl ServerConn {
         }
     }
 
+    /// Lists a connection of `login` outside the pools as a session's, for the diagnosis of its statement.
+    pub fn assign_to(&mut self, login: &Login, session: u32) {
+        self.pooled = Some(ThreadEntry::new(login.clone(), self.thread_id));
+        self.set_owner(session);
+    }
+
     /// Records which session has the connection to itself; 0 for none.
     pub(crate) fn set_owner(&self, session: u32) {
         self.pooled

@@ -95,7 +95,7 @@ fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
     let mut statements = Vec::new();
     match &wait.blockers[..] {
         [] => finding += ". The server does not name the holder.",
-        [one, more @ ..] if wait.is_certain || more.is_empty() => {
+        [one, ..] if wait.is_certain => {
             let state = if one.is_running { "running" } else { "idle" };
             finding += &format!(", blocked by {one}, which was {state}.");
             if !one.statement.is_empty() {
@@ -105,7 +105,7 @@ fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
         }
         all => {
             let names = Vec::from_iter(all.iter().map(|client| client.to_string()));
-            finding += &format!(", blocked by one of: {}.", names.join(", "));
+            finding += &format!(". Possible holders: {}.", names.join(", "));
         }
     }
     Some(Diagnosis {
@@ -120,8 +120,11 @@ fn shard_advice(shard: &str) -> String {
 
 fn unresponsive_shard(s: &SlowStatement) -> Option<Diagnosis> {
     let e = s.evidence.as_ref()?;
-    let shard = e.unresponsive.as_ref()?;
-    dominates(s, e.unresponsive_us.min(s.shards_us())).then(|| {
+    // A statement that failed may not list its shards.
+    let is_used =
+        |shard: &&String| s.shards.is_empty() && s.error.is_some() || s.shards.contains(shard);
+    let shard = e.unresponsive.as_ref().filter(is_used)?;
+    dominates(s, e.unresponsive_us).then(|| {
         let finding = format!("Shard {shard} did not respond even to a trivial query.");
         found(SlowCause::SlowShard, finding, shard_advice(shard))
     })
@@ -167,7 +170,14 @@ fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
     let next = s.waits.iter().find(|t| t.shard != slowest.shard)?;
     let is_comparable = !slowest.step.is_empty() || has_uniform_plan(s);
     let stands_out = slowest.waited_us >= next.waited_us.saturating_mul(SLOW_SHARD_FACTOR);
-    execution(s)?;
+    // A lock wait looks the same, but a plain read has none.
+    let is_plain_read = s
+        .plan
+        .iter()
+        .any(|(item, value)| item == "access" && value == "read");
+    if !is_plain_read || s.evidence.is_some() {
+        execution(s)?;
+    }
     (is_comparable && stands_out && dominates(s, slowest.waited_us)).then(|| {
         let (slow, others) = (duration(slowest.waited_us), duration(next.waited_us));
         let finding = format!("Shard {slowest} took {slow}, and no other more than {others}.");

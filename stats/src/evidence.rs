@@ -46,7 +46,7 @@ pub struct ObservedWait {
     pub lock: String,
     /// The blocking clients; empty if the server does not name them.
     pub blockers: Vec<LockClient>,
-    /// False if the server only narrows the blocker down to one of `blockers`.
+    /// False if `blockers` are only the candidates, because the server does not name the holder.
     pub is_certain: bool,
 }
 

@@ -2,6 +2,7 @@
 
 use crate::proxies::{Proxies, unreachable_proxies};
 use admin_types::statistics::{Coverage, SlowView};
+use meta_client::ProxyView;
 use meta_client::clock::now_ms;
 use stats::formatting::span;
 use stats::history::{HistoryQuery, HistoryReport, MINUTE_S, Selection, TimeRange};
@@ -19,6 +20,8 @@ pub struct ClusterHistory {
     pub slow: Vec<SlowView>,
     /// What the result covers.
     pub coverage: Coverage,
+    /// The other proxies that replied.
+    replied: Vec<ProxyView>,
 }
 
 impl ClusterHistory {
@@ -45,11 +48,39 @@ impl ClusterHistory {
 impl Proxies {
     /// Reads `selection` for a time range from the history of every proxy.
     pub async fn history(&self, range: TimeRange, selection: Selection) -> ClusterHistory {
+        self.read_history(range, selection, None).await
+    }
+
+    /// Reads more about an `earlier` result, without waiting again for the proxies that it lacks.
+    pub async fn more_history(
+        &self,
+        earlier: &ClusterHistory,
+        selection: Selection,
+    ) -> ClusterHistory {
+        self.read_history(earlier.report.range, selection, Some(&earlier.replied))
+            .await
+    }
+
+    async fn read_history(
+        &self,
+        range: TimeRange,
+        selection: Selection,
+        others: Option<&[ProxyView]>,
+    ) -> ClusterHistory {
         let mut history = ClusterHistory::default();
         history.report.range = range.rounded(MINUTE_S).within(0, now_ms() / 1_000 + 1);
         history.report.step_s = range.resolution_s(selection.points_max());
         let query = HistoryQuery { range, selection };
-        let replies = self.0.call_all(query.clone()).await;
+        let replies = match others {
+            Some(others) => self.0.call_with(others, query.clone()).await,
+            None => self.0.call_all(query.clone()).await,
+        };
+        let replied = replies
+            .per_proxy
+            .iter()
+            .skip(1)
+            .filter(|reply| reply.result.is_ok());
+        history.replied = replied.map(|reply| reply.proxy.clone()).collect();
         let unreachable = unreachable_proxies(&replies).into_iter();
         let errors = unreachable.map(|p| format!("proxy {} {}", p.proxy, p.error));
         history.coverage.errors = errors.chain(replies.stale).collect();

@@ -6,7 +6,6 @@ use askama::Template;
 use serde_json::json;
 use stats::history::{DAY_S, HOUR_S, HistoryReport, MINUTE_S, Marker, MarkerKind, TimeRange};
 use stats::{StatementStats, UtcTimestamp};
-use std::fmt::Write;
 
 /// Side of the SVG's square coordinate system.
 const SIDE: f64 = 1_000.0;
@@ -50,7 +49,7 @@ pub(super) struct TimeAxis<'a> {
 #[template(path = "chart.html")]
 struct Chart<'a> {
     title: &'a str,
-    /// Each line's name and SVG path.
+    /// Each line's name and SVG.
     paths: Vec<(&'a str, String)>,
     /// From top to bottom.
     values: Vec<String>,
@@ -76,18 +75,19 @@ fn axis_top(max: f64) -> f64 {
     round.find(|n| *n >= division).unwrap_or(10.0 * magnitude) * f64::from(DIVISIONS)
 }
 
-/// Builds an SVG path from positions between 0 and 1. A value without neighbours becomes a dot.
+/// Draws a line through positions between 0 and 1, as SVG. A value without neighbours becomes a dot.
 fn path(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
-    let (mut path, mut is_drawing) = (String::new(), false);
-    for (x, y) in points {
-        let was_drawing = std::mem::replace(&mut is_drawing, y.is_some());
-        if let Some(y) = y {
-            let (start, end) = if was_drawing { ("L", "") } else { ("M", "h0") };
-            // Writing to a String cannot fail.
-            let _ = write!(path, "{start}{:.0} {:.0}{end}", x * SIDE, (1.0 - y) * SIDE);
+    let position =
+        |(x, y): (f64, Option<f64>)| Some(format!("{:.0} {:.0}", x * SIDE, (1.0 - y?) * SIDE));
+    let (mut lines, mut dots) = (String::new(), String::new());
+    for run in Vec::from_iter(points.map(position)).split(Option::is_none) {
+        match &Vec::from_iter(run.iter().flatten().map(String::as_str))[..] {
+            [] => {}
+            [only] => dots += &format!("M{only}h0"),
+            all => lines += &format!("M{}", all.join("L")),
         }
     }
-    path
+    format!(r#"<path d="{lines}"/><path class="dots" d="{dots}"/>"#)
 }
 
 /// Renders a small chart without axes.
@@ -105,7 +105,7 @@ pub(super) fn sparkline(values: &[Option<f64>]) -> String {
     );
     format!(
         r#"<svg class="spark" viewBox="0 0 {SIDE} {SIDE}" preserveAspectRatio="none" aria-hidden="true">"#
-    ) + &format!(r#"<path d="{line}"/></svg>"#)
+    ) + &format!("{line}</svg>")
 }
 
 /// Computes a line from the statistics of each step and its length in seconds.

@@ -127,7 +127,7 @@ pub(super) async fn show(
     };
     let layout = dashboard.layout("Slow SQL", "/statements");
     html(&Page {
-        rows: statements::rows(&dashboard, &period.report, &new[..new.len().min(ROWS_MAX)]).await,
+        rows: statements::rows(&dashboard, &period, &new[..new.len().min(ROWS_MAX)]).await,
         layout: layout
             .with_history(&period.coverage)
             .with_history(&baseline.coverage),

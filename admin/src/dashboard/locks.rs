@@ -31,6 +31,8 @@ struct Node<'a> {
     depth: usize,
     client: &'a LockClient,
     state: String,
+    /// True if the client is known to block others, and does not wait itself.
+    is_root_cause: bool,
 }
 
 #[derive(Template)]
@@ -53,18 +55,10 @@ struct Locks {
 fn state(client: &LockClient, wait: Option<&LockWaitView>) -> String {
     let time = formatting::span(client.seconds);
     match wait.map(|w| &w.wait) {
-        Some(w) if w.blockers.is_empty() => format!(
+        Some(w) if !w.is_certain => format!(
             "waits {time} for a {} on {}; holder unknown",
             w.lock, w.shard
         ),
-        Some(w) if !w.is_certain && w.blockers.len() > 1 => {
-            format!(
-                "waits {time} for a {} on {}; {} possible holders",
-                w.lock,
-                w.shard,
-                w.blockers.len()
-            )
-        }
         Some(w) => format!("waits {time} for a {} on {}", w.lock, w.shard),
         None if client.is_running => format!("running for {time}"),
         None => format!("idle for {time}"),
@@ -76,6 +70,7 @@ fn tree(waits: &[LockWaitView]) -> Vec<Node<'_>> {
     let wait_of = |of: ClientKey<'_>| waits.iter().find(|w| key(&w.client, &w.wait.shard) == of);
     let blockers = waits
         .iter()
+        .filter(|w| w.wait.is_certain)
         .flat_map(|w| w.wait.blockers.iter().map(|b| (b, key(b, &w.wait.shard))));
     let roots = blockers.filter(|(_, key)| wait_of(*key).is_none());
     // What no root reaches is a cycle, or waits for an unknown holder.
@@ -89,17 +84,30 @@ fn tree(waits: &[LockWaitView]) -> Vec<Node<'_>> {
         if !seen.insert(own) {
             continue;
         }
-        let state = state(client, wait_of(own));
+        let wait = wait_of(own);
         nodes.push(Node {
             depth,
             client,
-            state,
+            state: state(client, wait),
+            is_root_cause: wait.is_none(),
         });
+        let candidates = wait.filter(|w| !w.wait.is_certain).into_iter();
+        nodes.extend(
+            candidates
+                .flat_map(|w| &w.wait.blockers)
+                .map(|client| Node {
+                    depth: depth + 1,
+                    client,
+                    state: format!("may hold that lock; {}", state(client, None)),
+                    is_root_cause: false,
+                }),
+        );
         let is_blocked = |w: &&LockWaitView| {
-            w.wait
-                .blockers
-                .first()
-                .is_some_and(|b| key(b, &w.wait.shard) == own)
+            w.wait.is_certain
+                && w.wait
+                    .blockers
+                    .first()
+                    .is_some_and(|b| key(b, &w.wait.shard) == own)
         };
         let blocked = waits.iter().rev().filter(is_blocked);
         todo.extend(blocked.map(|w| {
@@ -161,6 +169,7 @@ mod tests {
             wait: ObservedWait {
                 shard: shard.to_string(),
                 blockers: vec![client(blocker)],
+                is_certain: true,
                 ..Default::default()
             },
         };

@@ -6,8 +6,9 @@ use super::{Dashboard, charts, formatting};
 use askama::Template;
 use axum::extract::{Query, State};
 use axum::response::Response;
+use control::ClusterHistory;
 use serde::Deserialize;
-use stats::history::{HistoryReport, Selection};
+use stats::history::Selection;
 use stats::{DigestOrder, DigestView};
 
 /// Maximum number of digests listed.
@@ -39,17 +40,17 @@ pub(super) struct Row {
     pub(super) is_cross_shard: bool,
 }
 
-/// Formats some `digests` of `report`, and reads their sparklines.
+/// Formats some `digests` of `history`, and reads their sparklines.
 pub(super) async fn rows(
     dashboard: &Dashboard,
-    report: &HistoryReport,
+    history: &ClusterHistory,
     digests: &[&DigestView],
 ) -> Vec<Row> {
     let selection = Selection::Sparklines(digests.iter().map(|d| d.id).collect());
     let series = dashboard
         .controller
         .proxies()
-        .history(report.range, selection)
+        .more_history(history, selection)
         .await
         .report;
     let unless_zero = |n| {
@@ -77,7 +78,10 @@ pub(super) async fn rows(
                 .map(|(cause, _)| cause.name())
                 .collect(),
             sparkline: charts::sparkline(&Vec::from_iter(loads)),
-            share: formatting::percent(totals.total_us, report.summary.stats.totals.total_us),
+            share: formatting::percent(
+                totals.total_us,
+                history.report.summary.stats.totals.total_us,
+            ),
             total: formatting::duration(totals.total_us),
             count: formatting::count(totals.count),
             mean: formatting::duration(totals.mean_us()),
@@ -175,12 +179,7 @@ pub(super) async fn show(
     );
     let mut found = digests.sorted(params.order());
     found.retain(|d| params.matches(d));
-    let rows = rows(
-        &dashboard,
-        &history.report,
-        &found[..found.len().min(ROWS_MAX)],
-    )
-    .await;
+    let rows = rows(&dashboard, &history, &found[..found.len().min(ROWS_MAX)]).await;
     html(&Statements {
         layout: dashboard
             .layout("Slow SQL", "/statements")

@@ -44,7 +44,7 @@ fn draw(
     vec![
         axis.chart("QPS", Unit::PerSecond, &[throughput]),
         axis.chart("Latency", Unit::Microseconds, &latency),
-        axis.chart("Slow and failed, per second", Unit::PerSecond, &problems),
+        axis.chart("Slow and failed QPS", Unit::PerSecond, &problems),
     ]
 }
 
@@ -143,10 +143,14 @@ pub(super) async fn render(dashboard: &Dashboard, page: &PageRange) -> (String, 
             .map(|m| (formatting::timestamp(m.at_ms), m.text.clone()))
             .collect(),
         query: page.query(),
-        rows: statements::rows(dashboard, &all.report, &top[..top.len().min(DIGESTS)]).await,
+        rows: statements::rows(dashboard, &all, &top[..top.len().min(DIGESTS)]).await,
     };
     if load.report.summary.stats.totals.count > 0 {
-        trends.charts = load_charts(dashboard, range, &load.report).await;
+        // Without every proxy's history, its seconds would be missing too, after another timeout.
+        trends.charts = match &load.coverage.errors[..] {
+            [] => load_charts(dashboard, range, &load.report).await,
+            _ => from_history(&load.report),
+        };
     }
     (trends.render().unwrap_or_default(), load.coverage)
 }

@@ -218,5 +218,5 @@ rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);
 rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
 rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);
 rpc!(Partitions(PartitionsRequest) -> Vec<(PartitionKey, PartitionLoad)>, idempotent: true);
-rpc!(History(HistoryQuery) -> Option<Box<HistoryReport>>, idempotent: true, wait: Duration::from_secs(4));
+rpc!(History(HistoryQuery) -> Option<Box<HistoryReport>>, idempotent: true, wait: Duration::from_secs(3));
 rpc!(ThreadClients(ThreadClientsRequest) -> Vec<(ThreadAddress, LockClient)>, idempotent: true);

@@ -4,8 +4,8 @@ use catalog::{Catalog, SameName, Table};
 use sql::name_case::stored_name;
 use sql::{Flavor, LexMode, Lexed};
 use sqlparser::ast::{
-    BinaryOperator as Op, Expr, JoinConstraint, JoinOperator, Select, Statement, TableFactor,
-    TableWithJoins, Value, Visit, Visitor, visit_expressions,
+    BinaryOperator as Op, Expr, JoinConstraint, JoinOperator, OrderByKind, Query, Select,
+    Statement, TableFactor, TableWithJoins, Value, Visit, Visitor, visit_expressions,
 };
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ pub(crate) enum Restriction {
     /// To the value of another table's column.
     Joined,
     Range,
+    /// To the first rows in its order, by ORDER BY with LIMIT.
+    First,
 }
 
 /// A table of a statement, with its restricted columns.
@@ -37,6 +39,8 @@ struct Collector<'a> {
     conditions: Vec<Expr>,
     /// The columns of USING clauses.
     using: Vec<String>,
+    /// The first sort key of each ORDER BY with LIMIT.
+    sort_keys: Vec<Expr>,
 }
 
 /// Returns the catalog's tables in a statement; none if it cannot be parsed.
@@ -55,12 +59,16 @@ pub(crate) fn filtered_tables(
         tables: Vec::new(),
         conditions: Vec::new(),
         using: Vec::new(),
+        sort_keys: Vec::new(),
     };
     if let Some(parsed) = parsed.filter(|parsed| parsed.hazard.is_none()) {
         let _ = parsed.ast.visit(&mut found);
     }
     for condition in std::mem::take(&mut found.conditions) {
         found.apply(&condition);
+    }
+    for key in std::mem::take(&mut found.sort_keys) {
+        found.restrict(&key, Restriction::First, None);
     }
     for table in &mut found.tables {
         let shared = found
@@ -84,6 +92,18 @@ impl Visitor for Collector<'_> {
             }
             Statement::Delete(delete) => self.add_clauses([], delete.selection.as_ref()),
             _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
+        let order = query
+            .order_by
+            .as_ref()
+            .filter(|_| query.limit_clause.is_some());
+        if let Some(OrderByKind::Expressions(keys)) = order.map(|order| &order.kind) {
+            self.sort_keys
+                .extend(keys.first().map(|key| key.expr.clone()));
         }
         ControlFlow::Continue(())
     }

@@ -23,6 +23,8 @@ pub(crate) struct Scan {
     pub uses_index: bool,
     /// True if another table can supply the values of join columns.
     pub is_inner: bool,
+    /// True if the server sorts the rows of this table alone.
+    pub is_sorted: bool,
 }
 
 /// The key part for a column; `None` if its type cannot be indexed.
@@ -51,7 +53,12 @@ pub(crate) fn missing_index(
 ) -> Option<MissingIndex> {
     let mut restricted = table.columns.clone();
     restricted.retain(|(how, name)| {
-        (scan.is_inner || *how != Restriction::Joined) && key_part(table, name).is_some()
+        let is_usable = match how {
+            Restriction::Equal | Restriction::Range => true,
+            Restriction::Joined => scan.is_inner,
+            Restriction::First => scan.is_sorted,
+        };
+        is_usable && key_part(table, name).is_some()
     });
     restricted.sort_by_key(|(how, _)| *how);
     let mut columns: Vec<&str> = Vec::new();
@@ -59,12 +66,12 @@ pub(crate) fn missing_index(
         if !columns.contains(&name.as_str()) && columns.len() < COLUMNS_MAX {
             columns.push(name);
             // No column after a range narrows the search.
-            if *how == Restriction::Range {
+            if *how >= Restriction::Range {
                 break;
             }
         }
     }
-    let is_restricted = |name: &&String| restricted.iter().any(|(_, column)| column.is_name(name));
+    let is_restricted = |name: &&String| columns.iter().any(|column| column.is_name(name));
     let matched = indexes
         .iter()
         .map(|index| index.iter().take_while(is_restricted).count());
@@ -104,7 +111,7 @@ pub(crate) fn unused_key(tables: &[FilteredTable]) -> Option<(String, String)> {
             table
                 .columns
                 .iter()
-                .filter(|(how, _)| *how != Restriction::Joined)
+                .filter(|(how, _)| matches!(how, Restriction::Equal | Restriction::Range))
         };
         if sharding
             .key
@@ -168,6 +175,7 @@ mod tests {
             rows: SCAN_ROWS_MIN,
             uses_index,
             is_inner: true,
+            is_sorted: true,
         };
         let index = missing_index(t, scan, &[vec!["id".into()], vec!["k".into()]]);
         index.map_or(String::new(), |i| {
@@ -183,6 +191,10 @@ mod tests {
                 "(a, b)",
             ),
             ("UPDATE d.t SET a = 1 WHERE x = 'y'", "(x(191))"),
+            ("SELECT * FROM t ORDER BY b DESC LIMIT 10", "(b)"),
+            ("SELECT * FROM t WHERE a = 1 ORDER BY b LIMIT 10", "(a, b)"),
+            ("SELECT * FROM t WHERE a > 1 ORDER BY id LIMIT 10", "(a)"),
+            ("SELECT * FROM t ORDER BY b", ""),
             ("DELETE FROM t WHERE s LIKE 'x%'", "(s)"),
             (
                 "SELECT 1 FROM u JOIN t AS o ON o.a = u.c WHERE u.id = 1",

@@ -19,13 +19,27 @@ const STALE_PAUSE: Duration = Duration::from_millis(110);
 /// How long other proxies may take to name their sessions.
 const PEERS_TIMEOUT: Duration = Duration::from_millis(300);
 
+const ROW_LOCK: &str = "row lock";
+
+/// The lock of a state such as `Waiting for table metadata lock`.
+fn table_lock(thread: &ThreadActivity) -> Option<&str> {
+    let lock = thread.state.strip_prefix("Waiting for ");
+    lock.filter(|lock| lock.ends_with(" lock"))
+}
+
 /// The kind of lock that a thread waits for, unless it is a row lock, which no thread state shows.
-pub(crate) fn lock_of_state(state: &str) -> Option<&str> {
-    match state {
+pub(crate) fn lock_of(thread: &ThreadActivity) -> Option<&str> {
+    let text = thread.statement.to_ascii_uppercase();
+    let is_write = ["INSERT", "UPDATE", "DELETE", "REPLACE"]
+        .iter()
+        .any(|verb| text.starts_with(verb));
+    // The triggers of the transaction mode `compensating` wait with these functions.
+    let is_in_trigger = |function| is_write && !text.contains(function);
+    match thread.state.as_str() {
+        "User lock" if is_in_trigger("GET_LOCK") => Some("global row lock"),
+        "User sleep" if is_in_trigger("SLEEP") => Some("global row lock"),
         "User lock" => Some("named lock"),
-        _ => state
-            .strip_prefix("Waiting for ")
-            .filter(|lock| lock.ends_with(" lock")),
+        _ => table_lock(thread),
     }
 }
 
@@ -68,17 +82,30 @@ impl ServerLocks {
         peers: &Peers,
         literals: Literals,
     ) -> Result<Option<Self>, ShardError> {
-        let mut waits = Some(Vec::new());
-        if conn.has_row_lock_waits().await? || !conn.activity(&[]).await?.is_empty() {
-            waits = conn.lock_waits().await?;
+        if !conn.has_row_lock_waits().await? && conn.activity(&[]).await?.is_empty() {
+            return Ok(Some(Self::default()));
         }
+        let mut waits = conn.lock_waits().await?;
         if waits.is_none() {
             tokio::time::sleep(STALE_PAUSE).await;
             waits = conn.lock_waits().await?;
         }
-        let Some(waits) = waits else {
+        let Some(mut waits) = waits else {
             return Ok(None);
         };
+        // Every open transaction counts as a possible holder of a metadata lock, even this reader's.
+        let own = u64::from(conn.thread_id);
+        waits
+            .iter_mut()
+            .for_each(|wait| wait.all_of.retain(|b| b.thread_id != own));
+        for thread_id in conn.row_lock_waiters().await? {
+            if waits.iter().all(|wait| wait.thread_id != thread_id) {
+                waits.push(ServerLockWait {
+                    thread_id,
+                    ..Default::default()
+                });
+            }
+        }
         let blockers = waits.iter().flat_map(|w| w.all_of.iter().chain(&w.one_of));
         let ids = blockers
             .map(|b| b.thread_id)
@@ -107,10 +134,10 @@ impl ServerLocks {
     ) -> Self {
         let waits = waits
             .into_iter()
-            .map(|w| (w.thread_id, ("row lock".to_string(), w)));
+            .map(|w| (w.thread_id, (ROW_LOCK.to_string(), w)));
         let (mut waits, mut clients) = (BTreeMap::from_iter(waits), BTreeMap::new());
         for thread in threads {
-            if let Some(lock) = lock_of_state(&thread.state) {
+            if let Some(lock) = table_lock(thread) {
                 waits.entry(thread.id).or_default().0 = lock.to_string();
             }
             let client = LockClient {
@@ -141,13 +168,16 @@ impl ServerLocks {
     /// The wait of a thread, if it waits. Blockers that do not wait themselves come first.
     pub(crate) fn wait_of(&self, thread: u64) -> Option<ObservedWait> {
         let (lock, wait) = self.waits.get(&thread)?;
-        let is_certain = !wait.all_of.is_empty();
-        let blockers = if is_certain {
-            &wait.all_of
-        } else {
-            &wait.one_of
-        };
+        let is_named = !wait.all_of.is_empty();
+        let blockers = if is_named { &wait.all_of } else { &wait.one_of };
         let mut blockers = Vec::from_iter(blockers.iter().map(|b| b.thread_id));
+        let is_certain = match &blockers[..] {
+            [] => false,
+            _ if lock == ROW_LOCK => is_named || blockers.len() == 1,
+            // Servers do not name the holders of metadata locks; only the queue behind DDL is known.
+            [only] => self.waits.get(only).is_some_and(|(other, _)| other == lock),
+            _ => false,
+        };
         blockers.sort_by_key(|id| self.waits.contains_key(id));
         Some(ObservedWait {
             shard: self.shard.clone(),

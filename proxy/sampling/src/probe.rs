@@ -4,7 +4,7 @@ use crate::conditions::{FilteredTable, filtered_tables};
 use crate::connections::Connections;
 use crate::index_advice::{SCAN_ROWS_MIN, Scan, missing_index, unused_key};
 use crate::literals::Literals;
-use crate::locks::{ServerLocks, lock_of_state};
+use crate::locks::{ServerLocks, lock_of};
 use catalog::{Catalog, SameName};
 use futures_util::future::join_all;
 use peers::Peers;
@@ -14,13 +14,17 @@ use shard::{Login, PooledThread, ServerConn, ShardError};
 use sql::Flavor;
 use stats::evidence::{ExplainRow, MissingIndex, ObservedExecution, ObservedWait, Sample};
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A server that takes longer to list a thread is unresponsive.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// For how long an unresponsive server's reply is awaited before it is asked again.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// A statement that reads more rows per shard is a report, for which no sharding key can be given.
+const LOOKUP_ROWS_MAX: u64 = 10_000;
 /// Time between reads of a server's lock waits, per proxy of the cluster. Each read keeps InnoDB's list stale
 /// for 0.1 s, which delays the detection of cross-shard deadlocks.
 const LOCK_READ_INTERVAL: Duration = Duration::from_millis(400);
@@ -48,9 +52,22 @@ pub struct Prober {
     peers: Peers,
     literals: Literals,
     /// The prober's connections.
-    pub connections: Connections,
+    pub connections: Rc<Connections>,
+    /// The addresses of the servers whose reply is overdue.
+    stalled: Rc<RefCell<HashSet<String>>>,
     /// By server address.
     lock_reads: RefCell<HashMap<String, LockRead>>,
+}
+
+/// The name of the shard of a primary's or replica's login.
+fn shard_of(login: &Login, catalog: &Catalog) -> String {
+    let mut shards = catalog.shards.values();
+    let shard = shards.find(|s| {
+        s.instances()
+            .iter()
+            .any(|i| i.address() == (&*login.host, login.port))
+    });
+    shard.map_or(login.shard.to_string(), |shard| shard.name.clone())
 }
 
 fn text(row: &NamedRow, column: &str) -> String {
@@ -78,13 +95,19 @@ fn scan_in(plan: &[NamedRow], table: &FilteredTable) -> Option<Scan> {
         .position(|row| text(row, "table").is_name(&table.alias))?;
     let (row, explained) = (&plan[at], explain_row(&plan[at]));
     let is_inner = at > 0;
-    // Rows of an inner table are discarded by the join, which `r_filtered` omits.
-    let most_match = !is_inner && number(row, "r_filtered") > Some(MATCHING_PERCENT_MAX);
+    let is_sorting = explained.extra.contains("filesort");
+    // `r_filtered` omits the rows that a join or a sort discards.
+    let most_match =
+        !is_inner && !is_sorting && number(row, "r_filtered") > Some(MATCHING_PERCENT_MAX);
     let uses_index = explained.access == "ref";
     let is_scan = uses_index
         || ["ALL", "index", "hash_ALL", "hash_index"].contains(&explained.access.as_str());
     (is_scan && !most_match).then_some(Scan {
-        rows: explained.rows,
+        // With LIMIT, the estimate assumes that matching rows are found early.
+        rows: explained
+            .rows
+            .max(number(row, "r_rows").unwrap_or_default() as u64),
+        is_sorted: is_sorting && !explained.extra.contains("temporary"),
         uses_index,
         is_inner,
     })
@@ -107,6 +130,7 @@ async fn missing_indexes(
                 rows: conn.estimated_rows(&table.table.name).await?,
                 uses_index: false,
                 is_inner: true,
+                is_sorted: false,
             }),
             _ => scan_in(plan, table),
         };
@@ -131,7 +155,8 @@ impl Prober {
         Self {
             peers,
             literals,
-            connections: Connections::default(),
+            connections: Rc::default(),
+            stalled: Rc::default(),
             lock_reads: RefCell::default(),
         }
     }
@@ -144,7 +169,12 @@ impl Prober {
         began: Instant,
         (catalog, flavor): (&Catalog, Flavor),
     ) -> Option<Sample> {
-        let states = join_all(threads.iter().map(|thread| self.state_of(thread, began))).await;
+        let states = join_all(
+            threads
+                .iter()
+                .map(|thread| self.state_of(thread, began, catalog)),
+        )
+        .await;
         let (mut running, mut is_complete) = (None, true);
         for (thread, state) in threads.iter().zip(states) {
             match state {
@@ -167,26 +197,81 @@ impl Prober {
             // Without a plan, the sample still rules out a lock wait.
             let _ = self.explain(thread, &tables, &mut execution).await;
         }
+        let is_lookup = |row: &ExplainRow| {
+            let is_scan = ["ALL", "index"].contains(&row.access.as_str());
+            row.rows
+                < if is_scan {
+                    SCAN_ROWS_MIN
+                } else {
+                    LOOKUP_ROWS_MAX
+                }
+        };
+        execution
+            .unused_key
+            .take_if(|_| !execution.plan.iter().all(is_lookup));
         Some(Sample::Executing(execution))
     }
 
-    async fn state_of(&self, thread: &PooledThread, began: Instant) -> ThreadState {
-        let (own, id) = (thread.login.with_account(AccountId::OWN), thread.id.into());
-        let listed = self.connections.with(&own, async |conn| {
-            Ok((
-                conn.activity(&[id]).await?,
-                conn.has_row_lock_waits().await?,
-            ))
+    /// Lists a thread, and whether any waits for a row lock; `None` if the server does not reply in time. It
+    /// then gets no further request until it does: it may block a host that abandons many logins.
+    async fn list(
+        &self,
+        own: &Login,
+        thread: u64,
+    ) -> Option<Result<(Vec<ThreadActivity>, bool), ShardError>> {
+        let (address, stalled) = (own.address(), self.stalled.clone());
+        if stalled.borrow().contains(&address) {
+            return None;
+        }
+        let (connections, own) = (self.connections.clone(), own.clone());
+        let mut request = Box::pin(async move {
+            let list = async |conn: &mut ServerConn| {
+                Ok((
+                    conn.activity(&[thread]).await?,
+                    conn.has_row_lock_waits().await?,
+                ))
+            };
+            connections.with(&own, list).await
         });
-        let (threads, has_row_waits) = match tokio::time::timeout(RESPONSE_TIMEOUT, listed).await {
-            Ok(Ok(listed)) => listed,
-            Ok(Err(_)) => return ThreadState::Unknown,
-            Err(_) => return ThreadState::Decided(Sample::Unresponsive(own.shard.to_string())),
+        let reply = tokio::time::timeout(RESPONSE_TIMEOUT, &mut request)
+            .await
+            .ok();
+        if reply.is_none() && stalled.borrow_mut().insert(address.clone()) {
+            tokio::task::spawn_local(async move {
+                let _ = tokio::time::timeout(STALL_TIMEOUT, request).await;
+                stalled.borrow_mut().remove(&address);
+            });
+        }
+        reply
+    }
+
+    /// Samples a statement that has no thread yet, such as one that is logging in to a server, by checking
+    /// that the `primaries` respond.
+    pub async fn sample_servers(&self, primaries: &[Login]) -> Option<Sample> {
+        let replies = join_all(primaries.iter().map(|own| self.list(own, 0))).await;
+        let (silent, _) = primaries
+            .iter()
+            .zip(replies)
+            .find(|(_, reply)| reply.is_none())?;
+        Some(Sample::Unresponsive(silent.shard.to_string()))
+    }
+
+    async fn state_of(
+        &self,
+        thread: &PooledThread,
+        began: Instant,
+        catalog: &Catalog,
+    ) -> ThreadState {
+        let (own, id) = (thread.login.with_account(AccountId::OWN), thread.id.into());
+        let (threads, has_row_waits) = match self.list(&own, id).await {
+            Some(Ok(listed)) => listed,
+            Some(Err(_)) => return ThreadState::Unknown,
+            None => return ThreadState::Decided(Sample::Unresponsive(shard_of(&own, catalog))),
         };
         let Some(activity) = threads.into_iter().find(|t| t.id == id && t.is_running) else {
             return ThreadState::Idle;
         };
-        let lock = lock_of_state(&activity.state);
+        let lock = lock_of(&activity);
         if !has_row_waits && lock.is_none() {
             return ThreadState::Running(activity);
         }
@@ -252,6 +337,7 @@ impl Prober {
         let own = login.with_account(AccountId::OWN);
         let is_flagged = async |conn: &mut ServerConn| conn.scans_without_index(thread.id).await;
         if !plan.is_empty() || connections.with(&own, is_flagged).await? {
+            execution.unused_key.take_if(|_| plan.is_empty());
             let find = async |conn: &mut ServerConn| missing_indexes(conn, tables, &plan).await;
             execution.missing_indexes = connections.with(login, find).await?;
         }

@@ -81,16 +81,27 @@ impl ServerConn {
     /// Returns true if any transaction waits for a row lock. Unlike [`Self::lock_waits`], it does not keep
     /// InnoDB's cache of transactions stale.
     pub async fn has_row_lock_waits(&mut self) -> Result<bool, ShardError> {
-        let sql = if self.is_mariadb() {
-            "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'"
-        } else {
-            // MySQL's status variable drifts.
-            "SELECT 1 FROM performance_schema.data_lock_waits LIMIT 1"
-        };
+        let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
+        let is_counted = self
+            .named_rows(sql)
+            .await?
+            .iter()
+            .any(|row| row.get("Value").is_none_or(|n| n != "0"));
+        // MySQL's counter drifts.
+        let sql = "SELECT 1 FROM performance_schema.data_lock_waits LIMIT 1";
+        Ok(is_counted || !self.is_mariadb() && !self.named_rows(sql).await?.is_empty())
+    }
+
+    /// Returns the threads that wait for a row lock, as of the last call of [`Self::lock_waits`]. That omits
+    /// waits whose blocker is unknown, such as all of them on MySQL without performance_schema.
+    pub async fn row_lock_waiters(&mut self) -> Result<Vec<u64>, ShardError> {
+        let sql = "SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX \
+                   WHERE trx_state = 'LOCK WAIT' LIMIT 1000";
         let rows = self.named_rows(sql).await?;
         Ok(rows
             .iter()
-            .any(|row| row.get("Value").is_none_or(|n| n != "0")))
+            .filter_map(|row| row.get("id")?.parse().ok())
+            .collect())
     }
 
     /// Returns the EXPLAIN rows of the statement that a thread of this connection's account is running; empty

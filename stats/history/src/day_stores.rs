@@ -6,7 +6,7 @@ use stats::history::DAY_S;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -20,6 +20,9 @@ const CACHE_BYTES: u64 = 1 << 20;
 /// sled's threads release the file lock of a closed store a moment later.
 const LOCK_RETRIES: u32 = 50;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
+/// Records are stored in chunks of this size. sled writes a tree node of over 128 KiB to a file of its own,
+/// and hangs for good if that fails.
+const CHUNK_BYTES: usize = 3_500;
 /// ENFILE and EMFILE.
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
@@ -40,7 +43,7 @@ pub(crate) enum StoreError {
 pub(crate) struct DayStores {
     dir: PathBuf,
     /// Keeps other processes out of the directory.
-    _lock: File,
+    lock: File,
     open: BTreeMap<StoreId, (Instant, sled::Db)>,
 }
 
@@ -121,10 +124,16 @@ impl DayStores {
             Ok(lock)
         };
         Ok(Self {
-            _lock: locked().map_err(|error| StoreError::Unusable(dir.to_path_buf(), error))?,
+            lock: locked().map_err(|error| StoreError::Unusable(dir.to_path_buf(), error))?,
             dir: dir.to_path_buf(),
             open: BTreeMap::new(),
         })
+    }
+
+    /// False if the directory was deleted or replaced since it was locked.
+    pub(crate) fn is_in_place(&self) -> bool {
+        let id = |file: fs::Metadata| (file.dev(), file.ino());
+        self.lock.metadata().ok().map(id) == fs::metadata(&self.dir).ok().map(id)
     }
 
     fn path(&self, (tier, day): StoreId) -> PathBuf {
@@ -139,6 +148,8 @@ impl DayStores {
         work: impl FnOnce(&sled::Db) -> sled::Result<T>,
     ) -> Result<T, StoreError> {
         let (path, known) = (self.path(id), self.open.remove(&id));
+        // A deleted store would still accept writes.
+        let known = known.filter(|_| path.exists());
         // sled panics on some kinds of damage.
         let done = catch_unwind(AssertUnwindSafe(|| {
             let store = match known {
@@ -175,12 +186,15 @@ impl DayStores {
 
     pub(crate) fn get(&mut self, key: Key) -> Result<Option<Vec<u8>>, StoreError> {
         let id = (key.tier, key.day());
-        if !self.open.contains_key(&id) && !self.path(id).exists() {
+        if !self.path(id).exists() {
             return Ok(None);
         }
-        self.with(id, |db| {
-            Ok(db.get(key.bytes())?.map(|record| record.to_vec()))
-        })
+        let chunks = self.with(id, |db| {
+            db.scan_prefix(key.bytes())
+                .values()
+                .collect::<Result<Vec<_>, _>>()
+        })?;
+        Ok((!chunks.is_empty()).then(|| chunks.concat()))
     }
 
     /// Writes the records of one interval.
@@ -190,7 +204,15 @@ impl DayStores {
         };
         self.with((first.tier, first.day()), |db| {
             for (key, record) in records {
-                db.insert(key.bytes(), &record[..])?;
+                let chunk_key = |n: usize| [&key.bytes()[..], &(n as u32).to_be_bytes()].concat();
+                for (n, chunk) in record.chunks(CHUNK_BYTES).enumerate() {
+                    db.insert(chunk_key(n), chunk)?;
+                }
+                // An earlier version may have been longer.
+                let mut n = record.len().div_ceil(CHUNK_BYTES);
+                while db.remove(chunk_key(n))?.is_some() {
+                    n += 1;
+                }
             }
             db.flush().map(drop)
         })

@@ -79,7 +79,7 @@ impl Key {
         self.start_s / DAY_S
     }
 
-    /// The key in a store. The records that one query reads are adjacent.
+    /// The prefix of the keys of the record's chunks. The records that one query reads are adjacent.
     pub(crate) fn bytes(self) -> Vec<u8> {
         let (length, start) = (self.length_s.to_be_bytes(), self.start_s.to_be_bytes());
         [&[FORMAT, self.part as u8][..], &length, &start].concat()
@@ -114,7 +114,11 @@ pub(crate) fn encode(interval: &Interval, part: Part) -> Option<Vec<u8>> {
         Part::Deadlocks => serialize(&interval.deadlocks),
     };
     // An empty collection is only its length.
-    zstd::bulk::compress(&plain.filter(|bytes| *bytes != [0])?, COMPRESSION_LEVEL).ok()
+    let plain = plain.filter(|bytes| *bytes != [0])?;
+    let mut compressor = zstd::bulk::Compressor::new(COMPRESSION_LEVEL).ok()?;
+    // A crash may leave chunks of two versions.
+    compressor.include_checksum(true).ok()?;
+    compressor.compress(&plain).ok()
 }
 
 /// Decodes a part into `interval`, with the digests that `selection` needs; `None` if the record is damaged.

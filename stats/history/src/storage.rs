@@ -37,6 +37,7 @@ impl Storage {
     }
 
     fn open_directory(&mut self) {
+        self.disk.take_if(|disk| !disk.is_in_place());
         if let (None, Some(dir)) = (&self.disk, &self.config.dir) {
             let opened = DayStores::open(dir);
             self.disk = self.checked(opened);
@@ -113,6 +114,7 @@ impl Storage {
             ))
         };
         let records = Vec::from_iter(Part::ALL.into_iter().filter_map(encode));
+        self.open_directory();
         let written = match self.disk.as_mut().map(|disk| disk.put(&records)) {
             // A new store replaces the damaged one.
             Some(Err(damaged @ StoreError::Damaged(..))) => {
@@ -127,11 +129,22 @@ impl Storage {
                 None => self.unwritten.insert(key, record),
             };
         }
+        // The disk may have recovered.
+        while written.is_some()
+            && let Some(record) = self.unwritten.pop_last()
+        {
+            if self
+                .on_disk(|disk| disk.put(std::slice::from_ref(&record)))
+                .is_none()
+            {
+                self.unwritten.extend([record]);
+                break;
+            }
+        }
     }
 
     /// Enforces the retention and the limits of disk and memory.
     pub(crate) fn trim(&mut self, now_s: u64) {
-        self.open_directory();
         let from_s = self.retained_from_s(now_s);
         // The reserve is for what is written until the next call.
         let bytes_max = self.config.disk_bytes - self.config.disk_bytes / 16;

@@ -4,7 +4,7 @@
 use history::Rollups;
 use stats::config::HistoryConfig;
 use stats::history::{DAY_S, HOUR_S, HistoryQuery, HistoryReport, Interval, Selection, TimeRange};
-use stats::{Digest, DigestTable, Measurement};
+use stats::{Digest, DigestTable, Measurement, SlowStatement};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -195,6 +195,34 @@ fn a_clock_that_is_set_back_loses_nothing() {
     check(&mut rollups, (START_S, START_S + DAY_S), &sent);
 }
 
+/// An interval that takes over 200 KiB even when compressed.
+fn with_large_record() -> Interval {
+    let (mut interval, mut seed) = (one_statement(), 3);
+    interval.slow.push(SlowStatement {
+        text: (0..300_000)
+            .map(|_| char::from(32 + next(&mut seed, 90) as u8))
+            .collect(),
+        ..Default::default()
+    });
+    interval
+}
+
+#[test]
+fn a_deleted_directory_is_created_again() {
+    let dir = Dir::new("deleted");
+    let mut rollups = dir.open(u64::MAX, START_S);
+    rollups.checkpoint();
+    fs::remove_dir_all(&dir.0).unwrap();
+    rollups.add(START_S, with_large_record());
+    rollups.checkpoint();
+    drop(rollups);
+    check(
+        &mut dir.open(u64::MAX, START_S),
+        (START_S, START_S + 60),
+        &[START_S],
+    );
+}
+
 /// Runs itself again in a mount namespace with a small file system.
 #[test]
 fn a_full_disk_costs_only_persistence() {
@@ -203,7 +231,7 @@ fn a_full_disk_costs_only_persistence() {
         let dir = Dir::new("full");
         fs::create_dir_all(&dir.0).unwrap();
         let mounted = |then: &str| {
-            let script = format!("mount -t tmpfs -o size=8m none \"${INSIDE}\" && {then}");
+            let script = format!("mount -t tmpfs -o size=64m none \"${INSIDE}\" && {then}");
             let mut command = std::process::Command::new("unshare");
             command
                 .args(["-rm", "sh", "-c", &script])
@@ -222,22 +250,29 @@ fn a_full_disk_costs_only_persistence() {
     let mut sent = Vec::new();
     for hour in 0..50 {
         match hour {
-            3 => drop(fs::write(dir.0.join("filler"), vec![1; 9 << 20]).unwrap_err()),
+            3 => drop(fs::write(dir.0.join("filler"), vec![1; 65 << 20]).unwrap_err()),
             30 => fs::remove_file(dir.0.join("filler")).unwrap(),
             _ => {}
         }
         sent.push(START_S + hour * HOUR_S);
-        rollups.add(START_S + hour * HOUR_S, one_statement());
+        rollups.add(
+            START_S + hour * HOUR_S,
+            if hour % 4 == 2 || hour == 3 {
+                with_large_record()
+            } else {
+                one_statement()
+            },
+        );
     }
     let report = check(&mut rollups, (START_S, START_S + 3 * DAY_S), &sent);
     assert!(report.storage_error.unwrap().contains("No space"));
-    // Writing has resumed.
+    // Writing has resumed, and what was held in memory has been written.
     rollups.checkpoint();
     drop(rollups);
     let mut rollups = dir.open(u64::MAX, START_S + 49 * HOUR_S);
     check(
         &mut rollups,
-        (START_S + 40 * HOUR_S, START_S + 3 * DAY_S),
+        (START_S + 5 * HOUR_S, START_S + 3 * DAY_S),
         &sent,
     );
 }

@@ -40,11 +40,19 @@ fn with_scan(s: &mut SlowStatement) {
 }
 
 #[test]
-fn timing_alone_blames_no_shard() {
+fn a_shard_is_blamed_only_for_the_same_work_without_locks() {
     let (even, uneven) = (scatter([1_000, 990]), scatter([1_000, 3]));
     assert_eq!(cause(even, |_| ()), None);
     assert_eq!(cause(uneven.clone(), |_| ()), Some(SlowCause::SlowShard));
     assert_eq!(cause(uneven.clone(), |s| s.evidence = None), None);
+    let unsampled_read = |s: &mut SlowStatement| {
+        s.evidence = None;
+        s.plan.push(("access".into(), "read".into()));
+    };
+    assert_eq!(
+        cause(uneven.clone(), unsampled_read),
+        Some(SlowCause::SlowShard)
+    );
     assert_eq!(cause(uneven, |s| s.plan[0].1 = "gather".into()), None);
 }
 

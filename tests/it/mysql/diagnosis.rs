@@ -11,7 +11,11 @@ use mysql_async::prelude::Queryable;
 #[tokio::test]
 async fn lock_waits_and_missing_indexes_are_named() {
     let dir = TestDir::new("mysql-causes");
-    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    // Without performance_schema, s2 still reports the lock wait, but not its blocker.
+    let servers = [
+        MySql::start(&dir, &["--performance-schema=ON"]).await,
+        MySql::start(&dir, &[]).await,
+    ];
     let settings = [("SHARDWRIGHT_SLOW_LOG__THRESHOLD_MS", "100")];
     let proxy = ProxyProcess::start_with_env(
         "mysql-causes-proxy",

@@ -1,9 +1,9 @@
 //! Each cause of slowness, planted on real servers, is named, and no other.
 
-use crate::harness::cluster::{connect, connect_as};
+use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::wait::eventually;
 use crate::operation::dashboard::browse;
-use crate::operation::peers::MultiProxy;
+use crate::operation::peers::{MultiProxy, signal};
 use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -146,6 +146,39 @@ async fn plant_all(c: &mut Conn, small_pool: u16) {
     .await;
 }
 
+/// Plants causes in statements that the servers report differently.
+async fn plant_variants(c: &mut Conn, cluster: &Cluster) {
+    let sql = format!("SELECT id AS sorting {UNINDEXED} 7 ORDER BY id + k");
+    plant_query(c, ("sorting", "missing index"), &sql).await;
+    let mut holder = connect(cluster.port).await;
+    let mut indexes = 0..;
+    plant(c, "CREATE INDEX", "lock wait", async |c| {
+        holder
+            .query_drop("BEGIN; SELECT * FROM causes.pair")
+            .await
+            .unwrap();
+        let release = async {
+            tokio::time::sleep(Duration::from_millis(1_500)).await;
+            holder.query_drop("ROLLBACK").await
+        };
+        let sql = format!("CREATE INDEX i{} ON pair (note)", indexes.next().unwrap());
+        tokio::try_join!(c.query_drop(sql), release).unwrap();
+    })
+    .await;
+    let pid = std::fs::read_to_string(cluster.dir.join("shards/s2/pid")).unwrap();
+    let pid = pid.trim().parse().unwrap();
+    plant(c, "frozen", "one slow shard", async |c| {
+        signal("-STOP", pid);
+        let resume = async {
+            tokio::time::sleep(Duration::from_millis(1_200)).await;
+            signal("-CONT", pid);
+        };
+        // The shard may be marked down meanwhile.
+        let _ = tokio::join!(c.query_drop("SELECT COUNT(*) AS frozen FROM pair"), resume);
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dashboard_names_each_planted_cause_and_no_other() {
     let cluster = MultiProxy::with_shards("causes", 2);
@@ -158,6 +191,7 @@ async fn the_dashboard_names_each_planted_cause_and_no_other() {
     let mut c = connect(first.port).await;
     create_tables(&mut c).await;
     plant_all(&mut c, second.port).await;
+    plant_variants(&mut c, first).await;
     let mut other = connect_as(second.port, "app", "pw").await;
     for ids in [[1, 3], [1, 2]] {
         deadlock(&mut c, &mut other, ids).await;

@@ -152,7 +152,7 @@ impl Screen {
 
     fn lock_waits(&self) -> String {
         let row = |LockWaitView { client, wait }: &LockWaitView| {
-            let blocker = wait.blockers.first();
+            let blocker = wait.blockers.first().filter(|_| wait.is_certain);
             vec![
                 printable(&client.to_string()),
                 span(client.seconds),

@@ -61,6 +61,7 @@ impl DdlExecutor<'_> {
     pub(crate) async fn connect_for_ddl(&self, login: &Login) -> Result<ServerConn, ShardError> {
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(login, self.client.class, fresh, 1).await?;
+        conn.assign_to(login, self.client.info.id);
         let (settings, database) = (
             self.client.settings.all.clone(),
             self.client.database.on_servers(),
@@ -157,7 +158,10 @@ impl DdlExecutor<'_> {
             Some(manager) => manager,
             None => self.worker.pool(shard)?.login.clone(),
         };
-        ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await
+        let mut conn =
+            ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await?;
+        conn.assign_to(&login, self.client.info.id);
+        Ok(conn)
     }
 
     /// The login of a shard's management account, if it has one.

@@ -54,6 +54,7 @@ impl DdlExecutor<'_> {
         let class = ConnClass::default();
         let mut conn =
             ServerConn::connect(handle.privileged_login(), class, Rc::default(), 1).await?;
+        conn.assign_to(handle.privileged_login(), self.client.info.id);
         if !has_undo_tables(&mut conn).await? {
             return Ok(None);
         }
