@@ -1,15 +1,17 @@
 //! Plan cache entries: a planned statement, and what was learned from executing it.
 
 use crate::audited_dml::AuditedDml;
+use crate::estimate_cache::EstimateCache;
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
 use catalog::{Catalog, Table, TableName};
 use peers::call::TableBits;
 use router::args::text_keys::TextKeyCache;
+use router::plan::select::strategy::Strategies;
 use router::stored_function::StoredCalls;
 use router::{
-    IdentifierSet, Local, Offset, Plan, PlanContext, PlannedStatement, ReadDependencies,
+    IdentifierSet, Local, Offset, Ordinals, Plan, PlanContext, PlannedStatement, ReadDependencies,
     is_commutative_update,
 };
 use sql::cursor::Cursor;
@@ -154,8 +156,12 @@ pub(crate) struct CachedPlan {
     pub eligibility: Eligibility,
     /// The accounts that read the statement's database, if it is a read that needs a privilege on just one.
     pub readers: OnceCell<Vec<Rc<Readers>>>,
-    /// Set once a result had values that cannot be merged exactly; later executions use a gather.
-    pub is_unmergeable: Cell<bool>,
+    /// The plan is valid only for statements with these ordinals in GROUP BY and ORDER BY.
+    pub ordinals: Ordinals,
+    /// The strategies that the types of the statement's values have ruled out.
+    pub unsupported: Cell<Strategies>,
+    /// The shards' recent row estimates.
+    pub estimates: EstimateCache,
     /// Hash of the clauses and sql_mode with which a server last validated the statement. Used when the
     /// shards get rewritten SQL.
     pub validated: Cell<Option<u64>>,
@@ -211,7 +217,9 @@ impl CachedPlan {
             offset,
             eligibility: Eligibility::new(reads.unique),
             readers: OnceCell::new(),
-            is_unmergeable: Cell::new(false),
+            ordinals: Ordinals::of(text, &lexed.tokens),
+            unsupported: Cell::default(),
+            estimates: EstimateCache::default(),
             validated: Cell::new(None),
         })
     }

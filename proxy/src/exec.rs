@@ -19,6 +19,7 @@ use crate::worker::Worker;
 use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId};
 use router::args::ParamRef;
+use router::plan::select::strategy::PlanChoice;
 use router::stored_function::StoredCalls;
 use router::{QueryPlan, RouteContext, SessionFacts};
 use sql::Lexed;
@@ -102,7 +103,7 @@ impl<'a> Run<'a> {
                 prepared: self.bound.is_some(),
                 no_gap_locks: !session_state::isolation::locks_gaps(s),
                 keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
-                gather_unavailable: false,
+                choice: PlanChoice::default(),
             },
         }
     }
@@ -125,8 +126,15 @@ pub(crate) fn plan(
         // This session's catalog has a table that other sessions must not see.
         return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     }
-    if let Some(plan) = worker.plans.borrow_mut().get(&lexed.key) {
-        return plan;
+    let cached = worker.plans.borrow_mut().get(&lexed.key);
+    if let Some(plan) = cached {
+        let Some(suffix) = plan.ordinals.key_suffix(text, &lexed.tokens) else {
+            return plan;
+        };
+        lexed.key.extend(suffix);
+        if let Some(plan) = worker.plans.borrow_mut().get(&lexed.key) {
+            return plan;
+        }
     }
     let plan = new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     // A plan for a catalog older than the worker's is valid for this execution only.

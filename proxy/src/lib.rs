@@ -15,6 +15,7 @@ pub mod config;
 mod ddl;
 mod ddl_job_handler;
 mod deadlocks;
+mod estimate_cache;
 mod exec;
 mod gauges;
 mod history_collector;

@@ -24,6 +24,7 @@ pub(crate) mod multi_step;
 mod multi_step_cleanup;
 pub(crate) mod outcome;
 pub(crate) mod prepared_statements;
+pub(crate) mod read_planning;
 pub(crate) mod setting_checks;
 pub(crate) mod settings;
 pub(crate) mod statement_end;
@@ -124,6 +125,7 @@ impl Session {
             transactions: TransactionChoice::default(),
             default_mode: worker.shared.transactions.mode,
             reads: Default::default(),
+            planning: Default::default(),
             statements: Statements::new(max),
             release: false,
             running: None,

@@ -103,7 +103,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
             dynamic_sql::execute_immediate(s, text.as_deref(), run, self::run).await
         }
         Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
-        Local::ExplainShard(at) => show::explain_shard::run(s, *at, run),
+        Local::ExplainShard(at) => show::explain_shard::run(s, *at, run).await,
         Local::ShowEmpty(listing) => Ok(show::empty_listing::run(s, *listing, run)),
         Local::ShowInstances => Ok(show::send_result(s, &show::instances::rows(s), run)),
         Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),

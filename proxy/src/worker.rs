@@ -1,6 +1,7 @@
 //! A worker: the state shared by the sessions of one thread. No other thread ever accesses it.
 
 pub(crate) mod batching;
+pub(crate) mod definition_cache;
 pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
@@ -20,6 +21,7 @@ mod undo_setup;
 mod undo_table_cache;
 mod user_quotas;
 
+use self::definition_cache::DefinitionCache;
 use self::epoch_tracker::EpochTracker;
 use self::exact_definitions::ExactDefinitions;
 use self::lock_waits::LockWaits;
@@ -52,6 +54,9 @@ type StatementOnTables = (DigestId, Vec<TableName>);
 
 /// Maximum number of token buffers cached for reuse.
 const LEXERS_MAX: usize = 64;
+/// How long a gather may miss DDL that bypassed the proxies.
+const DEFINITION_AGE_MAX: Duration = Duration::from_secs(1);
+
 /// The state of one worker thread.
 pub(crate) struct Worker {
     /// State shared by all workers.
@@ -114,6 +119,8 @@ pub(crate) struct Worker {
     /// Caches keyed by statement text.
     pub texts: TextCaches,
     pub exact_definitions: ExactDefinitions,
+    /// SHOW CREATE TABLE, by `sql_mode`.
+    pub definitions: DefinitionCache,
 }
 
 impl Worker {
@@ -166,6 +173,7 @@ impl Worker {
             databases: RefCell::default(),
             texts: TextCaches::default(),
             exact_definitions: ExactDefinitions::default(),
+            definitions: DefinitionCache::new(DEFINITION_AGE_MAX),
             shared,
         });
         worker.shared.worker_reached(index, worker.epoch());

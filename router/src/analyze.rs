@@ -18,6 +18,7 @@ mod expr_builder;
 mod expr_children;
 pub mod expr_properties;
 mod from;
+pub(crate) mod implied_predicates;
 pub mod information_schema;
 pub mod instance;
 pub mod key_constraints;
@@ -34,6 +35,7 @@ mod select_list_and_dml;
 pub mod semi_join;
 pub mod shard_local;
 mod subquery;
+pub(crate) mod subquery_join;
 pub mod unknown_call;
 
 use crate::Refusal;
@@ -44,7 +46,7 @@ use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::key_constraints::KeyConstraints;
 use crate::analyze::shard_local::ShardLocal;
 use crate::plan::PlanContext;
-use catalog::Placement;
+use catalog::{Placement, TableId};
 use errors::{Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::outline::Outline;
@@ -88,6 +90,8 @@ pub struct Analysis<'a> {
     pub needs_gather: bool,
     /// Set if each shard can compute its own rows despite subqueries, windows or derived tables.
     pub shard_local: Option<ShardLocal>,
+    /// The tables that count as present on every shard while a broadcast join is planned.
+    broadcast: Vec<TableId>,
 }
 
 impl<'a> Analysis<'a> {
@@ -118,6 +122,7 @@ impl<'a> Analysis<'a> {
                 obstacle: None,
                 needs_gather: false,
                 shard_local: None,
+                broadcast: Vec::new(),
             },
         );
         builder.statement(&parsed.ast);

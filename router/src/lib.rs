@@ -16,6 +16,7 @@ pub mod identifier_set;
 pub mod is_used_lock;
 mod limit_offset;
 pub mod listing;
+mod ordinals;
 pub mod parameter_types;
 pub mod plan;
 pub mod privileges;
@@ -40,6 +41,7 @@ pub use cache::PlanCache;
 pub use commutative_update::is_commutative_update;
 pub use identifier_set::IdentifierSet;
 pub use limit_offset::Offset;
+pub use ordinals::Ordinals;
 pub use plan::{
     Access, InsertPlan, ListPlan, Local, Operator, Plan, PlanContext, PlannedStatement, QueryPlan,
     RouteContext, RowIds, SessionFacts, Shards, Target,

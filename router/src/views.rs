@@ -88,7 +88,7 @@ pub fn sharding(ctx: PlanContext<'_>, view: &TableDefinition, like: &Table) -> O
 }
 
 /// Analyzes a view's query and applies `read`, if the query is one SELECT with one item per view column.
-fn analyzed<T>(
+pub(crate) fn analyzed<T>(
     ctx: PlanContext<'_>,
     view: &TableDefinition,
     read: impl FnOnce(&Analysis<'_>) -> Option<T>,

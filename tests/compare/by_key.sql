@@ -151,7 +151,7 @@ SELECT COUNT(DISTINCT d.b) FROM u JOIN (SELECT UUID() AS b) d
 SELECT COUNT(DISTINCT b) FROM (SELECT u.id, d.b FROM u JOIN (SELECT RAND() AS b) d) e
 WITH a AS (SELECT v / 11 AS s FROM o), d AS (SELECT s FROM a) SELECT SUM(s) FROM d
 SELECT SUM(s) FROM (SELECT s FROM (SELECT uid, v / 7 AS s FROM o) a) d
-SELECT u.id AS id, o.v FROM u JOIN o ON o.uid = u.id ORDER BY id, o.id /* any join order */
+SELECT u.id AS id, o.v FROM u JOIN o ON o.uid = u.id ORDER BY id, o.id /* any plan */
 SELECT uid AS v, COUNT(*) AS c FROM o GROUP BY o.v, o.uid ORDER BY c, v, o.v
 SELECT v AS uid, MAX(id) FROM o GROUP BY o.uid HAVING uid > 3 ORDER BY o.uid
 SELECT n AS id, COUNT(*) OVER (PARTITION BY id) AS c FROM u ORDER BY c, u.id

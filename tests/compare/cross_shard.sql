@@ -35,7 +35,7 @@ SELECT name, COUNT(*) FROM u GROUP BY name ORDER BY name
 SELECT what, SUM(price) FROM i GROUP BY what ORDER BY what
 SELECT city, GROUP_CONCAT(name ORDER BY name, id SEPARATOR '|') FROM u GROUP BY city ORDER BY 1
 SELECT YEAR(born) AS y, COUNT(*) FROM u GROUP BY y ORDER BY y
-SELECT city, COUNT(*) FROM u GROUP BY city WITH ROLLUP
+SELECT /* any plan */ city, COUNT(*) FROM u GROUP BY city WITH ROLLUP
 SELECT BIT_OR(city), BIT_AND(city), BIT_XOR(city) FROM u
 SELECT JSON_ARRAYAGG(id ORDER BY id) FROM u
 SELECT ROUND(AVG(total), 1) + COUNT(*) FROM o
@@ -51,7 +51,7 @@ SELECT o.id, u.name FROM o LEFT JOIN u ON u.id = o.u_id WHERE u.id IS NULL ORDER
 SELECT a.id, b.id FROM u a JOIN u b ON a.name = b.name AND a.id < b.id ORDER BY 1, 2
 SELECT c.name, COUNT(u.id) FROM city c LEFT JOIN u ON u.city = c.id GROUP BY c.id, c.name ORDER BY c.id
 SELECT u.id, c.name FROM u RIGHT JOIN city c ON c.id = u.city ORDER BY c.id, u.id
-SELECT l.id, u.name FROM lone l JOIN u ON u.id = l.u_id ORDER BY l.id /* any join order */
+SELECT l.id, u.name FROM lone l JOIN u ON u.id = l.u_id ORDER BY l.id /* any plan */
 SELECT l.id, o.id FROM lone l LEFT JOIN o ON o.u_id = l.u_id ORDER BY 1, 2
 SELECT COUNT(*) FROM u CROSS JOIN lone
 SELECT * FROM u NATURAL JOIN lone ORDER BY id

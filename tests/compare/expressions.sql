@@ -46,7 +46,7 @@ SELECT SQL_CALC_FOUND_ROWS DISTINCT g FROM t ORDER BY g LIMIT 1, 1
 sorted: SELECT FOUND_ROWS()
 SELECT SQL_CALC_FOUND_ROWS COUNT(*) FROM t LIMIT 1
 sorted: SELECT FOUND_ROWS()
-SELECT SQL_CALC_FOUND_ROWS t.id, COUNT(*) FROM t JOIN ref ON ref.id <= t.g GROUP BY t.id ORDER BY t.id DESC LIMIT 3 /* any join order */
+SELECT SQL_CALC_FOUND_ROWS t.id, COUNT(*) FROM t JOIN ref ON ref.id <= t.g GROUP BY t.id ORDER BY t.id DESC LIMIT 3 /* any plan */
 sorted: SELECT FOUND_ROWS()
 SELECT SQL_CALC_FOUND_ROWS id FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.id = t.id) ORDER BY id LIMIT 2
 sorted: SELECT FOUND_ROWS()
@@ -88,7 +88,7 @@ SELECT g, SUM(e) FROM nines WHERE id < 5 GROUP BY g
 -- Full-text searches.
 CREATE TABLE doc (id INT NOT NULL PRIMARY KEY, t_id INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
 INSERT INTO doc SELECT seq, seq * 5 MOD 21, ELT(1 + seq MOD 4, 'apple pear', 'pear plum', 'plum', 'apple') FROM seq_1_to_24
-SELECT d.id, t.v FROM doc d JOIN t ON t.id = d.t_id WHERE MATCH (d.b) AGAINST ('+apple -pear' IN BOOLEAN MODE) ORDER BY d.id /* any join order */
+SELECT d.id, t.v FROM doc d JOIN t ON t.id = d.t_id WHERE MATCH (d.b) AGAINST ('+apple -pear' IN BOOLEAN MODE) ORDER BY d.id /* any plan */
 SELECT id, ROW_NUMBER() OVER (ORDER BY t_id, id) FROM doc WHERE MATCH (b) AGAINST ('plum' IN BOOLEAN MODE) AND id > 3 ORDER BY id
 SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) OR id = 4 ORDER BY id
 SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
@@ -97,8 +97,8 @@ SELECT * FROM t ORDER BY id
 -- An unsharded table knows the relevance of its rows.
 CREATE TABLE words (t_id INT NOT NULL UNIQUE, b TEXT, FULLTEXT (b))
 INSERT INTO words SELECT seq, CONCAT(REPEAT('apple ', seq * 3 MOD 7), 'pear') FROM seq_1_to_14
-SELECT id, v FROM t, words WHERE id = t_id AND MATCH (b) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY MATCH (b) AGAINST ('+apple' IN NATURAL LANGUAGE MODE) DESC, id LIMIT 5 /* any join order */
-SELECT w.*, t.id FROM words w LEFT JOIN t ON t.v = w.t_id ORDER BY MATCH (w.b) AGAINST ('apple'), w.t_id, t.id /* any join order */
+SELECT id, v FROM t, words WHERE id = t_id AND MATCH (b) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY MATCH (b) AGAINST ('+apple' IN NATURAL LANGUAGE MODE) DESC, id LIMIT 5 /* any plan */
+SELECT w.*, t.id FROM words w LEFT JOIN t ON t.v = w.t_id ORDER BY MATCH (w.b) AGAINST ('apple'), w.t_id, t.id /* any plan */
 -- An id or key assigned to itself.
 CREATE TABLE orm (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL, v INT) COMMENT 'shard by hash(tenant)'
 INSERT INTO orm (tenant, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
@@ -124,4 +124,4 @@ SELECT id, p, area, ST_SRID(area) FROM places ORDER BY id
 SELECT id FROM places ORDER BY ST_Distance(p, POINT(1, 1)), id LIMIT 5
 SELECT ST_AsText(p) AS x, COUNT(*) FROM places GROUP BY x ORDER BY x
 SELECT COUNT(DISTINCT p), COUNT(area) FROM places
-SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any join order */
+SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any plan */

@@ -13,7 +13,7 @@ INSERT INTO word VALUES ('a', 1), ('B', 2), ('c', 3), ('D', 4), ('e', 5), ('_', 
 INSERT INTO city VALUES (1, 'Oslo'), (2, 'Lima'), (3, 'Kyiv'), (7, 'Pune')
 INSERT INTO note VALUES (1, 3, 'calls'), (2, 5, 'writes'), (3, 99, 'unknown')
 -- Joins on columns other than the sharding key.
-SELECT c.name, o.id FROM customer c JOIN orders o ON o.buyer = c.id ORDER BY o.id /* any join order */
+SELECT c.name, o.id FROM customer c JOIN orders o ON o.buyer = c.id ORDER BY o.id /* any plan */
 SELECT COUNT(*) FROM customer c JOIN orders o ON o.buyer = c.id
 SELECT COUNT(*), COUNT(o.id) FROM customer c LEFT JOIN orders o ON o.buyer = c.id
 SELECT COUNT(*) FROM customer c RIGHT JOIN orders o ON o.buyer = c.id WHERE c.id IS NULL

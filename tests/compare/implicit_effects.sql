@@ -29,18 +29,18 @@ INSERT INTO ev VALUES (1, '2020-01-01 23:00:00.125'), (2, '2020-10-25 00:30:00')
 INSERT INTO sv (id, n, ts) SELECT id, 6 - id, ts FROM ev
 CREATE VIEW ve AS SELECT id, ts, HOUR(ts) h, DAYNAME(ts) d, id / 3 q, NOW() at FROM ev
 SET time_zone = 'Europe/Berlin', lc_time_names = 'de_DE', div_precision_increment = 8
-sorted: SELECT /* any join order */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
-sorted: SELECT /* any join order */ UNIX_TIMESTAMP(ve.ts) FROM ve JOIN t USING (id) WHERE id < 4
-sorted: SELECT /* any join order */ t.a FROM ve JOIN t USING (id) WHERE h = 2
-sorted: SELECT /* any join order */ sv.ts, UNIX_TIMESTAMP(sv.ts), h FROM sv JOIN t ON t.id = sv.n
+sorted: SELECT /* any plan */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
+sorted: SELECT /* any plan */ UNIX_TIMESTAMP(ve.ts) FROM ve JOIN t USING (id) WHERE id < 4
+sorted: SELECT /* any plan */ t.a FROM ve JOIN t USING (id) WHERE h = 2
+sorted: SELECT /* any plan */ sv.ts, UNIX_TIMESTAMP(sv.ts), h FROM sv JOIN t ON t.id = sv.n
 INSERT INTO got SELECT id, h FROM ve
 sorted: SELECT * FROM got
 START TRANSACTION
 UPDATE got JOIN sv ON sv.n = got.id SET got.h = sv.h + 100
-sorted: SELECT /* any join order */ ve.h, got.h FROM ve JOIN got USING (id)
+sorted: SELECT /* any plan */ ve.h, got.h FROM ve JOIN got USING (id)
 ROLLBACK
 SET sql_mode = 'TRADITIONAL'
-sorted: SELECT /* any join order */ ve.id, ve.ts FROM ve JOIN t USING (id)
+sorted: SELECT /* any plan */ ve.id, ve.ts FROM ve JOIN t USING (id)
 SET sql_mode = DEFAULT
 -- Variables assigned during execution
 CREATE FUNCTION assigns(x TEXT) RETURNS INT DETERMINISTIC BEGIN SELECT x INTO @assigned; RETURN 1; END
@@ -68,7 +68,7 @@ CREATE VIEW vd AS SELECT id, j, s, JSON_OBJECT('id', id) o FROM doc
 SELECT JSON_ARRAYAGG(j ORDER BY id), JSON_ARRAYAGG(s ORDER BY id), JSON_ARRAYAGG(o ORDER BY id) FROM vd
 CREATE VIEW vt AS SELECT id, a FROM t
 SET sql_select_limit = 1
-SELECT /* any join order */ vt.a, sv.n FROM vt JOIN sv ON sv.n = vt.id WHERE sv.id = 1
+SELECT /* any plan */ vt.a, sv.n FROM vt JOIN sv ON sv.n = vt.id WHERE sv.id = 1
 -- Responses that do not report LAST_INSERT_ID()
 DO LAST_INSERT_ID(7)
 SELECT LAST_INSERT_ID()

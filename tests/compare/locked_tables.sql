@@ -8,7 +8,7 @@ INSERT INTO ref VALUES (1, 1), (2, 2)
 CREATE TABLE lone (id INT NOT NULL PRIMARY KEY, n INT)
 INSERT INTO lone VALUES (1, 5), (2, 6)
 LOCK TABLES t WRITE, u READ, ref READ, lone WRITE
-SELECT t.id, u.w FROM t JOIN u ON u.t_id = t.id ORDER BY u.id /* any join order */
+SELECT t.id, u.w FROM t JOIN u ON u.t_id = t.id ORDER BY u.id /* any plan */
 SELECT id, RANK() OVER (ORDER BY v) FROM t ORDER BY id
 SELECT COALESCE(SUM(v), 0) FROM t
 SELECT COUNT(*) FROM t JOIN lone ON lone.n = t.v JOIN ref ON ref.id = lone.id

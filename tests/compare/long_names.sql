@@ -5,7 +5,7 @@ INSERT INTO ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta VAL
 CREATE TABLE tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
 INSERT INTO tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb VALUES (1, 2), (2, 3), (3, 4), (4, 1), (5, 9)
 UPDATE ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc SET x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 3, y.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 4 WHERE x.id < 3
-SELECT x.id, y.id FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any join order */
+SELECT x.id, y.id FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb
 DELETE x, y FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
 DELETE FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
@@ -16,7 +16,7 @@ INSERT INTO éééééééééééééééééééééééééééééééééé
 CREATE TABLE éééééééééééééééééééééééééééééééééééééééb (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
 INSERT INTO éééééééééééééééééééééééééééééééééééééééb VALUES (1, 2), (2, 3), (3, 4), (4, 1), (5, 9)
 UPDATE éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc SET x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 3, y.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 4 WHERE x.id < 3
-SELECT x.id, y.id FROM éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any join order */
+SELECT x.id, y.id FROM éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM éééééééééééééééééééééééééééééééééééééééa UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM éééééééééééééééééééééééééééééééééééééééb
 DELETE x, y FROM éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
 DELETE FROM éééééééééééééééééééééééééééééééééééééééa ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
@@ -27,7 +27,7 @@ INSERT INTO same VALUES (1, 2), (2, 3), (3, 4), (4, 1), (5, 9)
 CREATE TABLE long_names_too.same (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
 INSERT INTO long_names_too.same VALUES (1, 2), (2, 3), (3, 4), (4, 1), (5, 9)
 UPDATE same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc SET x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 3, y.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc = 4 WHERE x.id < 3
-SELECT x.id, y.id FROM same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any join order */
+SELECT x.id, y.id FROM same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM same UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM long_names_too.same
 DELETE x, y FROM same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
 DELETE FROM same ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id

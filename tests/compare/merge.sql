@@ -245,7 +245,7 @@ SELECT m.id, k.w FROM m JOIN k ON k.v = m.n WHERE k.w > 1 AND m.id < 9 ORDER BY 
 SELECT id, RANK() OVER (ORDER BY n) FROM m WHERE n > 0 AND g <> 'zz' ORDER BY id
 SELECT COUNT(*) FROM m LEFT JOIN k ON k.v = m.n AND k.w > 3 WHERE k.v IS NULL AND m.n > 0
 SELECT COUNT(*) FROM m a JOIN m b ON a.n < b.n WHERE a.n > 0 AND b.n > 5
-SELECT id FROM m WHERE n IN (SELECT v FROM k WHERE w >= 2.25 AND v < 100) AND dt >= '2020-01-01' ORDER BY id /* any join order */
+SELECT id FROM m WHERE n IN (SELECT v FROM k WHERE w >= 2.25 AND v < 100) AND dt >= '2020-01-01' ORDER BY id /* any plan */
 SELECT COUNT(*), COUNT(*) OVER () FROM m WHERE g = 5
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE g LIKE 'c%' OR b IN ('b', 'ss')
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE ts > '2026-01-01' AND dt BETWEEN '2026-01-01' AND '2026-12-31'

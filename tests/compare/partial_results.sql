@@ -33,7 +33,7 @@ SELECT g, COUNT(*) AS n FROM t GROUP BY g HAVING n > (SELECT COUNT(*) FROM o WHE
 SELECT id FROM single WHERE v < (SELECT MAX(v) FROM t) ORDER BY id
 SELECT name FROM ref WHERE id < (SELECT AVG(g) FROM t) ORDER BY id
 SELECT 1 FROM DUAL WHERE 5 < (SELECT COUNT(*) FROM t)
-SELECT t.id, o.a FROM t JOIN o ON o.w = t.g WHERE t.id = (SELECT MAX(id) FROM t) AND o.a < 50 ORDER BY 2, o.b /* any join order */
+SELECT t.id, o.a FROM t JOIN o ON o.w = t.g WHERE t.id = (SELECT MAX(id) FROM t) AND o.a < 50 ORDER BY 2, o.b /* any plan */
 SELECT v / 0 FROM t WHERE id = (SELECT MAX(id) FROM t)
 SHOW WARNINGS
 -- The average of 0, 0 and 1 has more precision than it displays.

@@ -8,42 +8,42 @@ INSERT INTO a VALUES (1, 8, 1, 5, '1', '2026-05-28 20:00:00.5', '2026-05-28 20:0
 INSERT INTO a VALUES (5, 4, 1, 1, '5', '2026-05-28 00:30:00', '2026-05-01 00:00:00', '[]'), (6, 3, 2, 7, 'ab', '2001-01-01 00:00:00', '2001-01-01 00:00:00', '{"k": 1}'), (7, 2, 1, 2, '7', '2026-05-28 15:00:00', '2026-05-29 00:00:00', '{}'), (8, 1, 4, 3, '8', '2026-05-28 20:26:40', '9999-12-31 00:00:00', '{"k": 8}')
 SET sql_mode = DEFAULT
 SET time_zone = '+00:00'
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any plan */
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE d < NOW() AND HOUR(at) < 12 ORDER BY a.id LIMIT 2
-SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any join order */
+SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any plan */
 SET time_zone = '+09:00'
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any plan */
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE d < NOW() AND HOUR(at) < 12 ORDER BY a.id LIMIT 2
-SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any join order */
+SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any plan */
 SET time_zone = '-05:30'
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 1 DAY ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE DATE(at) = CURDATE() ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at >= d ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE at BETWEEN '2026-05-28 00:00:00' AND '2026-05-28 15:00:00' ORDER BY a.id /* any plan */
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE d < NOW() AND HOUR(at) < 12 ORDER BY a.id LIMIT 2
-SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any join order */
+SELECT a.at, UNIX_TIMESTAMP(a.at), b.v FROM a JOIN b ON b.id = a.n WHERE TIMESTAMPDIFF(HOUR, at, NOW()) < 24 ORDER BY a.id /* any plan */
 -- Non-default settings
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE n + z > 6 ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE a.id % 3 = 1 ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE JSON_EXTRACT(doc, '$.k') = 1 ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE n = '7' ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CONCAT(s, z) LIKE 'ä%' ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CASE WHEN z > 1 AND n > 3 THEN 1 END ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE n + z > 6 ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE a.id % 3 = 1 ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE JSON_EXTRACT(doc, '$.k') = 1 ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE n = '7' ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CONCAT(s, z) LIKE 'ä%' ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CASE WHEN z > 1 AND n > 3 THEN 1 END ORDER BY a.id /* any plan */
 SET div_precision_increment = 0, lc_time_names = 'de_DE', default_week_format = 3
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CONCAT(n / 3) = '2' ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE MONTHNAME(d) = 'Mai' ORDER BY a.id /* any join order */
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE WEEK(d) = 22 ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE CONCAT(n / 3) = '2' ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE MONTHNAME(d) = 'Mai' ORDER BY a.id /* any plan */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE WEEK(d) = 22 ORDER BY a.id /* any plan */
 SET NAMES utf8mb4 COLLATE utf8mb4_bin
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE MONTHNAME(d) <> 'mai' ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE MONTHNAME(d) <> 'mai' ORDER BY a.id /* any plan */
 SET NAMES latin1 COLLATE latin1_bin
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE MONTHNAME(d) <> 'mai' ORDER BY a.id LIMIT 2
-SELECT a.s FROM a JOIN b ON b.id = a.n WHERE z + 1 = 1 /* any join order */
+SELECT a.s FROM a JOIN b ON b.id = a.n WHERE z + 1 = 1 /* any plan */
 SET NAMES utf8mb4, div_precision_increment = DEFAULT
 -- warnings and errors
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n / z > 2 ORDER BY a.id
@@ -63,7 +63,7 @@ UPDATE b SET v = 0 WHERE id IN (7, 8)
 SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 FOR UPDATE /* MariaDB */
 COMMIT
 SET sql_mode = 'NO_UNSIGNED_SUBTRACTION'
-SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE big - 1 < 0 ORDER BY a.id /* any join order */
+SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE big - 1 < 0 ORDER BY a.id /* any plan */
 SET sql_mode = 'STRICT_ALL_TABLES,ERROR_FOR_DIVISION_BY_ZERO'
 BEGIN
 UPDATE a SET n = n + 10 WHERE n / z < 3 ORDER BY id LIMIT 1
@@ -103,24 +103,24 @@ CREATE TABLE x (id INT PRIMARY KEY, n INT, g INT) COMMENT 'shard by hash(id)'
 CREATE TABLE y (id INT PRIMARY KEY, n INT, g INT, KEY (g)) COMMENT 'shard by hash(id)'
 INSERT INTO x VALUES ROWS
 INSERT INTO y VALUES ROWS
-SELECT x.id, y.id FROM x JOIN y ON y.id = x.n ORDER BY x.id DESC LIMIT 3, 4 /* any join order */
-sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n ORDER BY x.id DESC LIMIT 3, 4 FOR UPDATE /* any join order */
-SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 200 ORDER BY x.id LIMIT 3 /* any join order */
-sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 200 ORDER BY x.id LIMIT 3 FOR UPDATE /* any join order */
-SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 296 ORDER BY x.id LIMIT 30 /* any join order */
-sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 296 ORDER BY x.id LIMIT 30 FOR UPDATE /* any join order */
-SELECT x.id FROM y JOIN x ON y.g = x.id ORDER BY x.id LIMIT 40, 5 /* any join order */
-sorted: SELECT x.id FROM y JOIN x ON y.g = x.id ORDER BY x.id LIMIT 40, 5 FOR UPDATE /* any join order */
-SELECT x.g FROM x JOIN y ON y.id = x.n AND y.g > x.g ORDER BY x.g DESC LIMIT 50 /* any join order */
-sorted: SELECT x.g FROM x JOIN y ON y.id = x.n AND y.g > x.g ORDER BY x.g DESC LIMIT 50 FOR UPDATE /* any join order */
-SELECT x.id AS k FROM x, y WHERE y.id = x.n AND y.g = 3 ORDER BY k LIMIT 12 /* any join order */
-sorted: SELECT x.id AS k FROM x, y WHERE y.id = x.n AND y.g = 3 ORDER BY k LIMIT 12 FOR UPDATE /* any join order */
-SELECT x.id FROM x LEFT JOIN y ON y.id = x.n + 100 WHERE y.id IS NOT NULL ORDER BY x.id LIMIT 2 /* any join order */
-sorted: SELECT x.id FROM x LEFT JOIN y ON y.id = x.n + 100 WHERE y.id IS NOT NULL ORDER BY x.id LIMIT 2 FOR UPDATE /* any join order */
-SELECT x.id FROM x LEFT JOIN y ON y.id = x.n AND y.id > 150 WHERE y.id IS NULL ORDER BY x.id LIMIT 2 /* any join order */
-sorted: SELECT x.id FROM x LEFT JOIN y ON y.id = x.n AND y.id > 150 WHERE y.id IS NULL ORDER BY x.id LIMIT 2 FOR UPDATE /* any join order */
-SELECT id FROM x WHERE NOT EXISTS (SELECT 1 FROM y WHERE y.id = x.n AND y.n < 100) ORDER BY id LIMIT 2 /* any join order */
-sorted: SELECT id FROM x WHERE NOT EXISTS (SELECT 1 FROM y WHERE y.id = x.n AND y.n < 100) ORDER BY id LIMIT 2 FOR UPDATE /* any join order */
+SELECT x.id, y.id FROM x JOIN y ON y.id = x.n ORDER BY x.id DESC LIMIT 3, 4 /* any plan */
+sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n ORDER BY x.id DESC LIMIT 3, 4 FOR UPDATE /* any plan */
+SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 200 ORDER BY x.id LIMIT 3 /* any plan */
+sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 200 ORDER BY x.id LIMIT 3 FOR UPDATE /* any plan */
+SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 296 ORDER BY x.id LIMIT 30 /* any plan */
+sorted: SELECT x.id, y.id FROM x JOIN y ON y.id = x.n AND y.n > x.g + 296 ORDER BY x.id LIMIT 30 FOR UPDATE /* any plan */
+SELECT x.id FROM y JOIN x ON y.g = x.id ORDER BY x.id LIMIT 40, 5 /* any plan */
+sorted: SELECT x.id FROM y JOIN x ON y.g = x.id ORDER BY x.id LIMIT 40, 5 FOR UPDATE /* any plan */
+SELECT x.g FROM x JOIN y ON y.id = x.n AND y.g > x.g ORDER BY x.g DESC LIMIT 50 /* any plan */
+sorted: SELECT x.g FROM x JOIN y ON y.id = x.n AND y.g > x.g ORDER BY x.g DESC LIMIT 50 FOR UPDATE /* any plan */
+SELECT x.id AS k FROM x, y WHERE y.id = x.n AND y.g = 3 ORDER BY k LIMIT 12 /* any plan */
+sorted: SELECT x.id AS k FROM x, y WHERE y.id = x.n AND y.g = 3 ORDER BY k LIMIT 12 FOR UPDATE /* any plan */
+SELECT x.id FROM x LEFT JOIN y ON y.id = x.n + 100 WHERE y.id IS NOT NULL ORDER BY x.id LIMIT 2 /* any plan */
+sorted: SELECT x.id FROM x LEFT JOIN y ON y.id = x.n + 100 WHERE y.id IS NOT NULL ORDER BY x.id LIMIT 2 FOR UPDATE /* any plan */
+SELECT x.id FROM x LEFT JOIN y ON y.id = x.n AND y.id > 150 WHERE y.id IS NULL ORDER BY x.id LIMIT 2 /* any plan */
+sorted: SELECT x.id FROM x LEFT JOIN y ON y.id = x.n AND y.id > 150 WHERE y.id IS NULL ORDER BY x.id LIMIT 2 FOR UPDATE /* any plan */
+SELECT id FROM x WHERE NOT EXISTS (SELECT 1 FROM y WHERE y.id = x.n AND y.n < 100) ORDER BY id LIMIT 2 /* any plan */
+sorted: SELECT id FROM x WHERE NOT EXISTS (SELECT 1 FROM y WHERE y.id = x.n AND y.n < 100) ORDER BY id LIMIT 2 FOR UPDATE /* any plan */
 DELETE FROM x WHERE n IN (SELECT id FROM y WHERE n % 50 = 0) ORDER BY id LIMIT 3
 INSERT INTO b SELECT x.id, y.id FROM x JOIN y ON y.id = x.n WHERE y.n > 99 ORDER BY x.id LIMIT 3
 SELECT * FROM b ORDER BY id
@@ -140,7 +140,7 @@ SELECT COUNT(*), SUM(id) FROM states
 CREATE TABLE l (id INT PRIMARY KEY, n INT, s VARCHAR(1200)) COMMENT 'shard by hash(id)'
 INSERT INTO l SELECT id, n, CONCAT(REPEAT('a', 1100), 900 - id) FROM y
 SET max_sort_length = 9000
-SELECT l.id FROM l JOIN y ON y.id = l.n ORDER BY s, l.id LIMIT 3 /* any join order */
+SELECT l.id FROM l JOIN y ON y.id = l.n ORDER BY s, l.id LIMIT 3 /* any plan */
 SELECT l.id FROM l LEFT JOIN y ON y.id = l.n ORDER BY s, l.id LIMIT 3
 DELETE FROM l ORDER BY s, id LIMIT 3
 SELECT MAX(id) FROM l

@@ -34,12 +34,12 @@ SELECT n, COUNT(*) FROM t GROUP BY n HAVING !COUNT(*) = 0 ORDER BY n
 SELECT n, COUNT(*) FROM t GROUP BY n HAVING !(COUNT(*) > 1) ORDER BY n
 SELECT DISTINCT BINARY s FROM t ORDER BY 1
 SELECT GROUP_CONCAT(s ORDER BY BINARY s) FROM t
-SELECT t.id, u.id FROM t JOIN u ON BINARY t.s = BINARY u.s ORDER BY 1, 2 /* any join order */
-SELECT t.id, u.id FROM t JOIN u ON !t.id = u.id ORDER BY 1, 2 /* any join order */
-SELECT t.id, u.id FROM t LEFT JOIN u ON u.t_id = t.id AND u.s LIKE BINARY 'a%' WHERE !(t.n > 1) ORDER BY 1, 2 /* any join order */
-SELECT t.id FROM t LEFT JOIN u ON u.t_id = t.id WHERE !(u.id IS NOT NULL) ORDER BY 1 /* any join order */
-SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE t.s LIKE BINARY 'a%' ORDER BY 1, 2 FOR UPDATE /* any join order */
-SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE !t.n ORDER BY t.id LIMIT 2 /* any join order */
+SELECT t.id, u.id FROM t JOIN u ON BINARY t.s = BINARY u.s ORDER BY 1, 2 /* any plan */
+SELECT t.id, u.id FROM t JOIN u ON !t.id = u.id ORDER BY 1, 2 /* any plan */
+SELECT t.id, u.id FROM t LEFT JOIN u ON u.t_id = t.id AND u.s LIKE BINARY 'a%' WHERE !(t.n > 1) ORDER BY 1, 2 /* any plan */
+SELECT t.id FROM t LEFT JOIN u ON u.t_id = t.id WHERE !(u.id IS NOT NULL) ORDER BY 1 /* any plan */
+SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE t.s LIKE BINARY 'a%' ORDER BY 1, 2 FOR UPDATE /* any plan */
+SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE !t.n ORDER BY t.id LIMIT 2 /* any plan */
 CREATE VIEW v AS SELECT id, NOT n AS flag FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = t.id AND u.t_id > 6)
 SELECT id, flag + 0 FROM v WHERE id IN (1, 3, 8) ORDER BY id
 UPDATE t SET n = !n WHERE s LIKE BINARY 'a%' ORDER BY BINARY s LIMIT 2

@@ -5,11 +5,11 @@ CREATE TABLE b (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
 INSERT INTO a SELECT seq, 13 - seq, '2026-10-24 23:15:00' + INTERVAL seq * 15 MINUTE FROM seq_1_to_12
 INSERT INTO b SELECT seq FROM seq_1_to_12
 SET time_zone = 'Europe/Berlin', timestamp = 1792891200
-SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at = '2026-10-25 02:30:00' ORDER BY a.id /* any join order */
-SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at > '2026-10-25 02:20:00' ORDER BY a.id /* any join order */
-SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at < NOW() ORDER BY a.id /* any join order */
-SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 30 MINUTE ORDER BY a.id /* any join order */
-SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE UNIX_TIMESTAMP(at) > UNIX_TIMESTAMP() - 1800 ORDER BY a.id /* any join order */
+SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at = '2026-10-25 02:30:00' ORDER BY a.id /* any plan */
+SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at > '2026-10-25 02:20:00' ORDER BY a.id /* any plan */
+SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at < NOW() ORDER BY a.id /* any plan */
+SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE at > NOW() - INTERVAL 30 MINUTE ORDER BY a.id /* any plan */
+SELECT a.id, at, UNIX_TIMESTAMP(at) FROM a JOIN b ON b.id = a.n WHERE UNIX_TIMESTAMP(at) > UNIX_TIMESTAMP() - 1800 ORDER BY a.id /* any plan */
 SELECT a.id, UNIX_TIMESTAMP(at) FROM a LEFT JOIN b ON b.id = a.n WHERE HOUR(at) = 2 ORDER BY at DESC LIMIT 5 FOR UPDATE
 UPDATE a JOIN b ON b.id = a.n SET n = 0 WHERE HOUR(at) = 2 AND MINUTE(at) = 30
 DELETE FROM a WHERE HOUR(at) = 2 ORDER BY at LIMIT 5

@@ -15,7 +15,7 @@ SELECT id, f(v) FROM t ORDER BY id LIMIT 2, 4
 SELECT id FROM t ORDER BY f(v), id LIMIT 4
 SELECT SUM(f(v)), MAX(f(g)) FROM t
 SELECT label(v) AS l, COUNT(*) FROM t GROUP BY l ORDER BY l
-SELECT t.id, f(w) FROM t JOIN u ON u.t_id = t.id ORDER BY t.id, u.id /* any join order */
+SELECT t.id, f(w) FROM t JOIN u ON u.t_id = t.id ORDER BY t.id, u.id /* any plan */
 SELECT squares(v) FROM t
 SELECT squares(v) FROM t LIMIT 1
 SELECT g, squares(f(v)) FROM t WHERE id > 3 GROUP BY g ORDER BY g

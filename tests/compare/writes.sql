@@ -181,11 +181,11 @@ UPDATE lone SET n = 9 WHERE id IN (SELECT id FROM a)
 UPDATE ref SET x = (SELECT COUNT(*) FROM a)
 UPDATE ref JOIN a ON a.id = ref.id SET ref.r = a.v WHERE a.id < 4
 UPDATE lone JOIN ref ON ref.id = lone.id SET lone.n = 7, ref.x = 3
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
 UPDATE a JOIN ref ON ref.id = a.g SET ref.x = 4 WHERE a.id = 1
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
 UPDATE (SELECT 1 AS id, 8 AS v) d JOIN ref ON ref.id = d.id SET ref.x = d.v
-SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any join order */
+SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
 UPDATE a SET n = 77, v = NOW(6)
 SELECT COUNT(DISTINCT v) FROM a
 ALTER TABLE ref ADD made DATETIME(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6)
@@ -325,7 +325,7 @@ SELECT a + 0, k FROM bits ORDER BY k
 CREATE TABLE aq (a INT NOT NULL PRIMARY KEY, b INT) COMMENT 'shard by hash(a)'
 INSERT INTO aq VALUES (1, 5), (2, 5), (3, 6), (4, 6)
 SET sql_mode = 'ANSI_QUOTES'
-SELECT x.a, y.a FROM aq x JOIN aq y ON x.b = y.b WHERE x.b = 5 AND y.b = 5 ORDER BY x.a, y.a
+SELECT /* any plan */ x.a, y.a FROM aq x JOIN aq y ON x.b = y.b WHERE x.b = 5 AND y.b = 5 ORDER BY x.a, y.a
 SELECT "a" FROM aq WHERE a IN (SELECT b - 3 FROM aq WHERE b = 5) ORDER BY "a"
 UPDATE aq SET "a" = "a" + 10 WHERE b = 5
 SELECT * FROM aq ORDER BY a

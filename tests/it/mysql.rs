@@ -317,6 +317,25 @@ async fn mysql_gather_copies_only_the_needed_rows() {
 }
 
 #[tokio::test]
+async fn mysql_join_operators_match_a_single_server() {
+    use crate::query::pushdown::{operators, random};
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-operators");
+    let mut servers = Vec::new();
+    for _ in 0..3 {
+        servers.push(MySql::start(&dir, &[]).await);
+    }
+    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let config = users() + operators::LIMITS;
+    let proxy = ProxyProcess::start("mysql-operators-proxy", &shards, &config);
+    let ours = || connect_as(proxy.port, "sha2", PASSWORD);
+    let theirs = || connect(servers[2].port);
+    operators::everyday_statements_get_their_operators(ours().await, theirs().await).await;
+    for seed in crate::query::random::seeds().take(3) {
+        random::compare_plans(seed, ours().await, theirs().await).await;
+    }
+}
+
+#[tokio::test]
 async fn mysql_folded_aggregates_match_a_single_server() {
     use crate::query::pushdown::folded_aggregates;
     let dir = crate::harness::temp_dir::TestDir::new("mysql-folded");

@@ -105,8 +105,8 @@ impl DateTime {
         Some(Self { date, ..self })
     }
 
-    /// Formats the date part.
-    pub(crate) fn date_text(self) -> String {
+    /// Formats the date part as `YYYY-MM-DD`.
+    pub fn date_text(self) -> String {
         let (y, m, d) = self.date;
         format!("{y:04}-{m:02}-{d:02}")
     }

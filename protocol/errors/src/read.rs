@@ -39,6 +39,18 @@ area! {
         "This statement would copy more than {max} {what} between shards (pool.{setting}); add the sharding \
          key or more selective conditions, or raise the limit";
 
+    /// A join that is not on the sharding keys needs the rows of one side copied. A lookup join needs few
+    /// rows, and a broadcast join one small side and autocommit.
+    JoinTooLarge { tables: String, max: u64, what: &'static str, setting: &'static str, change: String }
+        = ER_CAPACITY_EXCEEDED, Unsupported, No:
+        "The join of {tables} would copy more than {max} {what} between shards (pool.{setting}); add more \
+         selective conditions, or {change} to co-locate them";
+
+    /// The statement is executed in order to measure it, so it must have no effect.
+    AnalyzeShardNeedsQuery = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "EXPLAIN ANALYZE SHARD runs its statement and accepts only a non-locking SELECT; use EXPLAIN SHARD \
+         for other statements";
+
     /// Copying rows into temporary tables holds connections and server space, so its duration is limited. If
     /// the rows were being read on the connections of a transaction, that transaction is rolled back.
     GatherTimeout { ms: u64 } = ER_CAPACITY_EXCEEDED, Unsupported, No:

@@ -3,7 +3,7 @@
 //! Source: MySQL "ProtocolText::ResultsetRow", "Binary Protocol Resultset Row".
 
 use crate::column::{ResultColumn, column_type as t};
-use crate::read::{Malformed, Reader};
+use crate::read::{Malformed, Reader, put_lenenc_bytes};
 use crate::resultset::RowFormat;
 
 /// The columns and wire format of a row.
@@ -73,6 +73,24 @@ impl RowShape<'_> {
         }
         out.extend_from_slice(&row[start..end]);
         Ok(())
+    }
+
+    /// Appends a row made of `cells`, one per column, in the form that [`Self::cell`] returns.
+    pub fn put_row<'r>(&self, cells: impl Iterator<Item = Option<&'r [u8]>>, out: &mut Vec<u8>) {
+        let (bitmap, is_binary) = (out.len() + 1, self.format == RowFormat::Binary);
+        if is_binary {
+            out.resize(bitmap + bitmap_bytes(self.columns.len()), 0);
+        }
+        for (n, (column, cell)) in self.columns.iter().zip(cells).enumerate() {
+            match cell {
+                None if is_binary => out[bitmap + (n + 2) / 8] |= 1 << ((n + 2) % 8),
+                None => out.push(0xfb),
+                Some(bytes) if is_binary && is_unprefixed(column.kind) => {
+                    out.extend_from_slice(bytes)
+                }
+                Some(bytes) => put_lenenc_bytes(out, bytes),
+            }
+        }
     }
 
     /// Calls `f` with each column and its cell.

@@ -5,6 +5,7 @@ pub(crate) mod cross_shard;
 pub(crate) mod cutover_buffer;
 pub(crate) mod insert;
 pub(crate) mod missing_object;
+pub(crate) mod plan_choice;
 pub(crate) mod planned_statement;
 pub(crate) mod prepare_metadata;
 pub(crate) mod query_plan;

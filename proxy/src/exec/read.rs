@@ -1,9 +1,14 @@
-//! Cross-shard read operators: scatter, merge, partial aggregation, scalar subqueries and gather.
+//! Cross-shard read operators. Each writes its rows as a response, which goes to the client or, through
+//! [`input`], to another operator.
 
+pub(crate) mod broadcast;
 pub(crate) mod gather;
+pub(crate) mod input;
 pub(crate) mod internal_query;
+pub(crate) mod lookup_join;
 pub(crate) mod merge;
+pub(crate) mod operator;
 pub(crate) mod partial_aggregate;
-pub(crate) mod scalar_subquery;
 pub(crate) mod scatter;
+pub(crate) mod subquery;
 pub(crate) mod validate;

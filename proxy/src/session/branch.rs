@@ -37,6 +37,8 @@ pub(crate) struct Pins {
     pub stored_code: bool,
     /// The session has requested per-connection status counters.
     pub counters: bool,
+    /// The temporary tables of a broadcast join hide real tables, until the statement ends.
+    pub broadcast: bool,
 }
 
 impl Pins {
@@ -52,6 +54,7 @@ impl Pins {
             (self.cursor, "cursor"),
             (self.stored_code, "stored program"),
             (self.counters, "SHOW STATUS"),
+            (self.broadcast, "broadcast join"),
         ]
         .into_iter()
         .filter(|(yes, _)| *yes)

@@ -179,6 +179,14 @@ impl Branches {
         self.list.retain(|b| b.open || b.pins != only_handler);
     }
 
+    /// Closes the connections that still have the temporary tables of a broadcast join.
+    pub(crate) fn discard_broadcast(&mut self) {
+        for branch in self.list.iter_mut().filter(|b| b.pins.broadcast) {
+            branch.pins.broadcast = false;
+            self.lost_locks |= branch.abandon();
+        }
+    }
+
     /// Iterates mutably over all branches.
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Branch> {
         self.list.iter_mut()

@@ -130,6 +130,8 @@ pub(crate) struct ClientState {
     pub default_mode: TransactionMode,
     /// Where the session's reads run.
     pub reads: ReadChoice,
+    /// How the session's cross-shard reads are planned.
+    pub planning: super::read_planning::ReadPlanning,
     /// Prepared statements.
     pub statements: Statements,
     /// Close the session after the response, as for COMMIT RELEASE.

@@ -161,6 +161,19 @@ impl SessionSettings {
             && self.all.client_charset() == "utf8mb4"
     }
 
+    /// Like [`Self::sends_utf8`], but strings may be returned in their own character sets, as Connector/J
+    /// requests. Names in result metadata are UTF-8 then.
+    pub(crate) fn has_utf8_names(&self) -> bool {
+        let is_in = |name: &str, allowed: &[&str]| {
+            let value = self.all.get(name).map(|v| v.trim_matches('\''));
+            value.is_none_or(|v| allowed.iter().any(|a| v.eq_ignore_ascii_case(a)))
+        };
+        self.all.client_charset() == "utf8mb4"
+            && is_in("character_set_client", &["utf8mb4"])
+            && is_in("character_set_connection", &["utf8mb4"])
+            && is_in("character_set_results", &["utf8mb4", "NULL", ""])
+    }
+
     /// Returns the statement timeout from MariaDB's max_statement_time.
     pub(crate) fn time_limit(&self) -> Option<Duration> {
         let text = self.all.get("max_statement_time")?;

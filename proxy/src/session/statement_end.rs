@@ -34,12 +34,18 @@ impl Session {
         if super::global_lock_error::met_broken_trigger(&done) && self.worker.flavor.get().mariadb {
             self.worker.shared.recovery.purge_queue.flush_tables_soon();
         }
+        // A statement that was cancelled may not have cleaned up.
+        while self.io.is_capturing() {
+            self.io.end_capture();
+        }
+        self.branches.discard_broadcast();
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.statement_time.take();
         self.client.ids.end_statement();
         // An aborted statement may have left this set.
         self.branches.move_watch = None;
+        self.client.planning.choice.take();
         self.branches.end_claims();
         if self.branches.end_replica_use() && self.worker.has_replicas() {
             self.client.reads.last_write = Some(std::time::Instant::now());

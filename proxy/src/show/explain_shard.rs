@@ -1,20 +1,43 @@
-//! EXPLAIN SHARD: shows the plan that the proxy would execute.
+//! EXPLAIN SHARD shows the plan that the proxy would execute. EXPLAIN ANALYZE SHARD executes it, and shows what
+//! each operator did.
 
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::dispatch::admission::check_safe_update;
-use crate::exec::dispatch::replica_read;
-use crate::session::{ExecResult, Session};
+use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::dispatch::statement::run_substitute;
+use crate::exec::dispatch::{plan_choice, replica_read};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
-use router::plan::explain::explain;
-use router::{Plan, PlannedStatement, Refusal};
-use sql::Lexed;
+use errors::ReadError;
+use router::plan::explain::explain_tree;
+use router::plan::select::strategy::PlanChoice;
+use router::statement_flags::is_word;
+use router::{Access, Plan, PlannedStatement, Refusal};
+use sql::{Lexed, Statement};
 use wire::resultset::ResultSet;
 
 /// Plans the statement that starts at token `at`, and sends the plan as a result set.
-pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
+    let explained = PlannedText::new(s, run.catalog, text)?;
+    let mut words = run.lexed.tokens.iter().take(at);
+    if words.any(|t| is_word(run.text, *t, b"ANALYZE")) {
+        return match &explained.plan.plan {
+            Plan::Query(f)
+                if f.access == Access::Read && explained.plan.statement == Statement::Query =>
+            {
+                analyze(s, text, run).await
+            }
+            Plan::Refuse(refusal) => Err(refusal.clone().into()),
+            _ => Err(ReadError::AnalyzeShardNeedsQuery.into()),
+        };
+    }
+    let mut choice = PlanChoice::default();
+    if let Plan::Query(f) = &explained.plan.plan {
+        choice = plan_choice::choose(s, f, choice, explained.in_place_of(run)).await?;
+    }
     let mut lexed = Lexed::default();
     lexed
         .read(text, s.client.settings.mode, s.worker.flavor.get())
@@ -26,10 +49,11 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     }
     let mut cx = run.route_context(s);
     cx.args.context = s.client.settings.value_context(&s.worker, true);
+    cx.session.choice = choice;
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);
-    for (item, value) in explain(&planned, &cx) {
+    for (item, value) in explain_tree(ctx, &planned, &cx) {
         set.row([item, value]);
     }
     let reads = replica_read::preference(s, &planned, (text, &lexed.tokens));
@@ -38,6 +62,43 @@ pub(crate) fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     }
     if let Some(advice) = advice((ctx, &planned), (text, &lexed), &cx) {
         set.row(["advice".to_string(), advice]);
+    }
+    Ok(send_result(s, &set, run))
+}
+
+/// Runs a query, discards its rows, and sends a row for each operator.
+async fn analyze(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
+    s.client.planning.begin_profile();
+    let profiled = s.client.planning.enter("statement", b"");
+    s.io.begin_capture(0);
+    let done = run_substitute(s, text, Run { more: 0, ..run }).await;
+    s.io.end_capture();
+    if let Ok(outcome) = &done {
+        s.client
+            .planning
+            .leave(profiled, &outcome.shards, outcome.output());
+    }
+    let nodes = s.client.planning.end_profile();
+    if let Some(error) = done?.error {
+        return Err(ExecError::Server(*error));
+    }
+    let mut set =
+        ResultSet::with_text_columns(&["Operator", "Shards", "Rows", "Bytes", "Time_ms", "Detail"]);
+    for node in nodes {
+        let shards = Vec::from_iter(node.shards.iter().map(|s| run.catalog.shard_name(*s)));
+        let (rows, bytes) = node
+            .output
+            .map(|(rows, bytes)| (rows.to_string(), bytes.to_string()))
+            .unwrap_or_default();
+        let time = format!("{:.3}", node.time.as_secs_f64() * 1e3);
+        set.row([
+            "  ".repeat(node.depth) + node.operator,
+            shards.join(", "),
+            rows,
+            bytes,
+            time,
+            node.detail,
+        ]);
     }
     Ok(send_result(s, &set, run))
 }

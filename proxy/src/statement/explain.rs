@@ -14,6 +14,7 @@ use errors::{ReadError, WriteError};
 use router::args::ParamRef;
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::schedule::TableRead;
+use router::plan::select::strategy::Strategy;
 use router::statement_flags::is_word;
 use router::{Operator, Plan};
 use shard::conn::TextRow;
@@ -45,7 +46,13 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     let inner = explained.in_place_of(run);
     s.client.authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
-        Plan::Query(f) => (Some(f.route(&inner.route_context(s))?), &f.tables[..]),
+        Plan::Query(f) => {
+            // The SQL of these strategies depends on the rows, so the reads of the next one are explained.
+            let mut cx = inner.route_context(s);
+            cx.session.choice.declined.insert(Strategy::LookupJoin);
+            cx.session.choice.declined.insert(Strategy::Subqueries);
+            (Some(f.route(&cx)?), &f.tables[..])
+        }
         // The plan for inserting given rows is the same on every shard.
         Plan::Insert(insert) => {
             let shards = insert.table.sharding().map_or(&[][..], |s| s.shards());
@@ -127,12 +134,8 @@ fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -
                 .chain(route.gather.iter().flat_map(|c| gather_reads(c, catalog)))
                 .collect()
         }
-        Operator::Resolve(both) => {
-            let subqueries = both.0.subqueries.iter();
-            subqueries
-                .flat_map(|q| same(&q.shards, &q.select, &q.params))
-                .collect()
-        }
+        // These are never routed here.
+        Operator::Subqueries(_) | Operator::LookupJoin(_) | Operator::Broadcast(_) => Vec::new(),
         Operator::Lookup(both) => parts(&both.1, (text, all), catalog),
         Operator::Gather(route) => gather_reads(route, catalog),
         Operator::Stage(route) => gather_reads(&route.gather, catalog),

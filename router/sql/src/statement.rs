@@ -243,8 +243,10 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         return Some(crate::kill::parse(at));
     }
     if at.eat_one(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
-        if at.eat("SHARD") {
-            return Some(Statement::ExplainShard(at.index));
+        let mut shard = at;
+        shard.eat("ANALYZE");
+        if shard.eat("SHARD") {
+            return Some(Statement::ExplainShard(shard.index));
         }
         if let Some(Ok(show)) = crate::show::parse(c) {
             return Some(Statement::Show(show));

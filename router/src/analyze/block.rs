@@ -252,6 +252,9 @@ pub struct AnalyzedExpr<'a> {
     pub instances: Vec<TableInstanceId>,
     /// Some name in the expression or its subqueries could not be resolved with certainty.
     pub has_unresolved: bool,
+    /// In GROUP BY and ORDER BY: the index of the select list item that the whole expression stands for, as
+    /// an alias or an ordinal.
+    pub item: Option<usize>,
 }
 
 /// A column reference in an expression.
@@ -297,6 +300,20 @@ impl<'a> AnalyzedExpr<'a> {
 }
 
 impl<'a> FromItem<'a> {
+    /// True if the item has a USING or NATURAL join, whose columns are compared without being referenced.
+    pub(crate) fn has_implicit_columns(&self) -> bool {
+        match self {
+            FromItem::Join(j) => {
+                j.is_natural
+                    || !j.using.is_empty()
+                    || j.left.has_implicit_columns()
+                    || j.right.has_implicit_columns()
+            }
+            FromItem::Instance(_) => false,
+            FromItem::Unknown => true,
+        }
+    }
+
     /// Appends the ON conditions of the item's joins to `out`.
     fn expressions<'s>(&'s self, out: &mut Vec<&'s AnalyzedExpr<'a>>) {
         if let FromItem::Join(join) = self {
@@ -377,6 +394,28 @@ impl<'a> Block<'a> {
             ItemKind::Value(expression) => Some(expression),
             _ => None,
         }
+    }
+
+    /// Resolves an alias or ordinal to its select list item, and any other expression to itself. `None` for
+    /// an ordinal that is out of range or counts the columns of a wildcard.
+    pub fn resolved<'s>(
+        &'s self,
+        expression: &'s AnalyzedExpr<'a>,
+    ) -> Option<&'s AnalyzedExpr<'a>> {
+        let Some(item) = expression.item else {
+            return Some(expression);
+        };
+        let is_alias = !expression.columns.is_empty();
+        let follows_wildcard = || (0..item).any(|n| self.value(n).is_none());
+        self.value(item).filter(|_| is_alias || !follows_wildcard())
+    }
+
+    /// The conjuncts of WHERE and of all ON conditions.
+    pub fn source_conditions(&self) -> Vec<&AnalyzedExpr<'a>> {
+        let mut out = Vec::new();
+        self.from.iter().for_each(|f| f.expressions(&mut out));
+        out.extend(&self.conditions);
+        out
     }
 
     /// All expressions of the block.

@@ -42,6 +42,7 @@ impl<'a> Builder<'a> {
             is_unrecognized: false,
             instances: Vec::new(),
             has_unresolved: false,
+            item: None,
         };
         let mut values = Vec::new();
         let mut todo = vec![Part::Expr(expr)];

@@ -6,6 +6,7 @@ use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, Or
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
 use crate::args::ValueSource;
+use catalog::definition::{Column, TableDefinition};
 
 /// The order and number of the rows needed from an instance, among those that satisfy its pushed predicates.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +24,35 @@ pub struct LimitPushdown {
     pub offset: Option<ValueSource>,
 }
 
+impl LimitPushdown {
+    /// Appends the primary key to the order, so that no rows tie.
+    pub(crate) fn break_ties(&mut self, table: &TableDefinition) {
+        let is_descending = self.order.last().is_some_and(|(_, d)| *d);
+        for column in tie_breakers(table) {
+            if self.order.iter().all(|(c, _)| c != column) {
+                self.order.push((column.clone(), is_descending));
+            }
+            self.is_total = true;
+            self.sorts_strings |= table.column(column).is_some_and(is_string);
+        }
+    }
+}
+
+/// The primary key columns that break ties in a sort order; empty if the table has no usable key. They take
+/// the direction of the last sort column, as in a scan of an index on that column.
+pub(crate) fn tie_breakers(table: &TableDefinition) -> &[String] {
+    let mut keys = table.unique_keys.iter();
+    let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty());
+    // The names are added to statements in the client's character set.
+    let primary = primary.filter(|k| k.columns.iter().all(|c| c.is_ascii()));
+    primary.map_or(&[], |k| &k.columns)
+}
+
+fn is_string(column: &Column) -> bool {
+    let kind = column.base_type();
+    kind.ends_with("char") || kind.ends_with("binary")
+}
+
 impl<'a> Analysis<'a> {
     /// The limit pushdown for an instance, if only its first rows are needed. The caller must check for
     /// SQL_CALC_FOUND_ROWS.
@@ -33,7 +63,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// The LIMIT of a block that does not combine rows, if it is ordered by columns of instance `i` only.
-    pub(super) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<LimitPushdown> {
+    pub(crate) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<LimitPushdown> {
         let is_ungrouped = block.group_by.is_empty()
             && block.having.is_empty()
             && !block.is_distinct()
@@ -76,11 +106,7 @@ impl<'a> Analysis<'a> {
             .iter()
             .filter_map(|(c, _)| table?.definition.column(c));
         Some(LimitPushdown {
-            sorts_strings: sorting.any(|c| {
-                ["char", "binary"]
-                    .iter()
-                    .any(|t| c.base_type().ends_with(t))
-            }),
+            sorts_strings: sorting.any(is_string),
             is_total: primary.is_some_and(|k| k.columns.iter().all(is_sorted_by)),
             order,
             limit: number(limit)?,
@@ -116,10 +142,7 @@ impl<'a> Analysis<'a> {
         i: TableInstanceId,
         item: &OrderItem<'a>,
     ) -> Option<(String, bool)> {
-        let mut named = item.value.plain_column()?;
-        if let Binding::Item(n) = named.binding {
-            named = block.value(n)?.plain_column()?;
-        }
+        let named = block.resolved(&item.value)?.plain_column()?;
         let table = self.instances[i].table().filter(|t| !t.is_view())?;
         let column = table.definition.column(&named.name.last()?.value)?;
         // The compared prefix of a long value depends on the session and on the server's plan.

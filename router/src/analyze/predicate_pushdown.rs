@@ -118,6 +118,36 @@ impl<'a> Analysis<'a> {
         !from.any(|item| collect_filtering_joins(item, i, &mut Vec::new()) == Some(false))
     }
 
+    /// A part of a condition, if it only compares columns of instance `i` with values of their types.
+    pub(super) fn typed_predicate(
+        &self,
+        i: TableInstanceId,
+        condition: &AnalyzedExpr<'_>,
+        (part, tokens): (&Expr, TokenRange),
+    ) -> Option<PushdownPredicate> {
+        let mut columns = Vec::new();
+        for column in &condition.columns {
+            if tokens.holds(column.tokens?) {
+                let name = column
+                    .name
+                    .last()
+                    .filter(|_| column.binding == Binding::Instance(i))?;
+                columns.push((column.tokens?, name.value.clone()));
+            }
+        }
+        columns.sort_by_key(|(range, _)| range.start);
+        let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
+        let mut kinds = TypeChecker::new(&table.definition, self.tokens);
+        kinds.predicate(part)?;
+        Some(PushdownPredicate {
+            tokens,
+            columns,
+            values: Some(kinds.values),
+            is_row_local: false,
+            timestamps: Vec::new(),
+        })
+    }
+
     fn pushdown_predicate(
         &self,
         i: TableInstanceId,

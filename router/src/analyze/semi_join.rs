@@ -52,7 +52,8 @@ pub enum JoinKeyType {
 }
 
 impl JoinKeyType {
-    fn of(column: &Column) -> Option<Self> {
+    /// The key type of a column; `None` if its values cannot be written as equivalent literals.
+    pub(crate) fn of(column: &Column) -> Option<Self> {
         Some(match column.base_type() {
             "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Self::Integer,
             "decimal" => Self::Decimal,
@@ -65,7 +66,7 @@ impl JoinKeyType {
         })
     }
 
-    fn of_both(a: &Column, b: &Column) -> Option<Self> {
+    pub(super) fn of_both(a: &Column, b: &Column) -> Option<Self> {
         let kind = Self::of(a).filter(|kind| Self::of(b) == Some(*kind))?;
         let is_compatible = match kind {
             Self::Text | Self::Ascii => a.collation == b.collation,
@@ -274,7 +275,7 @@ impl<'a> Analysis<'a> {
 }
 
 /// The operands of `=`.
-fn operands(e: &Expr) -> Option<(&Expr, &Expr)> {
+pub(super) fn operands(e: &Expr) -> Option<(&Expr, &Expr)> {
     match e {
         Expr::BinaryOp {
             left,

@@ -10,9 +10,12 @@ mod windows;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockId, Body, Query, QueryPosition};
 use crate::analyze::calls::Call;
+use crate::analyze::instance::TableInstanceId;
+use catalog::TableId;
 use distribution::{Distribution, DistributionCache};
 use errors::Obstacle;
 use joins::ShardedSources;
+use sql::TokenRange;
 use sqlparser::ast::SetOperator;
 
 /// Marks a statement whose rows each shard can compute independently.
@@ -43,6 +46,45 @@ impl Analysis<'_> {
             self.obstacle = obstacle;
             self.needs_gather = false;
         }
+    }
+
+    /// Applies `plan` to the statement as it would be if every shard had all rows of `tables`. `None` if it
+    /// would not be shard-local even then.
+    pub(crate) fn with_broadcast<T>(
+        &mut self,
+        tables: &[TableId],
+        plan: impl FnOnce(&Self) -> Option<T>,
+    ) -> Option<T> {
+        self.broadcast = tables.to_vec();
+        let before = (self.shard_local, self.obstacle.take(), self.needs_gather);
+        let locality = LocalityChecker::new(self).statement();
+        let planned = locality.and_then(|(shard_local, obstacle)| {
+            (self.shard_local, self.obstacle) = (Some(shard_local), obstacle);
+            self.needs_gather = false;
+            plan(self)
+        });
+        (self.shard_local, self.obstacle, self.needs_gather) = before;
+        self.broadcast.clear();
+        planned
+    }
+
+    /// True if the rows that pass a block's FROM and WHERE are the union of those on each shard.
+    pub(crate) fn has_colocated_source(&self, id: BlockId) -> bool {
+        let expressions = self.blocks[id].source_conditions();
+        let sources = LocalityChecker::new(self).sources_with(id, &expressions);
+        sources.is_some_and(|s| !s.is_replicated())
+    }
+
+    /// The sharded instances within a token range that are read where they are stored.
+    pub(crate) fn local_instances(&self, tokens: TokenRange) -> Vec<TableInstanceId> {
+        let is_local = |i: &TableInstanceId| {
+            let instance = &self.instances[*i];
+            instance.tokens.is_none_or(|own| tokens.holds(own))
+                && instance
+                    .table()
+                    .is_some_and(|t| !self.broadcast.contains(&t.id))
+        };
+        self.sharded().into_iter().filter(is_local).collect()
     }
 }
 

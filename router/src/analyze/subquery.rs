@@ -15,7 +15,7 @@ impl Analysis<'_> {
     }
 
     /// True for a subquery that is certainly a set. In double parentheses it may be a scalar in a list.
-    pub(super) fn is_set(&self, query: &Query<'_>) -> bool {
+    pub(crate) fn is_set(&self, query: &Query<'_>) -> bool {
         self.preceding_keyword(query) == Some((true, 1))
     }
 

@@ -1,12 +1,17 @@
 //! Formats the output of EXPLAIN SHARD. The golden plan tests use the same format.
 
+mod tree;
+
+pub use tree::explain_tree;
+
 use crate::Refusal;
 use crate::global_keys::{GlobalKeys, KeyEnforcement};
 use crate::plan::dml::insert::{InsertKeys, InsertPlan, PartSql};
 use crate::plan::dml::staged_write::StagedEffect;
 use crate::plan::select::gather::fetch::TableFetch;
 use crate::plan::select::gather::{GatherRoute, GatherTableRoute};
-use crate::plan::select::merge::{MergeRoute, PartialRoute};
+use crate::plan::select::merge::MergeRoute;
+use crate::plan::select::partial_aggregation::PartialRoute;
 use crate::plan::{
     Access, ListPlan, Operator, Pin, Plan, PlannedStatement, QueryPlan, RouteContext, Target,
 };
@@ -191,24 +196,7 @@ fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
         }
     }
     if let Ok(operator) = &operator {
-        let (kind, shards) = match operator {
-            Operator::One(shard) => ("single shard", std::slice::from_ref(shard)),
-            Operator::Any => ("any shard", &[][..]),
-            Operator::Scatter(shards) => ("scatter", &shards[..]),
-            Operator::Track(shards) if shards.len() == 1 => ("single shard", &shards[..]),
-            Operator::Write(shards) | Operator::Track(shards) => ("write", &shards[..]),
-            Operator::Replicate(shards) => ("replicate", &shards[..]),
-            Operator::LockAllShards(shards) => ("lock all shards", &shards[..]),
-            Operator::LockByKeys(route) => ("lock by primary key", &route.shards[..]),
-            Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards[..]),
-            Operator::Merge(route) => ("merge", &route.shards[..]),
-            Operator::Partial(route) => ("partial aggregation", &route.shards[..]),
-            Operator::Resolve(both) => ("scalar subquery", &both.0.shards[..]),
-            Operator::Lookup(both) if both.0.entry.is_some() => ("global index lookup", &[][..]),
-            Operator::Lookup(both) => ("lookup by id", &both.0.shards[..]),
-            Operator::Gather(_) => ("gather", &[][..]),
-            Operator::Stage(_) => ("staged write", &[][..]),
-        };
+        let (kind, shards) = kind_and_shards(operator);
         put(out, "kind", kind);
         put(out, "access", access(f.access));
         tables(cx.catalog, &f.tables, out);
@@ -218,6 +206,30 @@ fn query(f: &QueryPlan, cx: &RouteContext<'_>, out: &mut Lines) {
         details(f, operator, cx, out);
     }
     remarks(f, cx, operator.is_ok(), out);
+}
+
+/// The name of an operator, and the shards that it runs on if they are known beforehand.
+pub fn kind_and_shards(operator: &Operator) -> (&'static str, &[ShardId]) {
+    match operator {
+        Operator::One(shard) => ("single shard", std::slice::from_ref(shard)),
+        Operator::Any => ("any shard", &[]),
+        Operator::Scatter(shards) => ("scatter", shards),
+        Operator::Track(shards) if shards.len() == 1 => ("single shard", shards),
+        Operator::Write(shards) | Operator::Track(shards) => ("write", shards),
+        Operator::Replicate(shards) => ("replicate", shards),
+        Operator::LockAllShards(shards) => ("lock all shards", shards),
+        Operator::LockByKeys(route) => ("lock by primary key", &route.shards),
+        Operator::Merge(route) if route.fold.is_some() => ("fold", &route.shards),
+        Operator::Merge(route) => ("merge", &route.shards),
+        Operator::Partial(route) => ("partial aggregation", &route.shards),
+        Operator::Subqueries(_) => ("subqueries first", &[]),
+        Operator::LookupJoin(_) => ("lookup join", &[]),
+        Operator::Broadcast(route) => ("broadcast join", &route.shards),
+        Operator::Lookup(both) if both.0.entry.is_some() => ("global index lookup", &[]),
+        Operator::Lookup(both) => ("lookup by id", &both.0.shards),
+        Operator::Gather(_) => ("gather", &[]),
+        Operator::Stage(_) => ("staged write", &[]),
+    }
 }
 
 /// Appends the lines that describe what an operator does on its shards.
@@ -233,15 +245,24 @@ fn details(f: &QueryPlan, operator: &Operator, cx: &RouteContext<'_>, out: &mut 
         Operator::Replicate(_) => put(out, "effect", "the same write on every shard, counted once"),
         Operator::Merge(route) => merged(route, out),
         Operator::Partial(route) => aggregated(route, cx.catalog, out),
-        Operator::Resolve(both) => {
-            for subquery in &both.0.subqueries {
-                put(out, "sql", String::from_utf8_lossy(&subquery.select));
+        Operator::Subqueries(_) => put(
+            out,
+            "then",
+            "replan the statement with the subquery results as constants",
+        ),
+        Operator::LookupJoin(route) => tree::joined(route, out),
+        Operator::Broadcast(route) => {
+            fetches(&route.gather, cx.catalog, out);
+            for operator in route.then.iter().take(1) {
+                let mut lines = vec![("kind".to_string(), kind_and_shards(operator).0.to_string())];
+                details(f, operator, cx, &mut lines);
+                put(
+                    out,
+                    "then",
+                    "copy the fetched tables to the shards, and run the statement there",
+                );
+                out.extend(tree::indented(lines));
             }
-            put(
-                out,
-                "then",
-                "replan the statement with the subquery results as constants",
-            );
         }
         Operator::Lookup(both) => {
             if let Some((shard, sql)) = &both.0.entry {

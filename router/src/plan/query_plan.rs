@@ -10,10 +10,14 @@ use crate::plan::locking::reference_locks::DirectLockPlan;
 use crate::plan::routing::impossible_where::ImpossibleCondition;
 use crate::plan::routing::lookup::{LookupRoute, RowLookup};
 use crate::plan::routing::routine_call::RoutineTarget;
+use crate::plan::select::broadcast::BroadcastRoute;
 use crate::plan::select::gather::{Gather, GatherRoute};
-use crate::plan::select::merge::{
-    Merge, MergeRoute, Partial, PartialRoute, ResolveRoute, ScalarSubqueries,
-};
+use crate::plan::select::lookup_join::LookupJoinRoute;
+use crate::plan::select::merge::{Merge, MergeRoute};
+use crate::plan::select::partial_aggregation::PartialRoute;
+use crate::plan::select::read_plan::ReadPlan;
+use crate::plan::select::strategy::{PlanChoice, Strategy};
+use crate::plan::select::subquery::SubqueriesRoute;
 use crate::schema_tables::{self, SchemaTableEdit};
 use crate::statement_flags::StatementFlags;
 use catalog::{Catalog, ShardId, TableName};
@@ -112,12 +116,8 @@ pub struct QueryPlan {
 pub struct CrossShardPlan {
     /// The fallback: a gather into temporary tables on one shard, or the reason why that is impossible.
     pub gather: Result<Gather, Refusal>,
-    /// How to merge the shards' results in the proxy, if possible.
-    pub merge: Option<Merge>,
-    /// How to finish the shards' partial aggregates on one shard, if possible.
-    pub partial: Option<Partial>,
-    /// Scalar subqueries to evaluate first, after which the statement may need no other strategy.
-    pub resolve: Option<ScalarSubqueries>,
+    /// The operators that may run a read instead.
+    pub read: ReadPlan,
     /// How changes to the temporary tables are applied to the shards; `None` for a read.
     pub staged: Option<StagedWrite>,
     /// Set if the statement may change a global key.
@@ -135,9 +135,7 @@ impl CrossShardPlan {
     pub(super) fn by(gather: Result<Gather, Refusal>) -> Self {
         Self {
             gather,
-            merge: None,
-            partial: None,
-            resolve: None,
+            read: ReadPlan::default(),
             staged: None,
             tracking: None,
             direct_locks: None,
@@ -188,9 +186,12 @@ pub enum Operator {
     Merge(Box<MergeRoute>),
     /// Several shards send partial aggregates to one shard, which finishes the statement.
     Partial(Box<PartialRoute>),
-    /// Shards compute the aggregates of scalar subqueries, and the statement is replanned with the results.
-    /// If these cannot be written as constants, the fallback operator runs.
-    Resolve(Box<(ResolveRoute, Operator)>),
+    /// Subqueries run first, and the statement is replanned with their results as constants.
+    Subqueries(Box<SubqueriesRoute>),
+    /// The proxy joins the rows of several inputs, which it looks up by key.
+    LookupJoin(Box<LookupJoinRoute>),
+    /// Small tables are copied to the shards of a large one, which then run the statement.
+    Broadcast(Box<BroadcastRoute>),
     /// The rows are looked up by id, and their shard runs the statement. If they are not all on one shard, or
     /// may move to another, the fallback operator runs.
     Lookup(Box<(LookupRoute, Operator)>),
@@ -212,10 +213,22 @@ impl Operator {
         }
     }
 
-    /// The operator that runs if the subquery or lookup step is skipped.
+    /// The strategy of a read operator that may decline.
+    pub fn strategy(&self) -> Option<Strategy> {
+        Some(match self {
+            Self::Merge(_) => Strategy::Merge,
+            Self::LookupJoin(_) => Strategy::LookupJoin,
+            Self::Subqueries(_) => Strategy::Subqueries,
+            Self::Broadcast(_) => Strategy::Broadcast,
+            Self::Partial(route) => route.strategy,
+            Self::Gather(_) => Strategy::Gather,
+            _ => return None,
+        })
+    }
+
+    /// The operator that runs if the lookup by id is skipped.
     pub fn unresolved(self) -> Self {
         match self {
-            Self::Resolve(both) => both.1,
             Self::Lookup(both) => both.1.unresolved(),
             other => other,
         }
@@ -255,8 +268,8 @@ pub struct SessionFacts {
     pub no_gap_locks: bool,
     /// Locks outlive the statement: a transaction is open, or the statement starts one.
     pub keeps_locks: bool,
-    /// A shard has refused the gather for this statement.
-    pub gather_unavailable: bool,
+    /// What the execution has learned about the strategies for a read.
+    pub choice: PlanChoice,
 }
 
 impl QueryPlan {
@@ -358,18 +371,23 @@ impl QueryPlan {
                         )
                     }
                     (_, None) if unsharded_on.is_none() => self.scatter_operator(shards, cx),
-                    (_, obstacle) => {
-                        let operator = match self.pushdown_operator(cx, &shards) {
-                            Some(operator) => operator,
-                            None => self.gather_operator(cx, &shards, obstacle.clone())?,
-                        };
-                        Ok(self.with_scalar_subqueries(cx, operator))
-                    }
+                    (_, obstacle) => match self.read_operator(cx, &shards) {
+                        Some(operator) => Ok(operator),
+                        None => self.gather_operator(cx, &shards, obstacle.clone()),
+                    },
                 }
             }
             Target::Gathered => {
-                let direct_locks = self.direct_lock_operator(cx);
-                direct_locks.unwrap_or_else(|| self.gather_operator(cx, &[], None))
+                if let Some(direct_locks) = self.direct_lock_operator(cx) {
+                    return direct_locks;
+                }
+                let gather = self.gather_operator(cx, &[], None)?;
+                Ok(match &gather {
+                    Operator::Gather(route) => self
+                        .read_operator(cx, &route.shards::<Shards>())
+                        .unwrap_or(gather),
+                    _ => gather,
+                })
             }
         }
     }
@@ -404,36 +422,21 @@ impl QueryPlan {
         }
     }
 
-    /// Tries the strategies in which shards sort, limit or aggregate before sending their rows.
-    fn pushdown_operator(&self, cx: &RouteContext<'_>, shards: &[ShardId]) -> Option<Operator> {
+    /// The first strategy other than a gather that applies to a read.
+    fn read_operator(&self, cx: &RouteContext<'_>, shards: &[ShardId]) -> Option<Operator> {
         let cross_shard = self.cross_shard.as_ref()?;
-        let merge = cross_shard.merge.as_ref().and_then(|m| m.route(cx, shards));
-        let partial = || cross_shard.partial.as_ref()?.route(cx, shards);
+        let operator = cross_shard.read.route(cx, shards)?;
         // Each shard would lock LIMIT rows, which other sessions would then skip.
-        if merge.as_ref().is_some_and(|m| m.first_locked.is_none())
-            && let Some(route) = cross_shard
-                .gather
-                .as_ref()
-                .ok()
-                .and_then(|g| g.skip_locked_route(cx))
+        if matches!(&operator, Operator::Merge(merge) if merge.first_locked.is_none())
+            && let Ok(gather) = &cross_shard.gather
+            && let Some(route) = gather.skip_locked_route(cx)
         {
             return Some(Operator::Gather(Box::new(route)));
         }
-        match merge {
-            Some(route) => Some(Operator::Merge(Box::new(route))),
-            None => partial().map(|route| Operator::Partial(Box::new(route))),
-        }
+        Some(operator)
     }
 
-    fn with_scalar_subqueries(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
-        let resolve = self.cross_shard.as_ref().and_then(|t| t.resolve.as_ref());
-        match resolve.and_then(|r| r.route(cx)) {
-            Some(route) => Operator::Resolve(Box::new((route, otherwise))),
-            None => otherwise,
-        }
-    }
-
-    /// The fallback for a statement whose results turned out not to be mergeable: a gather, or its refusal.
+    /// The last fallback of every statement: a gather or staged write, or its refusal.
     pub fn route_by_gather(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let obstacle = match &self.target {
             Target::Keyed { obstacle, .. } => obstacle.clone(),
@@ -480,15 +483,15 @@ impl QueryPlan {
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
             (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
             (Ok(Operator::Partial(route)), _) => Some(route.gather_shard),
-            (
-                Ok(
-                    Operator::Any
-                    | Operator::Replicate(_)
-                    | Operator::Resolve(_)
-                    | Operator::Lookup(_),
-                ),
-                _,
-            ) => None,
+            (Ok(Operator::Subqueries(_) | Operator::LookupJoin(_) | Operator::Broadcast(_)), _) => {
+                self.cross_shard
+                    .as_ref()?
+                    .gather
+                    .as_ref()
+                    .ok()?
+                    .gather_shard(cx)
+            }
+            (Ok(Operator::Any | Operator::Replicate(_) | Operator::Lookup(_)), _) => None,
             // Without values any key is possible; every shard of the table knows its columns.
             (
                 Err(_),

@@ -1,6 +1,14 @@
-//! Plans cross-shard reads: streaming merges, partial aggregation, and gathers into temporary tables.
+//! Plans cross-shard reads as trees of operators (docs/decisions/cross-shard-queries.md).
 
+pub mod broadcast;
 pub(crate) mod do_statement;
 pub mod filter;
 pub mod gather;
+mod join_advice;
+pub mod lookup_join;
 pub mod merge;
+pub mod partial_aggregation;
+pub mod read_plan;
+mod sql_template;
+pub mod strategy;
+pub mod subquery;

@@ -16,7 +16,7 @@ In the examples, `users` and `bills` are sharded by `id`, `orders` by `user_id`,
 ";
 
 /// Each section's heading, the plan kinds that it lists, and its introduction.
-const SECTIONS: [(&str, &[&str], &str); 10] = [
+const SECTIONS: [(&str, &[&str], &str); 11] = [
     (
         "Single-shard statements",
         &["single shard", "any shard"],
@@ -46,10 +46,15 @@ const SECTIONS: [(&str, &[&str], &str); 10] = [
         "Each shard sends one row per group to one shard, which computes the final result.",
     ),
     (
-        "Scalar subqueries",
-        &["scalar subquery"],
-        "The shards compute the subquery's aggregates first, and the statement is replanned with the \
-         results\nas constants.",
+        "Lookup joins",
+        &["lookup join"],
+        "The proxy reads the first table, looks up the others by batches of keys, and joins the rows. If \
+         there\nare too many, a broadcast join, partial aggregation or gather takes over.",
+    ),
+    (
+        "Subqueries first",
+        &["subqueries first"],
+        "The subqueries run first, and the statement is replanned with their results as constants.",
     ),
     (
         "Lookup by id",

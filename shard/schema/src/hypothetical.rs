@@ -25,7 +25,10 @@ impl PlanCost {
         match operator {
             Operator::One(_) | Operator::Any => PlanCost::OneShard,
             Operator::Track(shards) if shards.len() == 1 => PlanCost::OneShard,
-            Operator::Gather(_) | Operator::Stage(_) => PlanCost::Gather,
+            Operator::Gather(_)
+            | Operator::Stage(_)
+            | Operator::LookupJoin(_)
+            | Operator::Broadcast(_) => PlanCost::Gather,
             _ => PlanCost::Scatter,
         }
     }

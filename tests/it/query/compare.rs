@@ -311,7 +311,7 @@ impl Pair {
             (false, _)
                 if self.is_compensating
                     || sql.contains("FROM (SELECT")
-                    || sql.contains("any join order") =>
+                    || sql.contains("any plan") =>
             {
                 ours.without_keys() == theirs.without_keys()
             }

@@ -1,6 +1,7 @@
 //! Pushdown: a gather copies and locks only the rows that the statement needs, not whole tables.
 
 pub mod folded_aggregates;
+pub mod operators;
 pub mod partial_results;
 pub mod predicates;
 pub mod random;
@@ -174,6 +175,10 @@ pub async fn copies_less_than_a_table(mut c: Conn) {
     );
     // One key more than `gather_keys_max`: a truncated key list must not be treated as complete.
     let many = "SELECT * FROM orders o JOIN customer c ON c.id = o.buyer WHERE c.id <= 1201";
+    assert_eq!(c.query::<Row, _>(many).await.unwrap().len(), 1200);
+    c.query_drop("SET shardwright_query_plan = 'gather'")
+        .await
+        .unwrap();
     assert_eq!(error_of(&mut c, many).await.0, 3170);
 }
 

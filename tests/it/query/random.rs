@@ -368,7 +368,7 @@ pub fn seeds() -> Range<u64> {
 }
 
 /// Returns the seeds for a test whose soak run uses `usual`; `make test` takes the first few.
-fn seeds_or(usual: Range<u64>) -> Range<u64> {
+pub fn seeds_or(usual: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SHARDWRIGHT_RANDOM_SEEDS") else {
         let each_setting_once = usual.start..usual.end.min(usual.start + SETTINGS.len() as u64);
         return crate::harness::tier::by_tier(each_setting_once, usual);

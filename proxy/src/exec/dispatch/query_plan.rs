@@ -4,17 +4,16 @@ use super::{cross_shard, replica_read};
 use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
-use crate::exec::read::{scalar_subquery, validate};
 use crate::exec::session_state::internal_role;
 use crate::exec::system::schema_tables;
-use crate::exec::transaction::{procedure_check, snapshot};
+use crate::exec::transaction::procedure_check;
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
 use router::plan::routing::lookup::LookupRoute;
-use router::plan::select::merge::ResolveRoute;
 use router::{Operator, QueryPlan, Refusal, Target};
+use std::pin::Pin;
 
 /// Routes a query plan and runs the chosen operator.
 pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
@@ -57,9 +56,10 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         }
         Operator::One(shard) => shard,
         Operator::Any => any_shard(s, run.catalog),
-        Operator::Resolve(both) => return Box::pin(run_with_subqueries(s, f, *both, run)).await,
         Operator::Lookup(both) => return Box::pin(run_lookup(s, f, *both, run)).await,
-        cross_shard => return Box::pin(cross_shard::run(s, f, cross_shard, run)).await,
+        cross_shard => {
+            return Box::pin(cross_shard::run(s, f, cross_shard, (run, run_boxed))).await;
+        }
     };
     if run.plan.flags.may_show_sizes {
         let edits = f.schema_edits(run.catalog, &run.route_context(s).args);
@@ -84,6 +84,15 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
     Box::pin(leased::run(s, shard, f.pin, run)).await
 }
 
+/// [`run_query_plan`] for the inputs of operators.
+fn run_boxed<'a>(
+    s: &'a mut Session,
+    f: &'a QueryPlan,
+    run: Run<'a>,
+) -> Pin<Box<dyn Future<Output = ExecResult> + 'a>> {
+    Box::pin(run_query_plan(s, f, run))
+}
+
 async fn run_lookup(
     s: &mut Session,
     f: &QueryPlan,
@@ -94,7 +103,7 @@ async fn run_lookup(
         return done;
     }
     s.branches.release_idle();
-    Box::pin(cross_shard::run(s, f, fallback, run)).await
+    Box::pin(cross_shard::run(s, f, fallback, (run, run_boxed))).await
 }
 
 /// Chooses the operator. The arguments of a routine may be user variables of the session.
@@ -125,39 +134,4 @@ fn declines_cursor(s: &Session, routed: &Result<Operator, Refusal>, run: Run<'_>
         Ok(_) => run.wants_cursor() && s.branches.is_on_replica(),
         Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
     }
-}
-
-/// Runs a statement with scalar subqueries, on one consistent snapshot if it needs one.
-async fn run_with_subqueries(
-    s: &mut Session,
-    f: &QueryPlan,
-    (route, fallback): (ResolveRoute, Operator),
-    run: Run<'_>,
-) -> ExecResult {
-    let has_snapshot = snapshot::open_for_read(s, (f, &fallback), &route.shards, run).await?;
-    let done = resolve_and_run(s, f, (route, fallback), run).await;
-    if has_snapshot {
-        s.branches.rollback_all().await;
-    }
-    done
-}
-
-/// Evaluates the scalar subqueries first, then runs the rest of the statement.
-async fn resolve_and_run(
-    s: &mut Session,
-    f: &QueryPlan,
-    (route, fallback): (ResolveRoute, Operator),
-    run: Run<'_>,
-) -> ExecResult {
-    validate::check(s, &route.shards, 0, run).await?;
-    s.branches.release_idle();
-    let rest = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
-        Box::pin(run_query_plan(s, f, run)).await
-    };
-    if let Some(done) = scalar_subquery::run(s, (f, &route), run, rest).await {
-        return done;
-    }
-    // Release idle connections before waiting for others.
-    s.branches.release_idle();
-    cross_shard::run(s, f, fallback, run).await
 }

@@ -74,7 +74,9 @@ impl Session {
     /// Returns the plan as EXPLAIN SHARD shows it, with literals masked.
     fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
         let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
-        let lines = explain(run.plan, &run.route_context(self));
+        let mut cx = run.route_context(self);
+        cx.session.choice = self.client.planning.choice.get();
+        let lines = explain(run.plan, &cx);
         let lines = lines.into_iter().take(PLAN_LINES_MAX);
         let masked = |(item, value): (String, String)| {
             let value = mask(&item, &value, mode, flavor);
@@ -87,6 +89,7 @@ impl Session {
 /// Returns the value of an EXPLAIN SHARD item without the statement's literals.
 fn mask(item: &str, value: &str, mode: LexMode, flavor: Flavor) -> String {
     // Per-shard items are named like `sql on s1`.
+    let item = item.trim_start();
     let item = item.split_once(" on ").map_or(item, |(name, _)| name);
     if ITEMS_WITHOUT_LITERALS.contains(&item) {
         return value.to_string();

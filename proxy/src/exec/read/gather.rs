@@ -16,7 +16,7 @@ mod limit_locking;
 mod pass;
 pub(crate) mod pinned_connection;
 pub(crate) mod probe;
-mod pushdown_error;
+pub(crate) mod pushdown_error;
 pub(crate) mod reference_locks;
 pub(crate) mod request;
 pub(crate) mod result_metadata;
@@ -24,6 +24,7 @@ pub(crate) mod row_copy;
 mod semi_join;
 pub(crate) mod shard_query;
 pub(crate) mod source;
+pub(crate) mod table_estimates;
 pub(crate) mod temp_tables;
 mod view_collation;
 
@@ -65,7 +66,7 @@ pub(crate) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> E
 }
 
 /// Loads the temporary tables and returns the number of bytes copied.
-async fn copy_rows(
+pub(super) async fn copy_rows(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,

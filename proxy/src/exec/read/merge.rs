@@ -27,6 +27,7 @@ use self::limit_locking::LockPlan;
 use self::request::request;
 use self::shard_reads::{client_error, send};
 use self::stream_merge::{Abort, Merge, MergedRows};
+use super::operator::{Attempt, NoResult};
 use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -53,8 +54,8 @@ const NOT_GROUPED: u16 = 1055;
 /// ER_OUT_OF_SORTMEMORY: for a fold, shards sort rows that a single server would not have to sort.
 const OUT_OF_SORT_MEMORY: u16 = 1038;
 
-/// The outcome of a merge. Except for `ExecResult`, nothing was sent to the client.
-pub(crate) enum MergeOutcome {
+/// The outcome of a merge. Except for `Done`, nothing was sent to the client.
+enum MergeOutcome {
     /// The statement completed.
     Done(Box<Outcome>),
     /// The proxy cannot compare this plan's values exactly.
@@ -72,7 +73,23 @@ impl ServerConns for Branches {
 }
 
 /// Runs the statement on each shard and merges the results.
-pub(crate) async fn run(
+pub(crate) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Attempt {
+    match merge(s, route, run).await? {
+        MergeOutcome::Done(outcome) => Ok(*outcome),
+        MergeOutcome::NoRows(shard) => {
+            key_moves::check(s)?;
+            Ok(leased::run(s, shard, None, run).await?)
+        }
+        MergeOutcome::Unsupported => Err(NoResult::Unsupported(
+            "the proxy cannot compare or add the values exactly",
+        )),
+        MergeOutcome::Declined => Err(NoResult::Declined(
+            "the values or the session need a server that sees all rows",
+        )),
+    }
+}
+
+async fn merge(
     s: &mut Session,
     route: &MergeRoute,
     run: Run<'_>,

@@ -6,7 +6,7 @@ use super::gather::connection::{GatherConn, copy_settings};
 use super::gather::result_metadata::describe_columns;
 use super::gather::temp_tables::with_gather_timeout;
 use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
-use super::merge::MergeOutcome;
+use super::operator::{Attempt, NoResult};
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
 use crate::exec::transaction::cross_shard_write;
@@ -15,11 +15,11 @@ use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
-use errors::{Cause, ClientError, ReadError};
 use router::plan::dml::insert::Param;
-use router::plan::select::merge::{PartRoute, PartialRoute};
+use router::plan::select::partial_aggregation::{PartRoute, PartialRoute};
 use shard::conn::ServerResponse;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
+use sql::ident::quote_name;
 use wire::column::{ResultColumn, column_type as t};
 use wire::result_writer::ResultWriter;
 use wire::rows::RowsEnd;
@@ -31,45 +31,63 @@ const BINARY: u16 = 63;
 /// Column flags that depend on the execution plan: the key flags, BINARY_FLAG, PART_KEY_FLAG and GROUP_FLAG.
 const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
 
-/// Runs the statement with partial aggregation. If its values do not allow that, nothing is sent to the
-/// client.
-pub(crate) async fn run(
+const INEXACT: &str = "the aggregates cannot be combined exactly";
+
+/// Runs the statement with partial aggregation.
+pub(crate) async fn run(s: &mut Session, route: &PartialRoute, run: Run<'_>) -> Attempt {
+    check_session(s)?;
+    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
+    let attempt = run_on(s, &mut gather, route, run).await;
+    if !matches!(attempt, Err(NoResult::Failed(_))) {
+        gather.close(&s.worker).await;
+    }
+    attempt
+}
+
+fn check_session(s: &Session) -> Result<(), NoResult> {
+    // Client SQL is mixed with the proxy's UTF-8 names. With a low `max_sort_length`, shards would group by a
+    // prefix where a single server uses the whole value.
+    if !s.client.settings.has_utf8_names() || s.has_short_sort_length() {
+        return Err(NoResult::Declined(
+            "the session does not use utf8mb4, or has a low max_sort_length",
+        ));
+    }
+    Ok(())
+}
+
+/// Like [`run`], with the temporary tables on a connection that the caller closes.
+pub(super) async fn run_on(
     s: &mut Session,
+    gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
-) -> Result<MergeOutcome, ExecError> {
-    // Client SQL is mixed with the proxy's UTF-8 names, and values are relayed unconverted. With a low
-    // `max_sort_length`, shards would group by a prefix where a single server uses the whole value.
-    if !s.client.settings.sends_utf8() || s.has_short_sort_length() {
-        return Ok(MergeOutcome::Declined);
-    }
+) -> Attempt {
+    check_session(s)?;
     let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
-    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
-    let work = create_tables(s, &mut gather, route, run);
+    let work = create_tables(s, gather, route, run);
     let columns = cancellable(&s.worker, &s.io, &s.client.info, work).await??;
-    let Some(columns) = columns else {
-        gather.close(&s.worker).await;
-        return Ok(MergeOutcome::Unsupported);
+    let columns = columns.ok_or(NoResult::Unsupported(INEXACT))?;
+    let bytes = match load_tables(s, gather, route, (run, time.as_deref())).await {
+        Ok(bytes) => bytes.ok_or(NoResult::Declined("a shard raised a warning"))?,
+        // The join matches may be fewer than all groups.
+        Err(error) if route.is_linked => return Err(NoResult::from(error).unless_too_large()),
+        Err(error) => return Err(error.into()),
     };
-    let bytes = match load_tables(s, &mut gather, route, (run, time.as_deref())).await? {
-        Some(bytes) if !is_ambiguous(s, &mut gather, route).await? => bytes,
-        _ => {
-            gather.close(&s.worker).await;
-            return Ok(MergeOutcome::Declined);
-        }
-    };
-    let finished = finish(s, &mut gather, route, (run, &columns, time)).await?;
-    gather.close(&s.worker).await;
-    Ok(match finished {
-        Some(outcome) => MergeOutcome::Done(Box::new(Outcome {
+    if is_ambiguous(s, gather, route).await? {
+        return Err(NoResult::Declined(
+            "different strings are equal under their collation",
+        ));
+    }
+    match finish(s, gather, route, (run, &columns, time)).await? {
+        Some(outcome) => Ok(Outcome {
             bytes,
             shards: route.shards.iter().copied().collect(),
             ..outcome
-        })),
+        }),
         // The columns were compared beforehand, so these particular rows caused the failure.
-        None if route.is_nested => MergeOutcome::Declined,
-        None => MergeOutcome::Unsupported,
-    })
+        None if route.is_nested => Err(NoResult::Declined(INEXACT)),
+        None => Err(NoResult::Unsupported(INEXACT)),
+    }
 }
 
 /// Loads the temporary tables and returns the bytes copied, or `None` to fall back to a gather.
@@ -88,18 +106,13 @@ async fn load_tables(
     let session = (&*s.worker, &s.client, &mut s.branches);
     // Gives up on warnings: every shard raises one that a single server would raise once.
     let filling = load_aggregates(session, gather, (run.catalog, route, run.bound), time);
-    let is_too_much =
-        |e: &ClientError| matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. }));
     let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
     let result = with_time_limit(
         (limit, &steps),
         with_gather_timeout((&s.worker, &steps), filling),
     )
     .await;
-    let bytes = match s.branches.after_steps(&s.client, result).await {
-        Err(ExecError::Error(e)) if route.is_linked && is_too_much(&e) => None,
-        other => other?,
-    };
+    let bytes = s.branches.after_steps(&s.client, result).await?;
     let Some(gather_route) = route.gather.as_ref().filter(|_| bytes.is_some()) else {
         return Ok(bytes);
     };
@@ -160,11 +173,27 @@ async fn create(gather: &mut GatherConn, route: &PartRoute) -> Result<bool, Exec
     // Which of several equal strings is the minimum depends on the row order.
     let is_text = |c: &ResultColumn| c.collation != BINARY;
     let has_text = parts.iter().skip(route.groups).any(is_text);
-    if !route.sums.iter().all(exact) || parts.iter().any(may_change) || has_text {
+    // Floating-point numbers may differ in digits that a temporary table does not keep.
+    let has_floats = parts
+        .iter()
+        .take(route.groups)
+        .any(|c| matches!(c.kind, t::FLOAT | t::DOUBLE));
+    if !route.sums.iter().all(exact) || has_floats || parts.iter().any(may_change) || has_text {
         return Ok(false);
     }
+    let keys = Vec::from_iter(
+        route
+            .indexed
+            .iter()
+            .map(|c| format!("KEY ({})", quote_name(c))),
+    );
+    let keys = if keys.is_empty() {
+        String::new()
+    } else {
+        format!("({}) ", keys.join(", "))
+    };
     let definition = format!(
-        "ENGINE=InnoDB {}",
+        "{keys}ENGINE=InnoDB {}",
         String::from_utf8_lossy(&route.definition)
     );
     let created = gather

@@ -22,8 +22,10 @@ pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {
         | Operator::Any
         | Operator::Scatter(_)
         | Operator::Merge(_)
+        | Operator::LookupJoin(_)
+        | Operator::Broadcast(_)
         | Operator::Partial(_) => false,
-        Operator::Gather(_) | Operator::Resolve(_) => run.plan.tables.iter().any(is_view),
+        Operator::Gather(_) | Operator::Subqueries(_) => run.plan.tables.iter().any(is_view),
         _ => true,
     }
 }

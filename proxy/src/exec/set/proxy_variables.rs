@@ -2,6 +2,7 @@
 
 use crate::exec::Run;
 use crate::session::client_state::ConsistentRead;
+use crate::session::read_planning::PlanMode;
 use crate::session::{ExecError, Session};
 use catalog::ReadPreference;
 use errors::{SettingError, TransactionError};
@@ -12,6 +13,7 @@ use txn::TransactionMode;
 const PREFIX: &str = "shardwright_";
 const MODE: &str = "shardwright_transaction_mode";
 const CONSISTENT: &str = "shardwright_consistent_read";
+const PLAN: &str = "shardwright_query_plan";
 const READS: &str = "shardwright_reads";
 
 fn proxy_variable(a: &Assignment) -> Option<&str> {
@@ -33,7 +35,7 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
     let [only] = list else {
         return Err(SettingError::MixedProxyVariable { variable }.into());
     };
-    if s.branches.in_transaction() {
+    if s.branches.in_transaction() && name != PLAN {
         return Err(SettingError::InTransaction.into());
     }
     let text = run.text.get(only.value.clone()).unwrap_or_default();
@@ -49,6 +51,13 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
                 return Err(invalid_value(READS, value, "primary, replica and any"));
             };
             s.client.reads.of_session = Some(chosen);
+        }
+        PLAN if is_default => s.client.planning.mode = PlanMode::default(),
+        PLAN => {
+            let Some(mode) = PlanMode::named(&value) else {
+                return Err(invalid_value(PLAN, value, "auto, gather and broadcast"));
+            };
+            s.client.planning.mode = mode;
         }
         CONSISTENT if is_default => {
             s.client.transactions.consistent_read = ConsistentRead::default()

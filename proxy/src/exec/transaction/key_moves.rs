@@ -136,7 +136,13 @@ pub(super) fn read_shards(operator: &Operator) -> ReadShards {
         Operator::LockByKeys(route) => route.shards.iter().copied().collect(),
         Operator::Merge(route) => route.shards.iter().copied().collect(),
         Operator::Partial(route) => route.shards.clone(),
-        Operator::Resolve(both) => read_shards(&both.1),
+        Operator::Subqueries(route) => route.shards.clone(),
+        Operator::LookupJoin(route) => route.shards.clone(),
+        Operator::Broadcast(route) => {
+            let mut all = gather_sources(&route.gather);
+            all.extend(route.shards.iter().copied());
+            all
+        }
         Operator::Lookup(both) => read_shards(&both.1),
         Operator::Gather(route) => gather_sources(route),
         Operator::Stage(route) => gather_sources(&route.gather),

@@ -43,10 +43,19 @@ impl Unbegun {
     }
 
     /// Returns the hidden transaction around an autocommit read.
-    fn hidden(f: &QueryPlan) -> Self {
+    fn hidden(s: &Session, (f, operator): (&QueryPlan, &Operator)) -> Self {
+        // The statement that remains after its subqueries may be a broadcast join too.
+        let may_broadcast = match operator {
+            Operator::Broadcast(_) => true,
+            Operator::Subqueries(_) => {
+                f.tables.len() > 1 && s.branches.replica_use.demand.is_none()
+            }
+            _ => false,
+        };
         let begin = Begin {
             snapshot: false,
-            read_only: (f.access == Access::Read).then_some(true),
+            // A read-only transaction cannot create temporary tables.
+            read_only: (f.access == Access::Read && !may_broadcast).then_some(true),
         };
         // The only isolation level at which a snapshot lasts.
         let next = NextTransaction {
@@ -55,6 +64,8 @@ impl Unbegun {
         };
         let open = OpenTransaction {
             is_hidden: true,
+            // The branches need no names, because they are never committed.
+            mode: may_broadcast.then_some(TransactionMode::BestEffort),
             ..OpenTransaction::by(begin)
         };
         Self {
@@ -81,13 +92,11 @@ pub(crate) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError>
     opened
 }
 
-/// Gives a cross-shard read a consistent snapshot if `shardwright_consistent_read` asks for one. The snapshot
-/// covers the shards of `operator` and of the `subqueries` that run before it. Returns true if that has
-/// opened a hidden transaction, which the caller ends.
+/// Gives a cross-shard read a consistent snapshot if `shardwright_consistent_read` asks for one. Returns true
+/// if that has opened a hidden transaction, which the caller ends.
 pub(crate) async fn open_for_read(
     s: &mut Session,
     (f, operator): (&QueryPlan, &Operator),
-    subqueries: &[ShardId],
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
     let is_hidden = is_autocommit_read(s, f);
@@ -103,7 +112,7 @@ pub(crate) async fn open_for_read(
         return Ok(false);
     }
     let mut shards = match f.access {
-        Access::Read => [&read_shards(operator), subqueries].concat(),
+        Access::Read => read_shards(operator).to_vec(),
         // A locking read needs the snapshot too, because its subqueries take no locks.
         _ => run.catalog.shard_ids(),
     };
@@ -113,7 +122,7 @@ pub(crate) async fn open_for_read(
         return Ok(false);
     }
     let (transaction, tables) = if is_hidden {
-        (Unbegun::hidden(f), read_tables(run))
+        (Unbegun::hidden(s, (f, operator)), read_tables(run))
     } else {
         (Unbegun::of(&s.branches), TableBits::ALL)
     };
@@ -123,15 +132,25 @@ pub(crate) async fn open_for_read(
 
 /// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
 /// the statement needs none.
-pub(crate) fn open_hidden(s: &mut Session, f: &QueryPlan) -> bool {
-    let is_needed = is_autocommit_read(s, f);
+pub(crate) fn open_hidden(s: &mut Session, (f, operator): (&QueryPlan, &Operator)) -> bool {
+    // A read view would not show the uncommitted rows that the session has asked for.
+    let is_needed = is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted;
     if is_needed {
-        Unbegun::hidden(f).install(&mut s.branches);
+        Unbegun::hidden(s, (f, operator)).install(&mut s.branches);
     }
     is_needed
 }
 
-fn is_autocommit_read(s: &Session, f: &QueryPlan) -> bool {
+/// Returns true if the statement has, or would get, a hidden transaction that can create temporary tables.
+pub(crate) fn allows_temporary_tables(s: &Session, f: &QueryPlan) -> bool {
+    match s.branches.transaction.open() {
+        Some(open) => open.is_hidden && open.begin.read_only.is_none(),
+        None => is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted,
+    }
+}
+
+/// Returns true for a read that is a transaction of its own.
+pub(crate) fn is_autocommit_read(s: &Session, f: &QueryPlan) -> bool {
     let reads = matches!(f.access, Access::Read | Access::LockingRead);
     // Other sessions cannot commit changes to tables that this session has locked.
     let is_locked = s.branches.locked().next().is_some();

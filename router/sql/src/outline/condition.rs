@@ -1,9 +1,25 @@
-//! Splits a condition into its conjuncts.
+//! Splits a condition into its conjuncts or disjuncts.
 
 use super::{Outline, TokenRange};
 use crate::lexer::Op;
 
 impl Outline<'_> {
+    /// Splits `range` at its top-level ORs. Returns it unsplit if it has a CASE, an assignment or `||`.
+    pub fn disjuncts(&self, range: TokenRange) -> Vec<TokenRange> {
+        let (mut out, mut start) = (Vec::new(), range.start);
+        for at in self.top_level(range) {
+            if self.is_word(at, &["CASE"]) || self.is_op(at, Op::OrOr) || self.is_op(at, Op::Assign)
+            {
+                return vec![range];
+            } else if self.is_word(at, &["OR"]) {
+                out.push(TokenRange::new(start, at));
+                start = at + 1;
+            }
+        }
+        out.push(TokenRange::new(start, range.end));
+        out
+    }
+
     /// Splits `range` at its top-level ANDs. Returns it unsplit if it has an operator of lower precedence.
     pub fn conjuncts(&self, range: TokenRange) -> Vec<TokenRange> {
         let (mut out, mut start) = (Vec::new(), range.start);

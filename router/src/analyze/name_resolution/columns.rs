@@ -99,7 +99,7 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
                 }
                 ItemKind::All => {
                     // `*` lists the common columns of USING and NATURAL joins only once.
-                    if block.from.iter().any(merges_columns) {
+                    if block.from.iter().any(FromItem::has_implicit_columns) {
                         return None;
                     }
                     for &i in &block.instances {
@@ -118,18 +118,5 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
             }
         }
         Some(out)
-    }
-}
-
-fn merges_columns(item: &FromItem<'_>) -> bool {
-    match item {
-        FromItem::Join(j) => {
-            j.is_natural
-                || !j.using.is_empty()
-                || merges_columns(&j.left)
-                || merges_columns(&j.right)
-        }
-        FromItem::Instance(_) => false,
-        FromItem::Unknown => true,
     }
 }

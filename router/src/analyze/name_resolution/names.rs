@@ -51,6 +51,18 @@ fn is_named_by_literal(item: &SelectedItem<'_>) -> bool {
     item.alias.is_none() && (is_text || names_itself)
 }
 
+/// The index of the item that `ORDER BY 2` refers to. Plans are not shared between statements whose ordinals
+/// differ ([`crate::Ordinals`]).
+fn ordinal(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Value(v) => match &v.value {
+            Value::Number(digits, _) => digits.parse::<usize>().ok()?.checked_sub(1),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
 impl Names {
     pub(super) fn of(a: &Analysis<'_>) -> Self {
         let mut known = ColumnCache::of(a);
@@ -129,6 +141,11 @@ impl Names {
         }
         expression.instances.sort_unstable();
         expression.instances.dedup();
+        expression.item = match (expression.plain_column().map(|c| c.binding), clause) {
+            (Some(Binding::Item(item)), _) => Some(item),
+            (_, Clause::Group | Clause::Order) => ordinal(expression.expr),
+            _ => None,
+        };
     }
 
     /// All instances of a block and of its outer blocks.

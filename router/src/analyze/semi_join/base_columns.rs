@@ -89,12 +89,12 @@ impl<'a> Analysis<'a> {
     }
 
     /// True if a query's rows with one value of `column` do not depend on the rows with other values.
-    pub(super) fn is_partitioned_by(&self, query: QueryId, column: InstanceColumn<'a>) -> bool {
+    pub(crate) fn is_partitioned_by(&self, query: QueryId, column: InstanceColumn<'_>) -> bool {
         let (q, Some(block)) = (&self.queries[query], self.block_of(query)) else {
             return false;
         };
         let is_match = |p: &AnalyzedExpr<'a>| {
-            let grouped = self.own_column(block, p);
+            let grouped = block.resolved(p).and_then(|p| self.own_column(block, p));
             grouped.is_some_and(|(i, name)| i == column.0 && name.is_name(column.1))
         };
         let has_independent_groups = if block.group_by.is_empty() {

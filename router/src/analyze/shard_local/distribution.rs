@@ -79,6 +79,9 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     pub(super) fn instance(&self, i: TableInstanceId) -> Option<Distribution<'s>> {
         let instance = &self.a.instances[i];
         let (rows, is_renamed) = match &instance.relation {
+            Relation::Table(t) if self.a.broadcast.contains(&t.id) => {
+                return Some(Distribution::Replicated);
+            }
             Relation::Table(t) => match &t.placement {
                 Placement::Reference => return Some(Distribution::Replicated),
                 Placement::Sharded(s) => {

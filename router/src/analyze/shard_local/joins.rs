@@ -4,7 +4,7 @@
 use super::LocalityChecker;
 use super::distribution::{Distribution, ShardedRows};
 use crate::analyze::block::{
-    AnalyzedExpr, Binding, Block, BlockId, Body, ColumnRef, FromItem, JoinKind, QueryId,
+    AnalyzedExpr, Block, BlockId, Body, ColumnRef, FromItem, JoinKind, QueryId,
 };
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::TableInstanceId;
@@ -41,6 +41,19 @@ impl<'s> ShardedSources<'s> {
 impl<'s, 'a> LocalityChecker<'s, 'a> {
     /// The sharded sources of an uncorrelated block; `None` if the block is not shard-local.
     pub(super) fn sharded_sources(&self, id: BlockId) -> Option<ShardedSources<'s>> {
+        let expressions = self.expressions(id);
+        let sources = self.sources_with(id, &expressions)?;
+        let are_windows_local = self.has_windows_by_key(id, &expressions, &sources);
+        are_windows_local.then_some(sources)
+    }
+
+    /// The sharded sources of a block, if they are co-located with each other and with the subqueries of
+    /// `expressions`.
+    pub(super) fn sources_with(
+        &self,
+        id: BlockId,
+        expressions: &[&AnalyzedExpr<'a>],
+    ) -> Option<ShardedSources<'s>> {
         let block = &self.a.blocks[id];
         if block.has_outer_aggregate {
             return None;
@@ -70,10 +83,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
                 self.is_colocated_subquery(*q, &all) || self.is_key_in(block, expression, &sources)
             })
         };
-        let expressions = self.expressions(id);
-        let all_fit =
-            expressions.iter().all(fits) && self.has_windows_by_key(id, &expressions, &sources);
-        all_fit.then_some(sources)
+        expressions.iter().all(fits).then_some(sources)
     }
 
     /// All expressions of a block, including its query's ORDER BY and LIMIT.
@@ -200,11 +210,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         block: &'p Block<'a>,
         expression: &'p AnalyzedExpr<'a>,
     ) -> Option<&'p ColumnRef<'a>> {
-        let column = expression.plain_column()?;
-        match column.binding {
-            Binding::Item(n) => block.value(n)?.plain_column(),
-            _ => Some(column),
-        }
+        block.resolved(expression)?.plain_column()
     }
 }
 

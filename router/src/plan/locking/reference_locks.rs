@@ -6,6 +6,7 @@ use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::plan::query_plan::{CrossShardPlan, check_write};
 use crate::plan::routing::query_planner::keyed;
+use crate::plan::select::strategy::Strategy;
 use crate::plan::{Operator, Plan, Planner, QueryPlan, RouteContext, Target};
 use crate::statement_flags::is_word;
 use crate::views::reads_reference_table;
@@ -192,7 +193,7 @@ impl QueryPlan {
         cx: &RouteContext<'_>,
     ) -> Option<Result<Operator, Refusal>> {
         let cross_shard = self.cross_shard.as_ref()?;
-        let may_gather = cross_shard.gather.is_ok() && !cx.session.gather_unavailable;
+        let may_gather = cross_shard.gather.is_ok() && cx.session.choice.allows(Strategy::Gather);
         let direct_locks = cross_shard.direct_locks.as_ref()?;
         if cx.session.cursor {
             return Some(Err(ReadError::Cursor.into()));

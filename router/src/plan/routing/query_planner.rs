@@ -9,7 +9,6 @@ use crate::analyze::{Analysis, dml};
 use crate::plan::dml::insert;
 use crate::plan::dml::staged_write::writes_reference;
 use crate::plan::query_plan::{CrossShardPlan, ImpossibleConditions};
-use crate::plan::select::merge::Merge;
 use crate::plan::{Access, KeyedTable, Local, Plan, Planner, QueryPlan, Target, no_shards};
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::stored_function::StoredCalls;
@@ -85,7 +84,7 @@ impl Planner<'_> {
                 };
                 let plan = match statement {
                     Statement::Query => {
-                        self.with_cross_shard_plan(statement, analysis.as_ref(), planned)?
+                        self.with_cross_shard_plan(statement, analysis.as_mut(), planned)?
                     }
                     _ => {
                         let plan = self.or_staged(analysis.as_ref(), planned)?;
@@ -222,12 +221,11 @@ impl Planner<'_> {
         })
     }
 
-    /// Adds the cross-shard strategies to a query's plan: merge, partial aggregation, scalar subqueries,
-    /// gather.
+    /// Adds the cross-shard strategies to a query's plan.
     fn with_cross_shard_plan(
         self,
         statement: &Statement,
-        analysis: Option<&Analysis<'_>>,
+        analysis: Option<&mut Analysis<'_>>,
         planned: Result<Plan, Refusal>,
     ) -> Result<Plan, Refusal> {
         match planned {
@@ -252,17 +250,11 @@ impl Planner<'_> {
                         ..
                     }
                 );
-                let merge = analysis
-                    .filter(|_| is_sharded_only)
-                    .and_then(|a| self.merge(a));
-                let reduced = analysis.filter(|_| merge.as_ref().is_none_or(Merge::has_formats));
-                let gather = self.gather(keyed, analysis, why);
-                let partial =
-                    reduced.and_then(|a| self.partial(a, gather.as_ref().ok(), is_sharded_only));
+                let gather = self.gather(keyed, analysis.as_deref(), why);
+                let read =
+                    analysis.map(|a| self.read_plan(a, gather.as_ref().ok(), is_sharded_only));
                 let cross_shard = Some(Box::new(CrossShardPlan {
-                    merge,
-                    partial,
-                    resolve: reduced.and_then(|a| self.resolve(a)),
+                    read: read.unwrap_or_default(),
                     ..CrossShardPlan::by(gather)
                 }));
                 Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
@@ -270,7 +262,11 @@ impl Planner<'_> {
             // Errors that a server would raise are passed on. Statements that only our parser rejects, or
             // that combine tables of different shards, can run as a gather.
             Err(refusal) if refusal.class() == ErrorClass::Unsupported => {
-                let gather = self.gather(Vec::new(), analysis, refusal.to_string());
+                let gather = self.gather(Vec::new(), analysis.as_deref(), refusal.to_string());
+                let is_understood = matches!(
+                    refusal.cause(),
+                    Cause::Read(ReadError::DifferentShards { .. })
+                );
                 // Such a view can only be gathered, so report why the gather is impossible.
                 let of_view = matches!(
                     refusal.cause(),
@@ -280,7 +276,14 @@ impl Planner<'_> {
                 let Plan::Query(f) = self.forward(statement, Target::Gathered) else {
                     return Err(no_shards());
                 };
-                Ok(Plan::Query(f.gathered(gather)))
+                let read = analysis
+                    .filter(|_| is_understood)
+                    .map(|a| self.read_plan(a, Some(&gather), false));
+                let cross_shard = Some(Box::new(CrossShardPlan {
+                    read: read.unwrap_or_default(),
+                    ..CrossShardPlan::by(Ok(gather))
+                }));
+                Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
             }
             other => other,
         }

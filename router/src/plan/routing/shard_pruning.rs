@@ -22,21 +22,23 @@ impl KeyedTable {
         })
     }
 
-    /// The shards that may hold matching rows, in ascending order. If there are none, one shard that will
-    /// return no rows.
-    pub(crate) fn at_least_one(&self, args: &Args<'_>) -> Shards {
+    /// The shards that may hold matching rows of co-located tables, in ascending order. If there are none,
+    /// one shard that will return no rows.
+    pub(crate) fn shards_of_all(tables: &[Self], args: &Args<'_>) -> Shards {
         let mut shards = Shards::new();
-        self.shards(args, &mut shards);
+        tables.iter().for_each(|t| t.shards(args, &mut shards));
         shards.sort_unstable();
         shards.dedup();
         if shards.is_empty() {
-            shards.extend(
-                self.table
-                    .sharding()
-                    .and_then(|s| s.shards().first().copied()),
-            );
+            let sharding = tables.first().and_then(|t| t.table.sharding());
+            shards.extend(sharding.and_then(|s| s.shards().first().copied()));
         }
         shards
+    }
+
+    /// Like [`Self::shards_of_all`], for this table alone.
+    pub(crate) fn at_least_one(&self, args: &Args<'_>) -> Shards {
+        Self::shards_of_all(std::slice::from_ref(self), args)
     }
 
     /// A table without conditions on its key.

@@ -8,10 +8,10 @@ use sql::ident::quote_name;
 use sql::splice::excerpt;
 use sql::{TokenKind, TokenRange};
 
-/// A predicate on one table, rendered for one execution.
+/// A predicate or another piece of SQL, rendered for one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FilterText {
-    /// The text after WHERE, in the client's character set.
+    /// The SQL, in the client's character set.
     pub text: Vec<u8>,
     /// The statement's parameter indexes for the placeholders in `text`, in order.
     pub params: Vec<u16>,
@@ -24,6 +24,17 @@ impl FilterText {
             text: text.into(),
             params: Vec::new(),
         }
+    }
+
+    /// Appends SQL without parameters.
+    pub(crate) fn push_str(&mut self, text: &str) {
+        self.text.extend_from_slice(text.as_bytes());
+    }
+
+    /// Appends SQL and its parameters.
+    pub(crate) fn push(&mut self, other: &Self) {
+        self.text.extend_from_slice(&other.text);
+        self.params.extend_from_slice(&other.params);
     }
 
     /// Renders a predicate with the values of an execution, if it raises no warnings and means the same in
@@ -161,4 +172,14 @@ fn fits(source: ValueSource, kind: ComparedKind, args: &Args<'_>) -> bool {
 
 pub(crate) fn is_datetime(text: &[u8]) -> bool {
     std::str::from_utf8(text).is_ok_and(|t| DateTime::parse(t).is_some())
+}
+
+/// The indexes of the parameters whose token positions satisfy `is_wanted`.
+pub(super) fn params_where(args: &Args<'_>, is_wanted: impl Fn(TokenRange) -> bool) -> Vec<u16> {
+    let params = args.tokens.iter().zip(0u32..);
+    let params = params
+        .filter(|(t, _)| t.kind == TokenKind::Param)
+        .zip(0u16..);
+    let wanted = params.filter(|((_, at), _)| is_wanted(TokenRange::new(*at, at + 1)));
+    wanted.map(|(_, n)| n).collect()
 }

@@ -3,6 +3,7 @@
 
 mod ambiguous_timestamp;
 mod column_pruning;
+pub mod cost;
 pub mod estimate;
 pub mod fetch;
 pub mod full_text;
@@ -14,9 +15,11 @@ pub mod reference_row_locks;
 pub mod reopen;
 mod route;
 pub mod schedule;
+pub mod tie_breakers;
 pub mod transfer_encoding;
 mod view_locks;
 mod view_precision;
+mod view_predicates;
 
 pub use route::{GatherRoute, GatherTableRoute};
 pub(in crate::plan) use view_precision::ResultUse;
@@ -34,7 +37,7 @@ use crate::statement_flags::{StatementFlags, is_word};
 use crate::stored_function::StoredCalls;
 use crate::table_references::referenced_tables;
 use crate::views::{self, ViewDependency};
-use catalog::{Placement, ShardId, Sharding, Table, TableName};
+use catalog::{Placement, ShardId, Sharding, Table, TableId, TableName};
 use column_pruning::UsedNames;
 use errors::ReadError;
 use fetch::TableUses;
@@ -44,6 +47,7 @@ use reopen::avoid_reopen;
 use sql::ident::name_of;
 use sql::{Lexed, Op, Token, TokenKind};
 use std::sync::Arc;
+use tie_breakers::TieBreakers;
 use transfer_encoding::TransferEncoding;
 
 /// A LIMIT clause that overrides `sql_select_limit`.
@@ -62,6 +66,8 @@ pub struct Gather {
     pub searches: FullTextPredicates,
     /// The leading table of a join with LIMIT, which determines the sort order.
     pub(in crate::plan) leading: Option<LeadingPlan>,
+    /// The columns that complete the order of a join with LIMIT.
+    tie_breakers: Option<TieBreakers>,
     /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip any excess rows that are fetched.
     pub(crate) skips_to_limit: bool,
     /// The statement uses sequences, which are on the shard in `place`.
@@ -138,6 +144,14 @@ impl GatherTable {
         }
     }
 
+    /// The table's id, if it is sharded.
+    pub(super) fn sharded_id(&self) -> Option<TableId> {
+        match &self.rows {
+            RowLocation::Keyed(keyed) => Some(keyed.table.id),
+            _ => None,
+        }
+    }
+
     fn sharding(&self) -> Option<&Sharding> {
         match &self.rows {
             RowLocation::Keyed(keyed) => keyed.table.sharding(),
@@ -178,6 +192,7 @@ impl Gather {
         Some(Self {
             tables,
             leading: None,
+            tie_breakers: None,
             ..self.clone()
         })
     }
@@ -303,6 +318,7 @@ impl Planner<'_> {
                     .iter_mut()
                     .for_each(|uses| uses.push_distinct(a, &table.name));
             }
+            gather.break_ties(a);
         }
         if let ([table], Some(a)) = (&mut gather.tables[..], analysis) {
             table.needs_no_index = self.is_window_over_one_table(a);
@@ -370,7 +386,7 @@ impl Planner<'_> {
             }
         }
         for t in &names.tables {
-            self.add_view(t, &mut tables);
+            self.add_view(t, analysis, &mut tables);
         }
         // Match the format in which servers store view definitions.
         let mut views = tables.iter().filter_map(|t| t.computed());
@@ -383,6 +399,7 @@ impl Planner<'_> {
             place: None,
             searches,
             leading: None,
+            tie_breakers: None,
             skips_to_limit: false,
             uses_sequences: false,
         };
@@ -476,7 +493,12 @@ impl Planner<'_> {
 
     /// Adds the dependencies of a view and then the view itself, if it must be materialized on the gather
     /// shard.
-    fn add_view(self, view: &Arc<Table>, tables: &mut Vec<GatherTable>) {
+    fn add_view(
+        self,
+        view: &Arc<Table>,
+        analysis: Option<&Analysis<'_>>,
+        tables: &mut Vec<GatherTable>,
+    ) {
         let catalog = self.ctx.catalog;
         if !self.is_computed(view) {
             return;
@@ -488,8 +510,16 @@ impl Planner<'_> {
             table: view.clone(),
             columns,
         });
+        let mut uses = analysis
+            .and_then(|a| self.uses_through_view(a, view))
+            .unwrap_or_default();
         for ViewDependency { table, columns } in needed {
-            let mut copied = self.plan_table(&table, &[], None, Some(UsedNames::of(columns)));
+            let mut copied = self.plan_table(
+                &table,
+                &[],
+                uses.remove(&table.id),
+                Some(UsedNames::of(columns)),
+            );
             let query = table.definition.view.as_ref();
             if let (Some(query), Some(shard)) = (query, shards_of(catalog, &table).first())
                 && self.is_computed(&table)

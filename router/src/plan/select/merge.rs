@@ -9,10 +9,8 @@ mod having;
 mod local_groups;
 mod lock_probe;
 mod locking_read;
-mod partial_aggregation;
-mod planner;
+pub(super) mod planner;
 mod route;
-mod scalar_subquery;
 mod sort_expressions;
 mod union;
 
@@ -25,10 +23,7 @@ use sql::TokenRange;
 pub use fold::{FoldRoute, FoldedConcat, FoldedDouble, Statistic};
 pub use lock_probe::LockProbe;
 pub use locking_read::{LockingRead, SortedColumn};
-pub use partial_aggregation::partial_select::PartRoute;
-pub use partial_aggregation::{Partial, PartialRoute};
 pub use route::{ColumnAt, HavingCondition, MergeRoute, SortKey};
-pub use scalar_subquery::{ResolveRoute, ScalarSubqueries, SubqueryRoute};
 
 /// A merge plan: how to rewrite a query for the shards and combine their results.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,8 +34,6 @@ pub struct Merge {
     hidden: Vec<Hidden>,
     /// `last_item` and `hidden` for each further branch of a UNION ALL.
     other_parts: Vec<(u32, Vec<Hidden>)>,
-    /// The sort key of each select item, in case ORDER BY refers to it; empty if the list has a `*`.
-    items: Vec<Option<Key>>,
     /// The order in which each shard returns rows and the merge emits them; true for DESC.
     keys: Vec<(Key, bool)>,
     /// The rewrite of the client's ORDER BY and LIMIT.
@@ -79,8 +72,6 @@ enum Key {
     Hidden(usize, Comparison),
     /// A select item.
     Item(usize, Comparison),
-    /// `ORDER BY 2`: the select item whose position is given by this token.
-    Position(u32),
 }
 
 /// The rewrite of the query's trailing clauses.
@@ -216,9 +207,9 @@ impl Merge {
 
     /// True if a sort key is a DATE_FORMAT, whose format decides per execution whether the merge is usable.
     pub(crate) fn has_formats(&self) -> bool {
-        self.keys.iter().any(|(key, _)| match key {
-            Key::Hidden(_, by) | Key::Item(_, by) => matches!(by, Comparison::Formatted(_)),
-            Key::Position(_) => false,
+        let mut keys = self.keys.iter();
+        keys.any(|(Key::Hidden(_, by) | Key::Item(_, by), _)| {
+            matches!(by, Comparison::Formatted(_))
         })
     }
 }

@@ -2,8 +2,9 @@
 //! server: pushdown must never omit a row that affects the result.
 
 use crate::harness::cluster::{connect, plain, shared};
+use crate::harness::tier::by_tier;
 use crate::query::compare::{Seen, see};
-use crate::query::random::{Rng, seeds, statements};
+use crate::query::random::{Rng, seeds, seeds_or, statements};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
@@ -109,6 +110,56 @@ const READS: [&str; 33] = [
     "SELECT y.id FROM T x J T y ON {xy} J T z ON {yz} WHERE {x} AND {y} ORDER BY y.id LIMIT N FOR UPDATE",
     "SELECT x.id FROM T x WHERE NOT EXISTS (SELECT 1 FROM T y WHERE {xy}) ORDER BY x.id LIMIT N FOR UPDATE",
 ];
+/// Templates for the operators other than a gather. `A` is an aggregate of `x`, and `G` a column to group by.
+const COMPOSED: [&str; 30] = [
+    "SELECT x.*, y.s, y.t, y.e, y.m FROM T x J T y ON {xy} WHERE {x}",
+    "SELECT * FROM T x J T y ON {xy} AND {xy} J T z ON {yz} WHERE {x}",
+    "SELECT x.id + 1, CONCAT(y.s, '-'), 7 FROM T x J T y ON {xy} WHERE {x} AND {y}",
+    "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x} ORDER BY 1 DESC, 2 LIMIT N, N",
+    "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {y} ORDER BY x.d, y.n DESC, x.id, y.id LIMIT N",
+    "SELECT x.id AS v, x.s FROM T x J T y ON {xy} J T z ON {xz} ORDER BY v LIMIT N, N",
+    "SELECT x.id FROM T x J T y ON x.id = y.id AND {y} J T z ON {yz} WHERE {x} ORDER BY x.id LIMIT N",
+    "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x} AND EXISTS (SELECT * FROM T z WHERE {yz} LIMIT 1)",
+    "SELECT x.id FROM T x WHERE {x} AND NOT (EXISTS (SELECT 1 FROM T y, T z WHERE {xy} AND {yz}))",
+    "SELECT x.id FROM T x WHERE {x} AND x.k NOT IN (SELECT y.id FROM T y WHERE {xy})",
+    "SELECT COUNT(*) FROM T x WHERE x.P NOT IN (SELECT y.Q FROM T y WHERE {y})",
+    "SELECT COUNT(*) FROM T x WHERE NOT EXISTS (SELECT 1 FROM T y WHERE {xy} AND {y})",
+    "SELECT A FROM T x WHERE x.P IN (SELECT y.Q FROM T y)",
+    "SELECT x.id FROM T x WHERE x.P = (SELECT y.Q FROM T y WHERE y.id = N)",
+    "SELECT x.id FROM T x WHERE x.n >= (SELECT AVG(y.n) FROM T y J T z ON {yz})",
+    "SELECT x.id FROM T x WHERE x.n > (SELECT COUNT(*) + COALESCE(MAX(y.n), 0) FROM T y WHERE {xy})",
+    "SELECT A, A FROM T x J T y ON {xy}",
+    "SELECT y.G, A FROM T x J T y ON {xy} WHERE {x} GROUP BY 1",
+    "SELECT x.G, y.G, A FROM T x J T y ON {xy} AND {x} GROUP BY 1, 2 HAVING COUNT(*) > 1",
+    "SELECT y.G, A FROM T x J T y ON {xy} J T z ON {yz} WHERE {z} GROUP BY 1",
+    "SELECT y.id, COUNT(x.id), A FROM T y J T x ON {xy} GROUP BY y.id ORDER BY 2 DESC, 1 LIMIT N",
+    "SELECT x.n, y.n, A FROM ta x J td y ON x.id = y.id WHERE {y} GROUP BY 1, 2 WITH ROLLUP",
+    "SELECT y.G, A, COUNT(DISTINCT x.n) FROM ta x J tb y ON x.id = y.id J te z ON {xz} GROUP BY 1",
+    "SELECT w.n, z.id FROM (SELECT y.n, A AS v FROM ta x J td y ON x.id = y.id GROUP BY y.n) w \
+     J T z ON z.id = w.n WHERE w.v > 1",
+    "SELECT A FROM (SELECT x.* FROM T x J T y ON {xy} WHERE {y}) x",
+    "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE ({x} AND {y}) OR ({x} AND {y} AND {x})",
+    "SELECT x.id, y.id FROM T x J T y ON {xy} AND ({x} AND {y} OR {y}) WHERE x.id + y.id > N",
+    "SELECT DISTINCT x.n, y.d FROM T x J T y ON {xy}",
+    "SELECT x.id FROM T x J T y ON {xy} UNION ALL SELECT z.id FROM T z WHERE {z}",
+    "SELECT x.id, (SELECT MAX(y.n) FROM T y WHERE {xy}) FROM T x",
+];
+const AGGREGATES: [&str; 7] = [
+    "COUNT(*)",
+    "SUM(x.m)",
+    "MIN(x.d) IS NULL",
+    "AVG(x.n)",
+    "COALESCE(SUM(x.n), 0)",
+    "SUM(x.m) / COUNT(*)",
+    "MAX(x.k) DIV 2",
+];
+/// Session states that lead to different operators, each with the statement that ends it.
+const PLANS: [(&str, &str); 4] = [
+    ("SET shardwright_query_plan = 'auto'", ""),
+    ("SET shardwright_query_plan = 'gather'", ""),
+    ("SET shardwright_query_plan = 'broadcast'", ""),
+    ("BEGIN", "ROLLBACK"),
+];
 const CHANGES: [&str; 6] = [
     "UPDATE ta x JOIN tb y ON {xy} SET x.m = 77 WHERE {y}",
     "UPDATE ta x SET x.n = x.n + 1, x.m = (SELECT COUNT(*) FROM tb y WHERE y.id = x.n) WHERE {x}",
@@ -161,6 +212,8 @@ fn filled(rng: &mut Rng, form: &str) -> String {
                 .to_string(),
             "P" => p.to_string(),
             "Q" => q.to_string(),
+            "A" => rng.pick(&AGGREGATES).to_string(),
+            "G" => rng.pick(&["n", "k", "d", "m", "b", "l"]).to_string(),
             "N" => (1 + rng.below(4)).to_string(),
             _ if word.starts_with('{') => condition(rng, word.trim_matches(['{', '}'])),
             _ => word.to_string(),
@@ -236,5 +289,70 @@ async fn random_joins_agree() {
     for seed in seeds() {
         let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
         compare(seed, ours.await, theirs.await).await;
+    }
+}
+
+/// Compares the reads of one seed under every plan with a single server. Returns the kinds of plans used.
+pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<String> {
+    let (mut rng, mut kinds) = (Rng::new(seed), Vec::new());
+    for sql in schema(&mut rng, &format!("composed{seed}")) {
+        ours.query_drop(&sql).await.unwrap();
+        theirs.query_drop(&sql).await.unwrap();
+    }
+    for _ in 0..statements() {
+        let forms = if rng.chance(75) {
+            &COMPOSED[..]
+        } else {
+            &READS
+        };
+        let form = *rng.pick(forms);
+        let (sql, prepared) = (filled(&mut rng, form), rng.chance(40));
+        let observed = async |c: &mut Conn| match see(c, &sql, prepared, Params::Empty, true).await
+        {
+            Seen::Error(code, ..) => Err(code),
+            Seen::Success { columns, rows, .. } => {
+                Ok((Vec::from_iter(columns.into_iter().map(|c| c.0)), rows))
+            }
+        };
+        let expected = observed(&mut theirs).await;
+        for (begin, end) in PLANS {
+            ours.query_drop(begin).await.unwrap();
+            let plan: Option<(String, String)> = ours
+                .query_first(format!("EXPLAIN SHARD {sql}"))
+                .await
+                .unwrap();
+            let (kind, seen) = (plan.unwrap().1, observed(&mut ours).await);
+            if seen != Err(1235) {
+                assert_eq!(
+                    seen, expected,
+                    "seed {seed}, {begin}, {kind}, prepared {prepared}: {sql}"
+                );
+                kinds.push(kind);
+            }
+            if !end.is_empty() {
+                ours.query_drop(end).await.unwrap();
+            }
+        }
+    }
+    kinds
+}
+
+#[tokio::test]
+async fn every_plan_agrees_with_one_server_and_with_a_gather() {
+    let mut kinds = Vec::new();
+    for seed in seeds_or(by_tier(1..3, 1..7)) {
+        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        kinds.extend(compare_plans(seed, ours.await, theirs.await).await);
+    }
+    for kind in [
+        "lookup join",
+        "broadcast join",
+        "partial aggregation",
+        "subqueries first",
+        "gather",
+    ] {
+        let count = kinds.iter().filter(|k| *k == kind).count();
+        println!("{kind}: {count}");
+        assert!(count > 0, "{kind}");
     }
 }

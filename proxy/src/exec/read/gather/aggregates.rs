@@ -11,7 +11,7 @@ use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::Catalog;
-use router::plan::select::merge::PartialRoute;
+use router::plan::select::partial_aggregation::PartialRoute;
 use shard::Batch;
 
 /// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
@@ -31,7 +31,9 @@ pub(in crate::exec) async fn load_aggregates(
         None => sources.for_client_text(),
     };
     let work = async {
-        sources.use_session_settings(route.gather.is_some());
+        if route.gather.is_some() || !client.settings.sends_utf8() {
+            sources.use_predicate_settings();
+        }
         for part in &route.parts {
             let query = ShardQuery {
                 order: &[],

@@ -11,6 +11,7 @@ use errors::{AvailabilityError, ReadError};
 use router::plan::PlanContext;
 use router::plan::select::gather::full_text::FullTextPredicates;
 use router::plan::select::gather::reopen::{avoid_reopen, copy_name};
+use router::plan::select::gather::tie_breakers::TieBreakers;
 use router::plan::select::gather::{GatherRoute, GatherTable};
 use router::{Refusal, StatementFlags};
 use schema::temp_table::TempTableDefinition;
@@ -82,6 +83,8 @@ pub(in crate::exec) struct GatherConn {
     closed: bool,
     /// The statement's full-text searches, which the shards have already evaluated.
     pub(super) searches: FullTextPredicates,
+    /// The columns that complete the statement's sort order, as in the shards' reads.
+    pub(super) tie_breakers: Option<TieBreakers>,
     /// The value of NOW() in the predicates that the shards have evaluated.
     pub(super) time: Option<String>,
 }
@@ -93,6 +96,8 @@ struct TempTable {
     columns: Vec<String>,
     /// The indexes of the columns by which rows must be inserted; empty if a key orders them.
     order: Vec<usize>,
+    /// The CREATE statement, for a table that hides a real one.
+    create: Option<String>,
 }
 
 impl GatherConn {
@@ -126,6 +131,7 @@ impl GatherConn {
             tables: Vec::new(),
             closed: false,
             searches: FullTextPredicates::default(),
+            tie_breakers: None,
             time: None,
         };
         let database = s.client.database.on_servers();
@@ -194,7 +200,7 @@ impl GatherConn {
         sql: &str,
     ) -> Result<(), ShardError> {
         self.conn()?.run(sql).await?;
-        self.note(name, columns.to_vec(), Vec::new());
+        self.note(name, columns.to_vec(), Vec::new(), None);
         Ok(())
     }
 
@@ -207,16 +213,23 @@ impl GatherConn {
     ) -> Result<(), ShardError> {
         let conn = self.conn()?;
         conn.define_gather_table(&name.quoted(), definition).await?;
-        self.note(name, columns.to_vec(), Vec::new());
+        self.note(name, columns.to_vec(), Vec::new(), None);
         Ok(())
     }
 
-    fn note(&mut self, name: &TableName, columns: Vec<String>, order: Vec<usize>) {
+    fn note(
+        &mut self,
+        name: &TableName,
+        columns: Vec<String>,
+        order: Vec<usize>,
+        create: Option<String>,
+    ) {
         let name = name.clone();
         self.tables.push(TempTable {
             name,
             columns,
             order,
+            create,
         });
     }
 
@@ -240,7 +253,7 @@ impl GatherConn {
         };
         let name = table.name.quoted();
         self.conn()?.create_gather_table(&name, &create).await?;
-        self.note(&table.name, shadow.columns, order);
+        self.note(&table.name, shadow.columns, order, Some(create));
         Ok(())
     }
 
@@ -251,6 +264,12 @@ impl GatherConn {
         table
             .map(|t| (&t.columns[..], t.order.clone()))
             .unwrap_or_default()
+    }
+
+    /// Returns the CREATE statement and the loaded columns of the temporary table that hides `name`.
+    pub(in crate::exec) fn shadow_of(&self, name: &TableName) -> Option<(String, Vec<String>)> {
+        let table = self.tables.iter().find(|t| t.name == *name)?;
+        Some((table.create.clone()?, table.columns.clone()))
     }
 
     /// Rewrites a statement for MySQL, which can open a temporary table only once per statement, and clones

@@ -2,7 +2,7 @@
 //! temporary table, which the session's transaction must not create, so it uses a separate connection.
 
 use crate::worker::Worker;
-use crate::worker::exact_definitions::ShownDefinition;
+use crate::worker::definition_cache::DefinitionKey;
 use catalog::{Job, ShardId, TableName};
 use errors::AvailabilityError;
 use schema::exact_definition;
@@ -35,12 +35,12 @@ pub(super) async fn exact_ddl(
         InexactDdl::Table(create) => without_auto_increment_counter(create),
         InexactDdl::View(create) => create.to_string(),
     };
-    let shown = ShownDefinition {
+    let shown = DefinitionKey {
         shard,
         name: name.clone(),
         text,
     };
-    let cache = &worker.exact_definitions;
+    let cache = &worker.exact_definitions.cache;
     // Bypass the cache during DDL: a job changes definitions within one epoch, and a view may depend on any
     // table.
     let stable_epoch = || {
@@ -51,7 +51,7 @@ pub(super) async fn exact_ddl(
     if let Some(exact) = stable_epoch().and_then(|now| cache.get(&shown, now)) {
         return Ok(exact);
     }
-    let permits = cache.permits(shard);
+    let permits = worker.exact_definitions.permits(shard);
     let Ok(Ok(_permit)) = tokio::time::timeout(PERMIT_WAIT, permits.acquire()).await else {
         let shard = worker.catalog().shard_name(shard).to_string();
         let why = "too many statements are waiting to read its table definitions; retry the \

@@ -7,13 +7,14 @@ use super::semi_join;
 use super::shard_query::ShardQuery;
 use super::source::Sources;
 use super::temp_tables::{Budget, copy_from_shards, create_tables, lock_of};
+use crate::estimate_cache::EstimateCache;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use catalog::{Catalog, ShardId, TableName};
 use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
 use router::plan::select::gather::GatherRoute;
-use router::plan::select::gather::estimate::LockScope;
+use router::plan::select::gather::estimate::{LockScope, ReadEstimate};
 use router::plan::select::gather::locking_limit::FirstRowsRead;
 use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
 use router::plan::select::gather::schedule::{FetchSchedule, FetchStep, TableRead};
@@ -59,6 +60,8 @@ pub(super) struct Fetcher<'r> {
     locking: Locking<'r>,
     time: Option<&'r str>,
     schedule: FetchSchedule<'r>,
+    /// The estimates of earlier executions.
+    pub estimates: Option<&'r EstimateCache>,
     /// The suspended read whose first rows are being locked.
     next: Option<TableRead<'r>>,
     /// The temporary tables for the tables that the statement may modify.
@@ -77,6 +80,7 @@ impl<'r> Fetcher<'r> {
             locking,
             time,
             schedule: FetchSchedule::new(statement.1, locking.locks),
+            estimates: None,
             next: None,
             targets: Vec::new(),
         }
@@ -105,7 +109,8 @@ impl<'r> Fetcher<'r> {
         let (catalog, route, _) = self.statement;
         let mut resumed = self.next.take().map(FetchStep::Copy);
         if resumed.is_none() {
-            gather.searches = route.searches.clone();
+            (gather.searches, gather.tie_breakers) =
+                (route.searches.clone(), route.tie_breakers.clone());
             super::view_collation::check(sources, catalog, route).await?;
             self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
         }
@@ -120,7 +125,13 @@ impl<'r> Fetcher<'r> {
                     self.schedule.record_keys(link, keys.as_ref(), packet);
                     continue;
                 }
-                Some(FetchStep::Estimate(read)) => (read, true),
+                Some(FetchStep::Estimate(read)) => match self.cached_estimate(&read) {
+                    Some(estimate) => {
+                        self.schedule.record_estimate(estimate);
+                        continue;
+                    }
+                    None => (read, true),
+                },
                 Some(FetchStep::Copy(read)) => (read, false),
             };
             if is_new
@@ -146,6 +157,10 @@ impl<'r> Fetcher<'r> {
             }
             result?;
         }
+    }
+
+    fn cached_estimate(&self, read: &TableRead<'r>) -> Option<ReadEstimate> {
+        self.estimates?.get(&read.estimate_key()?)
     }
 
     fn lock_of(&self, read: &TableRead<'r>) -> &'r [u8] {
@@ -208,6 +223,9 @@ impl<'r> Fetcher<'r> {
         };
         if is_estimate {
             let estimate = semi_join::estimate(sources, (query, bound)).await?;
+            if let Some((cache, key)) = self.estimates.zip(read.estimate_key()) {
+                cache.insert(key, estimate);
+            }
             self.schedule.record_estimate(estimate);
             return Ok(0);
         }

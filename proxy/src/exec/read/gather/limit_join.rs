@@ -12,8 +12,8 @@ use super::pass::{self, PassOutcome};
 use super::probe;
 use super::temp_tables::Gathered;
 use crate::exec::Run;
+use crate::exec::read::operator::exceeds_gather_limit;
 use crate::session::{ExecError, Session};
-use errors::{Cause, ReadError};
 use router::plan::select::gather::GatherRoute;
 use router::plan::select::gather::estimate::LockScope;
 use router::plan::select::gather::leading_table::{LeadingRoute, LeadingRows};
@@ -146,11 +146,7 @@ async fn run_pass(
         Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
         // If the statement itself is at fault, the server reports the error again later.
         Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
-        Err(ExecError::Error(e))
-            if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })) =>
-        {
-            return Ok(PassResult::Unusable);
-        }
+        Err(error) if exceeds_gather_limit(&error) => return Ok(PassResult::Unusable),
         Err(error) => return Err(error),
     };
     match &route.leading {

@@ -32,6 +32,7 @@ pub(super) async fn run(
 ) -> Result<PassOutcome, ExecError> {
     let (time, isolation) = (gather.time.clone(), isolation_variable(s));
     let mut fetcher = Fetcher::new((run.catalog, route, run.bound), locking, time.as_deref());
+    fetcher.estimates = Some(&run.plan.estimates);
     let mut budget = Budget::new(&s.worker);
     gather.clear(&s.worker).await?;
     let steps = s.branches.steps.clone();
@@ -92,7 +93,7 @@ pub(super) async fn run(
 
 /// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting
 /// for one more. Returns false on failure.
-async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
+pub(super) async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
     let wait = sources.worker.shared.pool.probe_wait_ms.millis();
     let all = async {
         let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards));

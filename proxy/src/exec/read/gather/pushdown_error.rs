@@ -19,7 +19,7 @@ const VALUE_ERRORS: [RangeInclusive<u16>; 6] = [
 const NO_DATABASE: u16 = 1046;
 
 /// True for an expression error, which fails its statement but leaves the transaction intact.
-pub(super) fn is_expression_error(error: &ExecError) -> bool {
+pub(in crate::exec) fn is_expression_error(error: &ExecError) -> bool {
     let ExecError::Server(err) = error else {
         return false;
     };

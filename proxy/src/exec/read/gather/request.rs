@@ -17,8 +17,13 @@ pub(in crate::exec) async fn build(
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<Request, ExecError> {
-    let searches = &gather.searches;
-    let request = match searches.strip_pushed_down(run.text, &run.lexed.tokens) {
+    let (text, tokens) = (run.text, &run.lexed.tokens);
+    // A statement has either full-text searches or tie-breakers.
+    let sorted = gather
+        .tie_breakers
+        .as_ref()
+        .and_then(|t| t.add_to(text, tokens));
+    let request = match sorted.or_else(|| gather.searches.strip_pushed_down(text, tokens)) {
         None => leased::request(s, run),
         Some(text) => {
             let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());

@@ -92,6 +92,7 @@ fn read_estimate(plan: &RowStream) -> ReadEstimate {
         read,
         scans: matches!(text("type"), "ALL" | "index"),
         filters: text("Extra").contains("Using where"),
+        is_typical: matches!(text("type"), "ALL" | "index" | "ref" | "const"),
         sorts: text("Extra").contains("Using filesort"),
     }
 }

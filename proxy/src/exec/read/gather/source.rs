@@ -8,11 +8,13 @@ use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
+use crate::worker::definition_cache::DefinitionKey;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use router::args::time_zone::SessionZone;
 use shard::{Begin, ServerConn, Settings};
 use std::rc::Rc;
+use std::time::Instant;
 
 /// SQL modes under which SHOW CREATE TABLE omits collations, AUTO_INCREMENT or ON UPDATE.
 const HIDING_MODES: [&str; 7] = [
@@ -28,7 +30,7 @@ const HIDING_MODES: [&str; 7] = [
 /// The shard connections from which a statement reads its rows.
 pub(in crate::exec) struct Sources<'s> {
     pub(in crate::exec) worker: &'s Worker,
-    client: &'s ClientState,
+    pub(super) client: &'s ClientState,
     branches: &'s mut Branches,
     settings: Rc<Settings>,
     /// Settings derived from the session's that replace `settings` for the next queries.
@@ -192,6 +194,33 @@ impl<'s> Sources<'s> {
         shard: ShardId,
         name: &TableName,
     ) -> Result<String, ExecError> {
+        let (worker, catalog) = (self.worker, self.worker.catalog());
+        // A job changes definitions within one epoch, and a temporary table hides the real one.
+        let is_stable = !catalog.jobs.values().any(|job| job.works_on(name))
+            && !self.branches.iter().any(|b| b.pins.may_have_tables());
+        if !is_stable {
+            return self.show_definition(shard, name).await;
+        }
+        let mode = self.client.settings.all.get("sql_mode").unwrap_or_default();
+        let key = DefinitionKey {
+            shard,
+            name: name.clone(),
+            text: mode.to_string(),
+        };
+        let now = (catalog.epoch, Instant::now());
+        if let Some(cached) = worker.definitions.get(&key, now) {
+            return Ok(cached);
+        }
+        let create = self.show_definition(shard, name).await?;
+        worker.definitions.insert(key, now, &create);
+        Ok(create)
+    }
+
+    async fn show_definition(
+        &mut self,
+        shard: ShardId,
+        name: &TableName,
+    ) -> Result<String, ExecError> {
         let (before, defaults) = (
             self.override_settings.clone(),
             self.worker.shared.defaults(),
@@ -335,9 +364,12 @@ impl<'s> Sources<'s> {
 
     /// Ends the read views and releases the connections, once all rows are read.
     pub(in crate::exec) async fn close(&mut self) -> Result<(), ExecError> {
-        for (_, lease) in &mut self.leases {
-            if self.needs_snapshot {
-                lease.conn()?.rollback().await?;
+        if self.needs_snapshot {
+            for (_, lease) in &mut self.leases {
+                lease.conn()?.send_rollback().await?;
+            }
+            for (_, lease) in &mut self.leases {
+                lease.conn()?.rolled_back().await?;
             }
         }
         self.leases.clear();

@@ -253,7 +253,11 @@ pub(super) async fn copy_from_shards(
     (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
     budget: &mut Budget,
 ) -> Result<u32, ExecError> {
-    let mut streams = Streams::default();
+    let (mut streams, planning) = (Streams::default(), &sources.client.planning);
+    let (profiled, before) = (
+        planning.enter("fetch", query.select),
+        (budget.rows, budget.bytes),
+    );
     // Acquire all connections first, so that a failure does not leave queries running on other shards.
     for &shard in query.shards {
         sources.conn(shard).await?;
@@ -272,6 +276,11 @@ pub(super) async fn copy_from_shards(
         copy(sources, (&mut streams, query.order), gather, batch, budget).await
     };
     let copied: Result<(), ExecError> = work.await;
+    planning.leave(
+        profiled,
+        query.shards,
+        (budget.rows - before.0, budget.bytes - before.1),
+    );
     let copied = copied.map_err(|error| map_schema_mismatch(sources.worker, &streams, error));
     if copied.is_err() && sources.uses_session_conns() {
         // A transaction survives a statement error, so no response may stay pending on its connections.

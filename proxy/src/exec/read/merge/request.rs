@@ -26,7 +26,11 @@ pub(super) fn request_with(
     let Some(bound) = run.bound else {
         return Request::Query(text.into());
     };
-    let key = statement_key(s, text, s.client.database.on_servers());
+    // The text of a one-off statement has values that would fill the cache.
+    let key = match bound.key {
+        ONCE => ONCE,
+        _ => statement_key(s, text, s.client.database.on_servers()),
+    };
     let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)
 }

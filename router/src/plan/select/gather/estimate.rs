@@ -14,6 +14,8 @@ pub struct ReadEstimate {
     pub filters: bool,
     /// The read needs a sort: no index provides the requested order.
     pub sorts: bool,
+    /// The estimate holds for other values too: the read is a scan or an index lookup, not a range.
+    pub is_typical: bool,
 }
 
 /// The rows that a read locks.

@@ -3,6 +3,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::distinct_pushdown::DistinctPushdown;
+use crate::analyze::implied_predicates::ImpliedPredicate;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
@@ -23,6 +24,7 @@ struct TableUse {
     /// Other instances that need only these rows.
     followers: Vec<TableInstanceId>,
     pushdown_predicates: Vec<PushdownPredicate>,
+    implied_predicates: Vec<ImpliedPredicate>,
     links: Vec<SemiJoin>,
     first: Option<LimitPushdown>,
     /// DISTINCT pushdown: duplicate rows are not needed. The string is the quoted table name.
@@ -88,6 +90,7 @@ impl TableUses {
                 instance,
                 followers: Vec::new(),
                 pushdown_predicates: a.pushdown_predicates(instance),
+                implied_predicates: a.implied_predicates(instance),
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows fetched for another reference could tie with the first rows, and lack their join
                 // matches.
@@ -98,6 +101,34 @@ impl TableUses {
             }
         });
         Some(Self(uses.collect()))
+    }
+
+    /// Adapts the references of a view's query to a statement that reads the view. Their instances are
+    /// renumbered from `first_instance`, and their predicates, which refer to the view's text, are replaced.
+    pub(super) fn into_statement(
+        mut self,
+        first_instance: TableInstanceId,
+        predicates_of: impl Fn(TableInstanceId) -> Vec<PushdownPredicate>,
+    ) -> Self {
+        for own in &mut self.0 {
+            own.pushdown_predicates = predicates_of(own.instance);
+            (own.implied_predicates, own.first) = (Vec::new(), None);
+            own.instance += first_instance;
+            for link in &mut own.links {
+                link.from.0 += first_instance;
+                link.to.0 += first_instance;
+            }
+        }
+        self
+    }
+
+    /// The limit pushdown of an instance, if it has one.
+    pub(super) fn limit_of(&mut self, instance: TableInstanceId) -> Option<&mut LimitPushdown> {
+        self.0
+            .iter_mut()
+            .find(|u| u.instance == instance)?
+            .first
+            .as_mut()
     }
 
     /// Enables DISTINCT pushdown, for non-locking reads only. References with a semi-join are exempt: a
@@ -205,6 +236,15 @@ impl TableUse {
         }
         let is_exact = sent.len() == self.pushdown_predicates.len();
         let first = self.first.as_ref().filter(|_| is_exact);
+        sent.extend(self.implied_predicates.iter().filter_map(|arms| {
+            let arm = |all: &Vec<_>| {
+                FilterText::joined(
+                    all.iter().filter_map(|r| FilterText::of(r, args)).collect(),
+                    " AND ",
+                )
+            };
+            FilterText::joined(arms.iter().map(arm).collect::<Option<_>>()?, " OR ")
+        }));
         let mut filter = FilterText::joined(sent, " AND ");
         if let Some((rows, table)) = self.distinct.as_ref().filter(|_| is_exact) {
             filter = Some(first_of_each(rows, table, filter));

@@ -35,6 +35,11 @@ impl KeySet {
         values.iter().all(fits).then_some(Self { kind, values })
     }
 
+    /// The values, in the order given.
+    pub fn values(&self) -> &[Vec<u8>] {
+        &self.values
+    }
+
     /// `column IN (...)`; `None` if the set is empty.
     pub(super) fn condition(&self, column: &str) -> Option<FilterText> {
         let column = quote_name(column);
@@ -43,6 +48,25 @@ impl KeySet {
             FilterText::plain(format!("{column} IN ({})", literals.join(",")))
         });
         FilterText::joined(lists.collect(), " OR ")
+    }
+
+    /// The values as a list of literals; `None` if the set is empty. The last value is repeated up to a power
+    /// of two, so that lists of any length share a few cached plans.
+    pub(in crate::plan::select) fn padded_list(&self) -> Option<String> {
+        let is_plain = |b: &u8| b.is_ascii_alphanumeric() || b" -_.:@/".contains(b);
+        let literal = |value: &Vec<u8>| match self.kind {
+            // Only plain literals are routed.
+            JoinKeyType::Text | JoinKeyType::Ascii
+                if !value.is_empty() && value.iter().all(is_plain) =>
+            {
+                format!("'{}'", String::from_utf8_lossy(value))
+            }
+            _ => self.literal(value),
+        };
+        let mut literals = Vec::from_iter(self.values.iter().map(literal));
+        let last = literals.last()?.clone();
+        literals.resize(literals.len().next_power_of_two(), last);
+        Some(literals.join(","))
     }
 
     /// Strings are written in hexadecimal, which means the same under every `sql_mode`.

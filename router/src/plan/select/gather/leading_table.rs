@@ -5,6 +5,7 @@ use super::fetch::{order_and_limit, rows_of};
 use super::{GatherRoute, GatherTableRoute};
 use crate::analyze::Analysis;
 use crate::analyze::leading_table::LeadingTable;
+use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::args::Args;
 use crate::plan::Planner;
 use crate::plan::locking::key_literals::KeyLiterals;
@@ -90,6 +91,11 @@ impl Planner<'_> {
 }
 
 impl LeadingPlan {
+    /// The order and limit of the leading table.
+    pub(super) fn limit_mut(&mut self) -> &mut LimitPushdown {
+        &mut self.of.first
+    }
+
     /// Binds `args`. `None` unless all of the table's predicates can be pushed down with these values.
     pub(super) fn route(
         &self,

@@ -5,11 +5,13 @@ use super::full_text;
 use super::full_text::FullTextPredicates;
 use super::leading_table::LeadingRoute;
 use super::schedule::TableRead;
+use super::tie_breakers::TieBreakers;
 use super::{Gather, GatherTable, RowLocation, locking};
 use crate::Refusal;
 use crate::analyze::semi_join::SemiJoin;
 use crate::plan::query_plan::{RouteContext, Shards};
 use crate::plan::select::filter::FilterText;
+use crate::plan::select::strategy::Strategy;
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use sql::ident::{quote_name, quote_qualified};
@@ -105,6 +107,8 @@ pub struct GatherRoute {
     pub tables: Vec<GatherTableRoute>,
     /// Full-text predicates, which the shards evaluate because temporary tables cannot.
     pub searches: FullTextPredicates,
+    /// The columns that complete the order of a join with LIMIT.
+    pub tie_breakers: Option<TieBreakers>,
     /// Set if the first rows of the join's leading table may suffice.
     pub leading: Option<LeadingRoute>,
 }
@@ -215,6 +219,7 @@ impl Gather {
         }
         Ok(GatherRoute {
             leading,
+            tie_breakers: self.tie_breakers.clone(),
             gather_shard,
             tables,
             searches,
@@ -238,7 +243,7 @@ impl Gather {
     /// The route for a join with LIMIT and SKIP LOCKED, if it locks only the first rows of one table and
     /// their matches.
     pub(in crate::plan) fn skip_locked_route(&self, cx: &RouteContext<'_>) -> Option<GatherRoute> {
-        let may_copy = !cx.session.cursor && !cx.session.gather_unavailable;
+        let may_copy = !cx.session.cursor && cx.session.choice.allows(Strategy::Gather);
         let is_it = self.skips_to_limit && self.tables.len() > 1 && may_copy;
         let route = is_it.then(|| self.route(cx).ok())??;
         let is_narrow = |read: TableRead<'_>| {

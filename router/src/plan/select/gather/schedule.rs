@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 /// `max_allowed_packet`.
 pub const KEY_SET_BYTES_MAX: usize = 2 << 20;
 
+/// The instance of a read, its number of shards, whether it has a predicate, and its ORDER BY and LIMIT.
+pub type EstimateKey = (TableInstanceId, usize, bool, Option<String>);
+
 /// The next step for the executor.
 #[derive(Debug)]
 pub enum FetchStep<'r> {
@@ -68,6 +71,30 @@ impl<'r> TableRead<'r> {
             first: None,
             ..self.clone()
         }
+    }
+
+    /// A query with this read's predicate, or with none, whose plan estimates the rows.
+    pub fn estimate_select(&self, is_filtered: bool) -> (Vec<u8>, Vec<u16>) {
+        let mut read = self.without_limit();
+        read.filter.take_if(|_| !is_filtered);
+        (read.select_list("1", &[], ""), read.params())
+    }
+
+    /// True if only the first rows of each shard are read.
+    pub fn is_limited(&self) -> bool {
+        self.first.is_some()
+    }
+
+    /// Identifies the reads of a plan that share an estimate; `None` if it depends on lookup keys.
+    pub fn estimate_key(&self) -> Option<EstimateKey> {
+        let fetch = self.fetch;
+        let key = (
+            *fetch.serves.first()?,
+            self.shards.len(),
+            self.filter.is_some(),
+            fetch.first.clone(),
+        );
+        (!self.is_looked_up && fetch.is_exact).then_some(key)
     }
 
     /// True if [`Self::select`] should be given the table's indexes. A shard has fewer rows than a single

@@ -53,7 +53,7 @@ impl TransferEncoding {
     }
 
     /// This encoding for a connection whose time zone is UTC.
-    pub(super) fn in_utc(&self) -> Self {
+    pub fn in_utc(&self) -> Self {
         Self {
             timestamps: Vec::new(),
             ..self.clone()

@@ -7,7 +7,7 @@ use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::instance::TableInstance;
-use sql::{Op, TokenKind};
+use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 /// Aggregate and window functions that return numbers.
@@ -92,7 +92,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// True for a derived table's expression that is numeric or temporal.
-    pub(super) fn is_number(&self, inner: &AnalyzedExpr<'a>) -> bool {
+    pub(in crate::plan::select) fn is_number(&self, inner: &AnalyzedExpr<'a>) -> bool {
         self.of_inner(inner) == Some(Comparison::Value)
     }
 
@@ -126,28 +126,37 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Resolves a column through derived tables to its origin.
-    pub(super) fn origin(&self, column: &ColumnRef<'a>) -> Option<Origin<'s, 'a>> {
+    pub(in crate::plan::select) fn origin(&self, column: &ColumnRef<'a>) -> Option<Origin<'s, 'a>> {
         match column.binding {
             Binding::Instance(i) => self.a.origin(i, &column.name.last()?.value),
             _ => None,
         }
     }
 
-    /// True if a derived table's column may have more digits than it displays, because the statement or one
-    /// of its views divides.
-    pub(super) fn is_divided(&self, column: &ColumnRef<'a>) -> bool {
+    /// True if a derived table's column may have more digits than it displays, because the table or a view
+    /// divides.
+    pub(in crate::plan::select) fn is_divided(&self, column: &ColumnRef<'a>) -> bool {
         let Binding::Instance(i) = column.binding else {
             return false;
         };
         if self.a.instances[i].table().is_some() {
             return false;
         }
-        let divides = |t: &sql::Token| t.kind == TokenKind::Op(Op::Slash);
+        // Without CTEs, only the derived table's own text computes its columns.
+        let has_ctes = self.a.queries.iter().any(|q| !q.ctes.is_empty());
+        let own = self.a.instances[i].tokens.filter(|_| !has_ctes);
+        let is_own =
+            |tokens: Option<TokenRange>| own.zip(tokens).is_none_or(|(own, t)| own.holds(t));
+        let divides = |(t, at): (&sql::Token, u32)| {
+            t.kind == TokenKind::Op(Op::Slash) && is_own(Some(TokenRange::new(at, at + 1)))
+        };
         let quotient = |c: &Call| {
             let whole = ["COUNT", "SUM", "MIN", "MAX"];
-            c.combines_rows() && !whole.iter().any(|w| c.name.eq_ignore_ascii_case(w))
+            is_own(c.tokens)
+                && c.combines_rows()
+                && !whole.iter().any(|w| c.name.eq_ignore_ascii_case(w))
         };
-        self.a.tokens.iter().any(divides)
+        self.a.tokens.iter().zip(0..).any(divides)
             || self.a.calls.iter().any(quotient)
             || self
                 .a

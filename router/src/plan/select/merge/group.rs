@@ -77,7 +77,6 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         Some(Merge {
             last_item,
             hidden: self.hidden,
-            items: self.items,
             keys,
             tail,
             limit,
@@ -144,9 +143,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let mut expressions = Vec::new();
         if !block.is_distinct() {
             for expression in &block.group_by {
-                // The meaning of `GROUP BY 2` depends on the value of the literal.
-                let is_value = matches!(expression.expr, Expr::Value(_));
-                expressions.push(self.resolve_alias(expression).filter(|_| !is_value)?);
+                expressions.push(self.resolve_alias(expression)?);
             }
         } else if aggregates || !block.group_by.is_empty() {
             return None;
@@ -256,9 +253,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The sort key of an aggregate in ORDER BY: a select item with the same aggregate, or a hidden column.
     fn aggregate_key(&mut self, expression: &'s AnalyzedExpr<'a>) -> Option<Key> {
-        let n = match expression.plain_column().map(|c| c.binding) {
-            Some(Binding::Item(n)) => n,
-            Some(_) => return None,
+        let n = match expression.item {
+            Some(n) => n,
+            None if expression.plain_column().is_some() => return None,
             None => {
                 let found = (0..self.items.len()).find(|n| {
                     let item = self.item(*n);

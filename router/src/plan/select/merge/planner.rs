@@ -21,21 +21,21 @@ use sqlparser::ast::Expr;
 pub(super) const CHARS_MAX: u32 = 255;
 
 /// Builds the merge plan for one SELECT.
-pub(super) struct MergePlanner<'s, 'a> {
+pub(in crate::plan::select) struct MergePlanner<'s, 'a> {
     pub a: &'s Analysis<'a>,
     pub query: &'s Query<'a>,
     pub block: &'s Block<'a>,
-    pub hidden: Vec<Hidden>,
+    pub(super) hidden: Vec<Hidden>,
     /// How hidden columns are combined across the rows of a group.
-    pub added: Vec<(usize, Combine)>,
+    pub(super) added: Vec<(usize, Combine)>,
     /// The sort key of each select item.
-    pub items: Vec<Option<Key>>,
+    pub(super) items: Vec<Option<Key>>,
     /// Each group lies on a single shard, so groups need no combining.
     pub has_whole_groups: bool,
     /// Pairs of tokens that were assumed to be equal.
     pub equal: Vec<(u32, u32)>,
     /// The row orders that order-dependent aggregates require within a group.
-    pub row_orders: Vec<RowOrder>,
+    pub(super) row_orders: Vec<RowOrder>,
 }
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
@@ -50,7 +50,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             .iter()
             .any(|c| c.combines_rows() && !c.is_aggregate());
         let is_of_shards = a.shard_local.is_some() || query.ctes.is_empty() && !has_windows;
-        Self::of_block(a, id).filter(|_| is_of_shards && Self::is_supported(a))
+        Self::of_block(a, id)
+            .filter(|p| is_of_shards && !p.block.has_rollup && Self::is_supported(a))
     }
 
     /// True if the statement is fully analyzed, and each of its functions returns the same result on every
@@ -66,7 +67,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// Like `is_supported`, and each SELECT can be planned separately: a server may apply an ORDER BY that
     /// follows parentheses to the SELECT inside them.
-    pub(super) fn are_blocks_supported(a: &Analysis<'_>) -> bool {
+    pub(in crate::plan::select) fn are_blocks_supported(a: &Analysis<'_>) -> bool {
         let is_plain = |p: &AnalyzedExpr<'_>| p.calls.is_empty() && p.queries.is_empty();
         let mut others = a
             .queries
@@ -76,12 +77,12 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Starts planning one SELECT of a statement.
-    pub(super) fn of_block(a: &'s Analysis<'a>, id: BlockId) -> Option<Self> {
+    pub(in crate::plan::select) fn of_block(a: &'s Analysis<'a>, id: BlockId) -> Option<Self> {
         let block = &a.blocks[id];
         let (BlockKind::Select(select), query) = (block.kind, &a.queries[block.query?]) else {
             return None;
         };
-        let plain = query.ast.fetch.is_none() && select.into.is_none() && !block.has_rollup;
+        let plain = query.ast.fetch.is_none() && select.into.is_none();
         plain.then_some(Self {
             a,
             query,
@@ -121,7 +122,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// True if the query has window functions.
-    pub(super) fn has_windows(&self) -> bool {
+    pub(in crate::plan::select) fn has_windows(&self) -> bool {
         self.calls().any(|c| c.combines_rows() && !c.is_aggregate())
     }
 
@@ -174,7 +175,6 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         Some(Merge {
             last_item,
             hidden: self.hidden,
-            items: self.items,
             keys,
             tail,
             limit,
@@ -239,6 +239,16 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }))
     }
 
+    /// The row count and the offset of LIMIT; `None` if they cannot be read.
+    pub(in crate::plan::select) fn limit_operands(
+        &self,
+    ) -> Option<(Option<ValueSource>, Option<ValueSource>)> {
+        Some(
+            self.limit(true)?
+                .map_or((None, None), |l| (Some(l.rows), l.offset)),
+        )
+    }
+
     /// Select item `n`, unless it is a `*`.
     pub(super) fn item(&self, n: usize) -> Option<&'s AnalyzedExpr<'a>> {
         match &self.block.items.get(n)?.kind {
@@ -255,31 +265,22 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The sort key of an ORDER BY item.
     pub(super) fn order_key(&mut self, item: &'s OrderItem<'a>) -> Option<Key> {
-        let expression = &item.value;
-        if let Some(ValueSource::Literal {
-            token,
-            negated: false,
-        }) = source(self.a.tokens, expression.expr)
-        {
-            let is_number = self.a.tokens.get(token as usize)?.kind == TokenKind::Int;
-            // No hidden column can be added for a position, whose value is known only at execution.
-            return (is_number && !self.items.is_empty()).then_some(Key::Position(token));
-        }
-        self.key(self.resolve_alias(expression)?)
+        self.key(self.resolve_alias(&item.value)?)
     }
 
-    /// Resolves an alias to its select item; any other expression resolves to itself.
-    pub(super) fn resolve_alias(
+    /// Resolves an alias or ordinal to its select item; any other expression resolves to itself.
+    pub(in crate::plan::select) fn resolve_alias(
         &self,
         expression: &'s AnalyzedExpr<'a>,
     ) -> Option<&'s AnalyzedExpr<'a>> {
-        if let Some(column) = expression.plain_column()
-            && let Binding::Item(n) = column.binding
-        {
-            return self.item(n);
+        if expression.item.is_some() {
+            return self.block.resolved(expression);
         }
         // A server treats `-(-1)` as a position.
-        let is_signed = matches!(expression.expr, Expr::UnaryOp { .. } | Expr::Nested(_));
+        let is_signed = matches!(
+            expression.expr,
+            Expr::UnaryOp { .. } | Expr::Nested(_) | Expr::Value(_)
+        );
         if is_signed && expression.columns.is_empty() && expression.calls.is_empty() {
             return None;
         }
@@ -315,7 +316,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// True if `range` contains a parameter.
-    pub(super) fn has_params(&self, range: TokenRange) -> bool {
+    pub(in crate::plan::select) fn has_params(&self, range: TokenRange) -> bool {
         let places = range.start as usize..range.end as usize;
         let mut inside = self.a.tokens.get(places).unwrap_or_default().iter();
         inside.any(|t| t.kind == TokenKind::Param)
@@ -385,7 +386,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// True if the summed value has more digits than it displays: a quotient, including one computed by a
     /// view.
-    pub(super) fn hides_digits(
+    pub(in crate::plan::select) fn hides_digits(
         &self,
         expression: &AnalyzedExpr<'_>,
         arguments: TokenRange,

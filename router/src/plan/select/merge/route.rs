@@ -198,21 +198,9 @@ impl Merge {
     fn sort_keys(&self, keys: &[(Key, bool)], args: &Args<'_>) -> Option<Vec<SortKey>> {
         let mut out = Vec::new();
         for (key, is_descending) in keys {
-            let key = match key {
-                Key::Position(token) => {
-                    let source = ValueSource::Literal {
-                        token: *token,
-                        negated: false,
-                    };
-                    let n = usize::try_from(args.count(source)?).ok()?.checked_sub(1)?;
-                    self.items.get(n)?.as_ref()?
-                }
-                key => key,
-            };
             let (at, by) = match key {
                 Key::Hidden(n, by) => (ColumnAt::Hidden(*n), by),
                 Key::Item(n, by) => (ColumnAt::Visible(*n), by),
-                Key::Position(_) => return None,
             };
             let by = match by {
                 Comparison::Formatted(format) if has_fixed_digits(*format, args) => {

@@ -6,10 +6,7 @@ use super::{Hidden, Key, Merge};
 use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, Body, OrderItem};
 use crate::analyze::comparison::Comparison;
-use crate::analyze::condition::source;
-use crate::args::ValueSource;
 use catalog::SameName;
-use sql::TokenKind;
 
 /// Plans the merge of a UNION ALL.
 pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
@@ -20,7 +17,9 @@ pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     }
     let mut blocks = Vec::new();
     add_blocks(a, &query.body, &mut blocks)?;
-    let parts = blocks.into_iter().map(|b| MergePlanner::of_block(a, b));
+    let parts = blocks
+        .into_iter()
+        .map(|b| MergePlanner::of_block(a, b).filter(|p| !p.block.has_rollup));
     let mut parts: Vec<MergePlanner<'_, '_>> = parts.collect::<Option<_>>()?;
     let last_items = parts.iter_mut().map(MergePlanner::read_items);
     let last_items: Vec<u32> = last_items.collect::<Option<_>>()?;
@@ -28,21 +27,10 @@ pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     for item in &query.order_by {
         keys.push((key(&mut parts, item)?, item.is_descending));
     }
-    // A position may refer to any item that compares the same way in all branches.
-    let mut items = parts.first()?.items.clone();
-    for (n, item) in items.iter_mut().enumerate() {
-        if parts.iter().any(|p| p.items.get(n) != Some(item)) {
-            *item = None;
-        }
-    }
     let mut parts = parts.into_iter().zip(last_items);
     let (first, last_item) = parts.next()?;
     let other_parts = parts.map(|(p, last_item)| (last_item, p.hidden)).collect();
-    let whole = MergePlanner {
-        query,
-        items,
-        ..first
-    };
+    let whole = MergePlanner { query, ..first };
     Some(Merge {
         other_parts,
         ..whole.rows(last_item, keys, Vec::new())?
@@ -65,18 +53,10 @@ fn add_blocks(a: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Opti
 /// The sort key of an ORDER BY item: a column that compares the same way in all branches.
 fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
     let first = parts.first()?;
-    if let Some(ValueSource::Literal {
-        token,
-        negated: false,
-    }) = source(first.a.tokens, item.value.expr)
-    {
-        let is_number = first.a.tokens.get(token as usize)?.kind == TokenKind::Int;
-        return is_number.then_some(Key::Position(token));
-    }
-    let [name] = item.value.plain_column()?.name[..] else {
-        return None;
-    };
     let has_name = |n: &usize| {
+        let Some([name]) = item.value.plain_column().map(|c| &c.name[..]) else {
+            return item.value.item == Some(*n);
+        };
         let column = first
             .item(*n)
             .and_then(|p| p.plain_column()?.name.last().copied());

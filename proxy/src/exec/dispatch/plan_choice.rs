@@ -1,0 +1,104 @@
+//! Chooses among the strategies for a cross-shard read, by the session's state and the shards' estimates.
+
+use crate::exec::Run;
+use crate::exec::read::gather::table_estimates;
+use crate::exec::transaction::snapshot;
+use crate::session::read_planning::PlanMode;
+use crate::session::{ExecError, Session};
+use router::plan::select::read_plan::CostLimits;
+use router::plan::select::strategy::{PlanChoice, Strategies, Strategy};
+use router::{Access, Operator, QueryPlan, RouteContext};
+use txn::TransactionMode;
+
+/// A table is large if a gather would copy this many of its rows.
+const LARGE_ROWS: u64 = 5_000;
+
+/// Returns the inputs for routing with `choice`.
+pub(super) fn context<'a>(s: &Session, run: Run<'a>, choice: PlanChoice) -> RouteContext<'a> {
+    let mut cx = run.route_context(s);
+    cx.session.choice = choice;
+    cx
+}
+
+/// Completes `choice` for the next attempt. Asks the shards for estimates if a gather would be next, and a
+/// plan for large tables exists.
+pub(crate) async fn choose(
+    s: &mut Session,
+    f: &QueryPlan,
+    mut choice: PlanChoice,
+    run: Run<'_>,
+) -> Result<PlanChoice, ExecError> {
+    choice.declined = choice.declined.union(run.plan.unsupported.get());
+    let Some(plan) = f.cross_shard.as_ref().filter(|_| f.access == Access::Read) else {
+        return Ok(choice);
+    };
+    choice.declined = choice.declined.union(ruled_out_by_session(s, f));
+    let is_forced = s.client.planning.mode == PlanMode::Broadcast;
+    if !plan.read.depends_on_estimates() {
+        return Ok(choice);
+    }
+    if !can_broadcast(s, f) {
+        choice.declined.insert(Strategy::Broadcast);
+    }
+    let is_open = [Strategy::Broadcast, Strategy::TableAggregation]
+        .iter()
+        .any(|s| choice.allows(*s));
+    let is_known =
+        choice.large_table.is_some() || !is_forced && run.plan.estimates.are_tables_small();
+    if !is_open || is_known || s.branches.locked().next().is_some() {
+        return Ok(choice);
+    }
+    let cx = context(s, run, choice);
+    let gather = match f.route(&cx) {
+        Ok(Operator::Partial(route)) if route.gather.is_some() => f.route_by_gather(&cx),
+        next => next,
+    };
+    let Ok(Operator::Gather(gather)) = gather else {
+        return Ok(choice);
+    };
+    let Some(estimates) = Box::pin(table_estimates::of(s, &gather, run)).await? else {
+        return Ok(choice);
+    };
+    let pool = &s.worker.shared.pool;
+    let limits = CostLimits {
+        large_rows: if is_forced {
+            0
+        } else {
+            LARGE_ROWS.min(pool.gather_rows_max.get().div_ceil(2))
+        },
+        keys_max: pool.gather_keys_max as u64,
+    };
+    let chosen = plan.read.choose(&gather, &estimates, limits);
+    if chosen.large_table.is_none() {
+        run.plan.estimates.note_small_tables();
+    }
+    Ok(PlanChoice {
+        declined: choice.declined.union(chosen.declined),
+        ..chosen
+    })
+}
+
+fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
+    let (client, mut out) = (&s.client, Strategies::default());
+    match client.planning.mode {
+        PlanMode::Auto => {}
+        PlanMode::Gather => return Strategies::ALL_BUT_GATHER,
+        PlanMode::Broadcast => out.insert(Strategy::LookupJoin),
+    }
+    // In mode `single`, the first input would tie the client's transaction to its shard.
+    let is_single =
+        client.transactions.mode.unwrap_or(client.default_mode) == TransactionMode::Single;
+    if is_single && !snapshot::is_autocommit_read(s, f) && !s.branches.transaction.is_hidden() {
+        out.insert(Strategy::LookupJoin);
+        out.insert(Strategy::Subqueries);
+    }
+    out
+}
+
+/// Returns true if the session's connections may get temporary tables. Replicas never do, so that they
+/// cannot log a transaction of their own.
+fn can_broadcast(s: &Session, f: &QueryPlan) -> bool {
+    snapshot::allows_temporary_tables(s, f)
+        && s.branches.replica_use.demand.is_none()
+        && s.branches.iter().all(|b| b.pins.is_empty())
+}

@@ -1,0 +1,206 @@
+//! Broadcast join: gathers the small tables of a statement on one shard, and copies them from there to
+//! temporary tables on the session's connection to each shard of the large table. They hide the real tables,
+//! so the shards then run the statement like any other that is shard-local.
+//!
+//! The tables are created in the hidden transaction of an autocommit read. A client's transaction cannot have
+//! them: it may be read-only or an XA branch.
+
+use super::gather::connection::{GatherConn, check_binlog_format};
+use super::gather::source::Sources;
+use super::operator::{Attempt, NoResult};
+use super::{gather, merge, partial_aggregate, scatter};
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::backend::row_streams::ServerConns;
+use crate::session::{ExecError, Outcome, Session};
+use catalog::ShardId;
+use errors::{AvailabilityError, ReadError};
+use router::Operator;
+use router::plan::explain::kind_and_shards;
+use router::plan::select::broadcast::BroadcastRoute;
+use router::plan::select::gather::GatherTable;
+use shard::{Batch, RowStream, ShardError, StreamEnd};
+use wire::command::execute::ParamList;
+
+/// Copies the small tables to the shards, and runs the statement there.
+pub(crate) async fn run(s: &mut Session, route: &BroadcastRoute, run: Run<'_>) -> Attempt {
+    let mut source = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
+    let gathered = gather::copy_rows(s, &mut source, &route.gather, run).await;
+    let bytes = gathered.map_err(|e| NoResult::from(e).unless_too_large())?;
+    let mut created = Vec::new();
+    let attempt = async {
+        create_tables(s, &source, route, &mut created).await?;
+        copy_tables(s, &mut source, route).await?;
+        run_statement(s, &mut source, route, run).await
+    };
+    let attempt = attempt.await;
+    if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
+        drop_tables(s, &created).await;
+    }
+    s.branches.discard_broadcast();
+    if !matches!(attempt, Err(NoResult::Failed(_))) {
+        source.close(&s.worker).await;
+    }
+    let outcome = attempt?;
+    let mut shards: Vec<ShardId> = route.gather.shards();
+    shards.extend(route.shards.iter().copied());
+    shards.sort_unstable();
+    shards.dedup();
+    Ok(Outcome {
+        bytes: outcome.bytes + bytes * (1 + route.shards.len()),
+        shards: shards.into(),
+        ..outcome
+    })
+}
+
+/// Creates the temporary tables on every shard, and records each in `created`.
+async fn create_tables(
+    s: &mut Session,
+    source: &GatherConn,
+    route: &BroadcastRoute,
+    created: &mut Vec<(ShardId, String)>,
+) -> Result<(), NoResult> {
+    const REFUSED: NoResult = NoResult::Declined("a shard does not allow temporary tables");
+    for &shard in &route.shards {
+        Sources::new(&s.worker, &s.client, &mut s.branches, (1, false))
+            .conn(shard)
+            .await?;
+        let branch = s.branches.held(shard)?;
+        branch.pins.broadcast = true;
+        let conn = branch.conn()?;
+        check_binlog_format(conn, &s.worker, shard)
+            .await
+            .map_err(|_| REFUSED)?;
+        // A prepared statement would keep reading the real tables.
+        conn.forget_prepared();
+        for table in &route.gather.tables {
+            let (create, _) = source.shadow_of(&table.table.name).ok_or(REFUSED)?;
+            let name = table.table.name.quoted();
+            match conn.create_gather_table(&name, &create).await {
+                Err(ShardError::Server { .. }) => return Err(REFUSED),
+                done => done?,
+            }
+            conn.mark_state_known();
+            created.push((shard, name));
+        }
+    }
+    Ok(())
+}
+
+async fn copy_tables(
+    s: &mut Session,
+    source: &mut GatherConn,
+    route: &BroadcastRoute,
+) -> Result<(), ExecError> {
+    let (steps, thread) = (s.branches.steps.clone(), source.thread());
+    let mut targets = Sources::new(&s.worker, &s.client, &mut s.branches, (1, false));
+    let planning = &s.client.planning;
+    let work = async {
+        for table in route.gather.tables.iter().map(|t| &t.table) {
+            let columns = source.shadow_of(&table.name).unwrap_or_default().1;
+            let mut batches = Vec::new();
+            for &shard in &route.shards {
+                targets.conn(shard).await?;
+                batches.push((shard, Batch::new(&table.name, &columns)));
+            }
+            let profiled = planning.enter("broadcast", table.name.to_string().as_bytes());
+            let mut copied = copy_rows(source, (table, &columns), &mut targets, &mut batches).await;
+            // Even after an error, no response may stay pending on a connection that is reused.
+            for (shard, batch) in &mut batches {
+                let conn = targets.server_conn(*shard)?;
+                let finished = batch.finish(conn).await;
+                batch.close(conn);
+                copied = copied.and_then(|size| Ok(finished.map(|_| size)?));
+            }
+            planning.leave(profiled, &route.shards, copied?);
+        }
+        Ok(())
+    };
+    let result = steps
+        .wait((&s.worker, &s.io, &s.client), thread, work)
+        .await;
+    drop(targets);
+    s.branches.after_steps(&s.client, result).await
+}
+
+/// Streams a gathered table to all shards in parallel. Returns its rows and bytes.
+async fn copy_rows(
+    source: &mut GatherConn,
+    (table, columns): (&GatherTable, &[String]),
+    targets: &mut Sources<'_>,
+    batches: &mut [(ShardId, Batch)],
+) -> Result<(u64, usize), ExecError> {
+    let list = table.encoding.in_utc().select_list("", columns);
+    let (select, conn) = (
+        format!("SELECT {list} FROM {}", table.name.quoted()),
+        source.conn()?,
+    );
+    let mut rows = RowStream::select(conn, select.as_bytes(), (&ParamList::default(), &[])).await?;
+    let mut count = 0;
+    while rows.next(conn).await? {
+        count += 1;
+        for (shard, batch) in &mut *batches {
+            batch
+                .add(rows.columns(), rows.row())
+                .map_err(|e| conn.broken(e))?;
+            if let Some(why) = batch.inexact() {
+                return Err(ReadError::InexactJson { why }.into());
+            }
+            if batch.may_be_full() && batch.is_full_for(targets.server_conn(*shard)?).await? {
+                targets.check_interruption()?;
+                batch.send(targets.server_conn(*shard)?).await?;
+            }
+        }
+    }
+    match rows.end() {
+        Some(StreamEnd::Rows(_)) => {}
+        Some(StreamEnd::Err(err)) => return Err(ExecError::Server(err.clone())),
+        _ => return Err(AvailabilityError::Disconnected.into()),
+    }
+    for (shard, batch) in batches {
+        batch.send(targets.server_conn(*shard)?).await?;
+    }
+    Ok((count, rows.bytes()))
+}
+
+/// Runs the first of the route's operators that does not decline.
+async fn run_statement(
+    s: &mut Session,
+    source: &mut GatherConn,
+    route: &BroadcastRoute,
+    run: Run<'_>,
+) -> Attempt {
+    let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
+    for operator in &route.then {
+        let profiled = s.client.planning.enter(kind_and_shards(operator).0, b"");
+        attempt = match operator {
+            Operator::One(shard) => Ok(leased::run(s, *shard, None, run).await?),
+            Operator::Scatter(shards) => Ok(scatter::run(s, shards, run).await?),
+            Operator::Merge(route) => Box::pin(merge::run(s, route, run)).await,
+            // Only the connection that gathered the small tables can describe a join with them.
+            Operator::Partial(route) => {
+                Box::pin(partial_aggregate::run_on(s, source, route, run)).await
+            }
+            _ => attempt,
+        };
+        super::operator::record(s, profiled, &attempt);
+        if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
+            break;
+        }
+    }
+    attempt
+}
+
+/// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.
+async fn drop_tables(s: &mut Session, created: &[(ShardId, String)]) {
+    for branch in s.branches.iter_mut().filter(|b| b.pins.broadcast) {
+        let own = created.iter().filter(|(shard, _)| *shard == branch.shard);
+        let names = Vec::from_iter(own.map(|(_, name)| name.clone()));
+        let Ok(conn) = branch.idle_conn() else {
+            continue;
+        };
+        // Statements prepared on the temporary tables are invalid on the real tables.
+        conn.forget_prepared();
+        branch.pins.broadcast = conn.drop_temporary_tables(&names).await.is_err();
+    }
+}

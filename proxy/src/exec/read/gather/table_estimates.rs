@@ -1,0 +1,76 @@
+//! Asks the shards how many rows each table of a statement has, to choose between plans.
+
+use super::pass::connect;
+use super::semi_join::estimate;
+use super::shard_query::ShardQuery;
+use super::source::Sources;
+use crate::exec::Run;
+use crate::exec::session_state::isolation::isolation_variable;
+use crate::session::cancellation::cancellable;
+use crate::session::transaction::Transaction;
+use crate::session::{ExecError, Session};
+use router::plan::select::gather::cost::TableEstimate;
+use router::plan::select::gather::schedule::TableRead;
+use router::plan::select::gather::{GatherRoute, GatherTableRoute};
+
+/// The rows assumed for a read with limit pushdown.
+const LIMITED_ROWS: u64 = 100;
+
+/// Returns an estimate for each table of `route`; `None` if a shard cannot give one in time. Uses separate
+/// connections, so that the session's transaction does not begin.
+pub(crate) async fn of(
+    s: &mut Session,
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<Option<Vec<TableEstimate>>, ExecError> {
+    let (isolation, was_idle) = (
+        isolation_variable(s),
+        s.branches.transaction == Transaction::Idle,
+    );
+    let sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, true));
+    let mut sources = sources.outside_transaction(isolation);
+    let work = async {
+        connect(&mut sources, route).await.then_some(())?;
+        sources.use_predicate_settings();
+        let mut all = Vec::new();
+        for table in &route.tables {
+            all.push(of_table(&mut sources, table, run).await.ok()?);
+        }
+        Some(all)
+    };
+    let estimates = cancellable(&s.worker, &s.io, &s.client.info, work).await;
+    drop(sources);
+    if was_idle {
+        s.branches.transaction = Transaction::Idle;
+    }
+    estimates
+}
+
+async fn of_table(
+    sources: &mut Sources<'_>,
+    table: &GatherTableRoute,
+    run: Run<'_>,
+) -> Result<TableEstimate, ExecError> {
+    let mut rows_of = async |read: &TableRead<'_>, is_filtered: bool| {
+        let (select, params) = read.estimate_select(is_filtered);
+        let query = ShardQuery {
+            shards: &read.shards,
+            ..ShardQuery::plain(&select, &params)
+        };
+        Ok::<_, ExecError>(estimate(sources, (query, run.bound)).await?.rows())
+    };
+    let mut out = TableEstimate::default();
+    for (n, fetch) in table.fetches.iter().enumerate() {
+        let read = TableRead::of(table, fetch);
+        if n == 0 {
+            out.total = rows_of(&read, false).await?;
+        }
+        let rows = match &read.filter {
+            _ if read.is_limited() => LIMITED_ROWS,
+            Some(_) => rows_of(&read, true).await?,
+            None => out.total,
+        };
+        out.rows = out.rows.saturating_add(rows).min(out.total);
+    }
+    Ok(out)
+}

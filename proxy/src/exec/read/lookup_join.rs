@@ -1,0 +1,172 @@
+//! Lookup join: reads the rows of a driving input, looks up the rows of each further input by their keys, and
+//! joins them in the proxy. All inputs are read before the first row is sent.
+
+mod joined_rows;
+mod lookup;
+
+use super::input::{InputRows, Inputs, TOO_MANY_ROWS};
+use super::operator::{Attempt, NoResult, RunQuery};
+use crate::exec::Run;
+use crate::session::client_io::OUT_BYTES_MAX;
+use crate::session::outcome::Conditions;
+use crate::session::{ExecError, Outcome, Session};
+use joined_rows::JoinedRows;
+use router::plan::select::lookup_join::{InputRole, LookupJoinRoute};
+use wire::cells::RowShape;
+use wire::column::ResultColumn;
+use wire::result_writer::ResultWriter;
+use wire::rows::RowsEnd;
+
+/// Factor by which the number of driver rows grows while a page is incomplete.
+const GROWTH: u64 = 8;
+/// The maximum number of joined rows, and of the rows of an input other than the driver.
+const ROWS_MAX: u64 = 100_000;
+const NOT_NULL_FLAG: u16 = 1;
+
+const OTHER_COLUMNS: NoResult =
+    NoResult::Declined("a table has other columns than the catalog shows");
+
+/// Joins the inputs and sends the result.
+pub(crate) async fn run(
+    s: &mut Session,
+    route: &LookupJoinRoute,
+    run: Run<'_>,
+    run_query: RunQuery,
+) -> Attempt {
+    let pool = &s.worker.shared.pool;
+    let (driver_max, rows_max) = (
+        pool.gather_keys_max as u64,
+        ROWS_MAX.min(pool.gather_rows_max.get()),
+    );
+    let mut driver_rows = route.first_driver_rows(driver_max);
+    let mut inputs = Inputs::new(run, run_query);
+    let mut joined = loop {
+        let first = &route.inputs[0];
+        let driver = inputs
+            .rows(s, first.role.name(), &first.query(&[], driver_rows))
+            .await?;
+        let has_all = (driver.len() as u64) < driver_rows;
+        if !has_all && route.wanted().is_none_or(|wanted| wanted > driver_max) {
+            return Err(TOO_MANY_ROWS);
+        }
+        let joined = join(s, &mut inputs, route, (driver, rows_max)).await?;
+        if has_all
+            || route
+                .wanted()
+                .is_some_and(|wanted| joined.len() as u64 >= wanted)
+        {
+            break joined;
+        }
+        if driver_rows > driver_max {
+            return Err(TOO_MANY_ROWS);
+        }
+        driver_rows = driver_rows.saturating_mul(GROWTH).min(driver_max + 1);
+    };
+    joined.sort(&route.sort)?;
+    Ok(inputs.finish(send(s, route, &joined, run).await?))
+}
+
+/// Joins the driver's rows with all further inputs.
+async fn join(
+    s: &mut Session,
+    inputs: &mut Inputs<'_>,
+    route: &LookupJoinRoute,
+    (driver, rows_max): (InputRows, u64),
+) -> Result<JoinedRows, NoResult> {
+    if driver.columns.len() != route.inputs[0].width {
+        return Err(OTHER_COLUMNS);
+    }
+    let mut joined = JoinedRows::new(driver);
+    for (n, input) in route.inputs.iter().enumerate().skip(1) {
+        let keys = joined.keys(&input.keys)?;
+        let (rows, matches) = lookup::run(s, inputs, input, (&keys, rows_max)).await?;
+        // Rows beyond the page need no further lookups.
+        let wanted = route
+            .wanted()
+            .filter(|wanted| route.keeps_rows_from(n + 1) && *wanted <= rows_max);
+        let matches = keys.iter().map(|key| {
+            key.as_ref()
+                .and_then(|k| matches.get(k))
+                .map_or(&[][..], |m| m)
+        });
+        joined.join(input.role, rows, matches, wanted.unwrap_or(rows_max + 1));
+        if joined.len() as u64 > rows_max {
+            return Err(TOO_MANY_ROWS);
+        }
+    }
+    Ok(joined)
+}
+
+fn result_columns(route: &LookupJoinRoute, joined: &JoinedRows) -> Option<Vec<ResultColumn>> {
+    let columns = route.output.iter().map(|at| {
+        let mut column = joined.input(at.input)?.columns.get(at.column)?.clone();
+        if route.inputs[at.input].role == InputRole::Left {
+            column.flags &= !NOT_NULL_FLAG;
+        }
+        Some(column)
+    });
+    columns.collect()
+}
+
+async fn send(
+    s: &mut Session,
+    route: &LookupJoinRoute,
+    joined: &JoinedRows,
+    run: Run<'_>,
+) -> Attempt {
+    let columns = result_columns(route, joined).ok_or(OTHER_COLUMNS)?;
+    let shape = RowShape {
+        columns: &columns,
+        format: run.format(),
+    };
+    let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
+    let mut begun = None;
+    s.io.put_packets(|out, seq| {
+        begun = Some(ResultWriter::begin(
+            out,
+            seq,
+            &columns,
+            capabilities,
+            status,
+        ))
+    });
+    let mut writer = begun.ok_or(OTHER_COLUMNS)?;
+    let found = (joined.len() as u64).min(
+        route
+            .limit
+            .map_or(u64::MAX, |n| n.saturating_add(route.offset)),
+    );
+    let mut cells = vec![Vec::new(); route.inputs.len()];
+    for row in route.offset..found {
+        // The proxy itself has parsed or written these rows.
+        joined
+            .cells(row as usize, &mut cells)
+            .map_err(|_| ExecError::Gone)?;
+        let output = route
+            .output
+            .iter()
+            .map(|at| cells[at.input].get(at.column).copied().flatten());
+        s.io.put_packets(|out, seq| writer.row_with(out, seq, |row| shape.put_row(output, row)));
+        if s.io.queued() > OUT_BYTES_MAX {
+            s.io.flush().await.map_err(|_| ExecError::Gone)?;
+        }
+    }
+    let rows_sent = Some(writer.rows);
+    s.io.put_packets(|out, seq| {
+        writer.end(
+            out,
+            seq,
+            RowsEnd {
+                warnings: 0,
+                status,
+            },
+        )
+    });
+    Ok(Outcome {
+        row_count: Some(-1),
+        found_rows: Some(found),
+        rows_sent,
+        conditions: Conditions::Cleared,
+        ..Outcome::default()
+    })
+}

@@ -1,0 +1,64 @@
+//! Runs subqueries first, and then the statement with constants in their place, on the same read views.
+
+mod constant;
+
+use super::input::{INEXACT_VALUE, Inputs, TOO_MANY_ROWS, key_set};
+use super::internal_query;
+use super::operator::{Attempt, NoResult, RunQuery};
+use crate::exec::Run;
+use crate::session::Session;
+use router::plan::select::subquery::SubqueriesRoute;
+use sql::splice::Splices;
+
+/// The maximum size of the keys of one subquery. Their literals must fit any `max_allowed_packet` in use.
+const KEY_BYTES_MAX: usize = 128 << 10;
+
+/// Evaluates the subqueries, and runs the statement with their values.
+pub(crate) async fn run(
+    s: &mut Session,
+    route: &SubqueriesRoute,
+    run: Run<'_>,
+    run_query: RunQuery,
+) -> Attempt {
+    let (mut inputs, mut splices) = (Inputs::new(run, run_query), Splices::default());
+    let args = run.route_context(s).args;
+    for subquery in &route.aggregates {
+        let rows = inputs.rows(s, "subquery", &subquery.input).await?;
+        let mut constants = Vec::new();
+        for (n, column) in rows.columns.iter().enumerate().filter(|_| rows.len() == 1) {
+            let value = rows
+                .text(0, n)?
+                .map(|v| String::from_utf8_lossy(&v).into_owned());
+            constants.push(constant::constant(subquery, column, value).ok_or(INEXACT_VALUE)?);
+        }
+        subquery
+            .replace(&args, &constants, &mut splices)
+            .ok_or(INEXACT_VALUE)?;
+    }
+    for subquery in &route.key_lists {
+        let (sql, rows_max) = subquery.input(s.worker.shared.pool.gather_keys_max);
+        let rows = inputs.rows(s, "subquery", &sql).await?;
+        let values = (0..rows.len()).filter_map(|row| rows.text(row, 0).transpose());
+        let values: Vec<Vec<u8>> = values.collect::<Result<_, _>>()?;
+        if rows.len() > rows_max || values.iter().map(Vec::len).sum::<usize>() > KEY_BYTES_MAX {
+            return Err(TOO_MANY_ROWS);
+        }
+        let has_null = values.len() < rows.len();
+        subquery.replace(
+            &args,
+            (&key_set(s, subquery.kind, values)?, has_null),
+            &mut splices,
+        );
+    }
+    let text = splices.apply(run.text);
+    let profiled = s.client.planning.enter("statement", &text);
+    let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
+    let done = internal_query::run(s, (&text, &route.params), run, execute).await;
+    let outcome = done.ok_or(NoResult::Declined(
+        "the statement cannot be planned with the constants",
+    ))??;
+    s.client
+        .planning
+        .leave(profiled, &outcome.shards, outcome.output());
+    Ok(inputs.finish(outcome))
+}

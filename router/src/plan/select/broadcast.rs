@@ -1,0 +1,166 @@
+//! Plans broadcast joins: the small tables of a statement are copied to the shards of a large one, where
+//! temporary tables of the same names act as reference tables. The unchanged statement is then shard-local.
+//!
+//! The check for shard locality decides which tables may be copied. It rejects the preserved side of an outer
+//! join, and the outer table of a semi-join or anti-join, whose rows every shard would return.
+
+use super::gather::{Gather, GatherRoute, GatherTable};
+use super::merge::Merge;
+use super::partial_aggregation::Partial;
+use crate::analyze::Analysis;
+use crate::analyze::instance::TableInstance;
+use crate::plan::{KeyedTable, Operator, Planner, RouteContext, Shards};
+use catalog::{Placement, Table, TableId};
+use std::sync::Arc;
+
+/// The maximum number of sharded tables for which broadcasts are planned.
+const TABLES_MAX: usize = 12;
+
+/// A broadcast join to the shards of some co-located tables.
+#[derive(Debug, Clone)]
+pub(super) struct Broadcast {
+    /// The references to the tables that stay where they are.
+    local: Vec<KeyedTable>,
+    /// The gather of the tables to copy.
+    gather: Gather,
+    /// The shards' rows only need to be concatenated.
+    is_scatter: bool,
+    merge: Option<Merge>,
+    partial: Option<Partial>,
+}
+
+/// A broadcast join with the values of one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BroadcastRoute {
+    /// The shards that receive the tables and run the statement.
+    pub shards: Shards,
+    /// Collects the tables on one of these shards, from where they are copied to all of them.
+    pub gather: GatherRoute,
+    /// The operators that may run the statement then, in order of preference; never empty.
+    pub then: Vec<Operator>,
+}
+
+/// The distinct sharded base tables of a statement.
+pub(super) fn sharded_tables(a: &Analysis<'_>) -> Vec<Arc<Table>> {
+    let tables = a.instances.iter().filter_map(TableInstance::table);
+    let mut tables = Vec::from_iter(
+        tables
+            .filter(|t| t.sharding().is_some() && !t.is_view())
+            .cloned(),
+    );
+    tables.sort_by_key(|t| t.id);
+    tables.dedup_by_key(|t| t.id);
+    tables.truncate(TABLES_MAX);
+    tables
+}
+
+impl Planner<'_> {
+    /// Plans a broadcast for each largest set of tables that can stay on their shards.
+    pub(super) fn broadcasts(self, a: &mut Analysis<'_>, gather: &Gather) -> Vec<Broadcast> {
+        let mut out: Vec<Broadcast> = Vec::new();
+        // A view would read the real tables.
+        if self.names.tables.iter().any(|t| t.is_view()) || !gather.searches.is_empty() {
+            return out;
+        }
+        let tables = sharded_tables(a);
+        let group = |t: &Table| t.sharding().map(|s| s.group.id);
+        for first in &tables {
+            let mut local = vec![first.id];
+            let is_shard_local = |a: &mut Analysis<'_>, local: &[TableId]| {
+                a.with_broadcast(&other_tables(a, local), |_| Some(()))
+                    .is_some()
+            };
+            if out.iter().any(|b| b.is_local(first.id)) {
+                continue;
+            }
+            for other in tables
+                .iter()
+                .filter(|t| t.id != first.id && group(t) == group(first))
+            {
+                local.push(other.id);
+                if !is_shard_local(a, &local) {
+                    local.pop();
+                }
+            }
+            let sent = other_tables(a, &local);
+            out.extend(a.with_broadcast(&sent, |a| self.broadcast(a, gather, &sent)));
+        }
+        out
+    }
+
+    fn broadcast(self, a: &Analysis<'_>, gather: &Gather, sent: &[TableId]) -> Option<Broadcast> {
+        let is_sent = |i: &usize| {
+            a.instances[*i]
+                .table()
+                .is_some_and(|t| sent.contains(&t.id))
+        };
+        let (copied, kept): (Vec<_>, Vec<_>) = (0..a.instances.len()).partition(is_sent);
+        // MySQL opens a temporary table only once per statement.
+        let is_reopened = copied.len() > sent.len() || a.queries.iter().any(|q| !q.ctes.is_empty());
+        if sent.is_empty() || is_reopened && !self.ctx.flavor.mariadb {
+            return None;
+        }
+        let is_scatter = a.obstacle.is_none();
+        let (merge, partial) = if is_scatter {
+            (None, None)
+        } else {
+            (self.merge(a), self.partial(a, None, None))
+        };
+        (is_scatter || merge.is_some() || partial.is_some()).then_some(Broadcast {
+            local: kept.iter().filter_map(|i| KeyedTable::of(a, *i)).collect(),
+            gather: gather.without(a, &kept)?,
+            is_scatter,
+            merge,
+            partial,
+        })
+    }
+}
+
+/// The tables that must be copied for those in `local` to stay: all others but the reference tables.
+fn other_tables(a: &Analysis<'_>, local: &[TableId]) -> Vec<TableId> {
+    let tables = a.instances.iter().filter_map(TableInstance::table);
+    let others = tables.filter(|t| t.placement != Placement::Reference && !local.contains(&t.id));
+    let mut ids = Vec::from_iter(others.map(|t| t.id));
+    ids.sort_unstable();
+    ids.dedup();
+    ids
+}
+
+impl Broadcast {
+    /// True if `table` stays on its shards.
+    pub(super) fn is_local(&self, table: TableId) -> bool {
+        self.local.iter().any(|k| k.table.id == table)
+    }
+
+    /// True if `table` is copied.
+    pub(super) fn sends(&self, table: &GatherTable) -> bool {
+        self.gather.tables.iter().any(|t| t.name == table.name)
+    }
+
+    /// Routes the join with the values of one execution; `None` if they or the session rule it out.
+    pub(super) fn route(&self, cx: &RouteContext<'_>) -> Option<BroadcastRoute> {
+        let shards = KeyedTable::shards_of_all(&self.local, &cx.args);
+        let mut gather = self.gather.route(cx).ok()?;
+        gather.gather_shard = *shards.first()?;
+        let then = match shards[..] {
+            [one] => vec![Operator::One(one)],
+            _ if self.is_scatter && cx.session.select_limit.is_none() => {
+                vec![Operator::Scatter(shards.clone())]
+            }
+            _ => {
+                let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));
+                let partial = self.partial.as_ref().and_then(|p| p.route(cx));
+                merge
+                    .map(|m| Operator::Merge(Box::new(m)))
+                    .into_iter()
+                    .chain(partial)
+                    .collect()
+            }
+        };
+        (!then.is_empty()).then_some(BroadcastRoute {
+            shards,
+            gather,
+            then,
+        })
+    }
+}

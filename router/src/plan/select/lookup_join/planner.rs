@@ -1,0 +1,442 @@
+//! Chooses the driver and the order of a lookup join, and writes the query of each input.
+
+use super::fragments::{Fragment, JoinGraph};
+use super::{InputColumn, InputRole, JoinInput, JoinSortKey, LookupJoin, LookupKey};
+use crate::analyze::Analysis;
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, ItemKind, Query};
+use crate::analyze::instance::TableInstanceId;
+use crate::analyze::limit_pushdown::tie_breakers;
+use crate::analyze::semi_join::JoinKeyType;
+use crate::analyze::subquery_join::{BaseColumn, KeyEquality, Selectivity, SubqueryJoin};
+use crate::plan::Planner;
+use crate::plan::select::merge::planner::MergePlanner;
+use crate::plan::select::sql_template::SqlTemplate;
+use catalog::SameName;
+use sql::TokenRange;
+use sql::ident::quote_qualified;
+
+/// An input while it is planned.
+struct Draft {
+    role: InputRole,
+    instances: Vec<TableInstanceId>,
+    items: Vec<SqlTemplate>,
+    width: usize,
+    keys: Vec<LookupKey>,
+    source: SqlTemplate,
+    order: Vec<SqlTemplate>,
+}
+
+struct JoinPlanner<'s, 'a> {
+    a: &'s Analysis<'a>,
+    block: &'s Block<'a>,
+    query: &'s Query<'a>,
+    inputs: Vec<Draft>,
+}
+
+impl Planner<'_> {
+    /// Plans a lookup join, if the statement is a join without grouping whose driver promises few rows.
+    pub(in crate::plan::select) fn lookup_join(self, a: &Analysis<'_>) -> Option<LookupJoin> {
+        let (query, block) = (a.queries.first()?, a.block_of(0)?);
+        let is_ungrouped =
+            block.group_by.is_empty() && block.having.is_empty() && block.windows.is_empty();
+        let mut expressions = block.expressions().into_iter().chain(query.expressions());
+        if !is_ungrouped
+            || block.is_distinct()
+            || a.combines_rows(block)
+            || !query.ctes.is_empty()
+            || expressions.any(|e| e.has_unresolved || e.reads_variables)
+        {
+            return None;
+        }
+        let (limit, offset) =
+            MergePlanner::of_block(a, a.instances[*block.instances.first()?].block)?
+                .limit_operands()?;
+        let graph = JoinGraph::of(a, block)?;
+        let mut planner = JoinPlanner {
+            a,
+            block,
+            query,
+            inputs: Vec::new(),
+        };
+        let (driver, is_sorted) = planner.driver(&graph)?;
+        planner.add_inputs(&graph, driver)?;
+        let output = planner.add_items()?;
+        let sort = if is_sorted {
+            planner.sort_driver().map(|()| Vec::new())
+        } else {
+            planner.sort_in_proxy()
+        }?;
+        planner.break_ties();
+        (planner.inputs.len() > 1 && planner.are_lookups_simple()).then(|| LookupJoin {
+            inputs: planner.inputs.into_iter().map(Draft::finish).collect(),
+            output,
+            sort,
+            limit,
+            offset,
+            subquery_limits: graph.subqueries.iter().filter_map(|s| s.limit).collect(),
+        })
+    }
+}
+
+impl Draft {
+    fn finish(self) -> JoinInput<SqlTemplate> {
+        let order = if self.order.is_empty() {
+            SqlTemplate::default()
+        } else {
+            SqlTemplate::default()
+                .text(" ORDER BY ")
+                .then(SqlTemplate::list(self.order))
+        };
+        JoinInput {
+            role: self.role,
+            width: self.width,
+            keys: self.keys,
+            items: SqlTemplate::list(self.items),
+            source: self.source,
+            order,
+        }
+    }
+}
+
+fn tokens_of(conditions: &[&AnalyzedExpr<'_>]) -> Option<Vec<TokenRange>> {
+    conditions.iter().map(|c| c.tokens).collect()
+}
+
+impl<'s, 'a> JoinPlanner<'s, 'a> {
+    /// Returns the index of the most selective fragment, and whether it can also provide the sort order.
+    fn driver(&self, graph: &JoinGraph<'s, 'a>) -> Option<(usize, bool)> {
+        let sorts = |fragment: &Fragment<'_, '_>| {
+            let mut order = self
+                .query
+                .order_by
+                .iter()
+                .map(|o| self.block.resolved(&o.value));
+            order.all(|e| e.is_some_and(|e| fragment.covers(e)))
+        };
+        let inner = graph
+            .fragments
+            .iter()
+            .enumerate()
+            .filter(|(_, f)| f.outer_keys.is_none());
+        let ranked = inner
+            .rev()
+            .map(|(n, f)| ((self.a.selectivity(&f.conditions), sorts(f)), n));
+        let ((selectivity, is_sorted), driver) = ranked.max_by_key(|(rank, _)| *rank)?;
+        let semi_joins = graph.subqueries.iter().filter(|s| !s.is_negated);
+        // A more selective subquery should run first.
+        let rival = semi_joins
+            .map(|s| self.a.selectivity(&s.block.source_conditions()))
+            .max();
+        let is_page = is_sorted && self.query.limit.is_some();
+        // A range may select any share of a table, so the first rows in order are the better guess.
+        let yields_to_page =
+            !is_sorted && self.query.limit.is_some() && selectivity == Selectivity::Filtered;
+        let is_few = (selectivity > Selectivity::AllRows || is_page) && rival <= Some(selectivity);
+        (is_few && !yields_to_page).then_some((driver, is_sorted))
+    }
+
+    fn add_inputs(&mut self, graph: &JoinGraph<'s, 'a>, driver: usize) -> Option<()> {
+        self.add_fragment(&graph.fragments[driver], InputRole::Driver, &[])?;
+        let others = graph
+            .fragments
+            .iter()
+            .enumerate()
+            .filter(|(n, _)| *n != driver);
+        let (mut pending, nullable): (Vec<_>, Vec<_>) =
+            others.map(|(_, f)| f).partition(|f| f.outer_keys.is_none());
+        let mut used = 0;
+        while !pending.is_empty() {
+            let keys_of = |fragment: &Fragment<'_, '_>| {
+                let keys = graph
+                    .equalities
+                    .iter()
+                    .filter_map(|key| key.towards(&fragment.instances()));
+                Vec::from_iter(keys.filter(|key| self.input_of(key.outer.instance).is_some()))
+            };
+            let next = pending.remove(pending.iter().position(|f| !keys_of(f).is_empty())?);
+            let keys = keys_of(next);
+            used += keys.len();
+            self.add_fragment(next, InputRole::Inner, &keys)?;
+        }
+        for fragment in nullable {
+            self.add_fragment(fragment, InputRole::Left, fragment.outer_keys.as_ref()?)?;
+        }
+        graph
+            .subqueries
+            .iter()
+            .try_for_each(|s| self.add_subquery(s))?;
+        (used == graph.equalities.len()).then_some(())
+    }
+
+    fn add_fragment(
+        &mut self,
+        fragment: &Fragment<'s, 'a>,
+        role: InputRole,
+        keys: &[KeyEquality<'_>],
+    ) -> Option<()> {
+        let mut source = SqlTemplate::default();
+        for (n, (i, on)) in fragment.tables.iter().enumerate() {
+            let table = self.a.instances[*i].tokens?;
+            source = match on {
+                None if n == 0 => source.text(" FROM ").excerpt(table),
+                None => source.text(" JOIN ").excerpt(table).text(" ON TRUE"),
+                Some(on) => source
+                    .text(" LEFT JOIN ")
+                    .excerpt(table)
+                    .text(" ON ")
+                    .conjunction(&tokens_of(on)?),
+            };
+        }
+        let source = source
+            .text(" WHERE ")
+            .conjunction(&tokens_of(&fragment.conditions)?);
+        self.add_input((role, fragment.instances(), source), keys)
+    }
+
+    fn add_subquery(&mut self, join: &SubqueryJoin<'s, 'a>) -> Option<()> {
+        let role = if join.is_negated {
+            InputRole::Anti
+        } else {
+            InputRole::Semi
+        };
+        let source = SqlTemplate::default().text(" FROM ").excerpt(join.from);
+        let source = source
+            .text(" WHERE ")
+            .conjunction(&tokens_of(&join.filters)?);
+        self.add_input((role, join.block.instances.clone(), source), &join.keys)
+    }
+
+    fn add_input(
+        &mut self,
+        (role, instances, source): (InputRole, Vec<TableInstanceId>, SqlTemplate),
+        equalities: &[KeyEquality<'_>],
+    ) -> Option<()> {
+        let mut keys = Vec::new();
+        for key in equalities {
+            let (outer, inner) = (self.add_hidden(key.outer)?, self.qualified(key.inner)?);
+            keys.push(LookupKey {
+                outer,
+                inner,
+                kind: key.kind,
+            });
+        }
+        self.inputs.push(Draft {
+            role,
+            instances,
+            items: Vec::new(),
+            width: 0,
+            keys,
+            source,
+            order: Vec::new(),
+        });
+        Some(())
+    }
+
+    fn input_of(&self, i: TableInstanceId) -> Option<usize> {
+        self.inputs
+            .iter()
+            .position(|input| input.instances.contains(&i))
+    }
+
+    /// The name of a column, if it means the same in every client character set.
+    fn qualified(&self, column: BaseColumn<'_>) -> Option<String> {
+        let name = quote_qualified(
+            &self.a.instances[column.instance].label,
+            &column.definition.name,
+        );
+        name.is_ascii().then_some(name)
+    }
+
+    /// Adds `width` columns to an input, and returns the first.
+    fn add_item(&mut self, input: usize, item: SqlTemplate, width: usize) -> InputColumn {
+        let draft = &mut self.inputs[input];
+        draft.items.push(item);
+        draft.width += width;
+        InputColumn {
+            input,
+            column: draft.width - width,
+        }
+    }
+
+    /// Adds a column that is not returned to the client.
+    fn add_hidden(&mut self, column: BaseColumn<'_>) -> Option<InputColumn> {
+        let input = self.input_of(column.instance)?;
+        let item = format!(
+            "{} AS `__shardwright_key_{}`",
+            self.qualified(column)?,
+            self.inputs[input].width
+        );
+        Some(self.add_item(input, SqlTemplate::default().text(item), 1))
+    }
+
+    /// Assigns each select list item to the input that has its tables. Returns the result columns.
+    fn add_items(&mut self) -> Option<Vec<InputColumn>> {
+        let (a, block, mut output) = (self.a, self.block, Vec::new());
+        let labels = Vec::from_iter(block.instances.iter().map(|i| &a.instances[*i].label));
+        let is_ambiguous =
+            |(n, label): (usize, &&String)| labels[..n].iter().any(|other| other.is_name(label));
+        if labels.iter().enumerate().any(is_ambiguous) || !labels.iter().all(|l| l.is_ascii()) {
+            return None;
+        }
+        for item in &block.items {
+            let tables = match &item.kind {
+                ItemKind::All => block.instances.clone(),
+                ItemKind::AllOf(name) => {
+                    let is_named =
+                        |i: &&usize| matches!(name[..], [n] if n.value == a.instances[**i].alias);
+                    vec![*block.instances.iter().find(is_named)?]
+                }
+                ItemKind::Value(value) => {
+                    let input = value
+                        .instances
+                        .first()
+                        .map_or(Some(0), |i| self.input_of(*i))?;
+                    let draft = &self.inputs[input];
+                    // No server evaluates an expression for the NULL-extended rows.
+                    let is_computed =
+                        draft.role == InputRole::Left && value.plain_column().is_none();
+                    if is_computed || !value.instances.iter().all(|i| draft.instances.contains(i)) {
+                        return None;
+                    }
+                    output.push(self.add_item(
+                        input,
+                        SqlTemplate::default().excerpt(item.tokens?),
+                        1,
+                    ));
+                    continue;
+                }
+            };
+            for i in tables {
+                let width = a.instances[i].table()?.definition.visible().count();
+                let all = format!("{}.*", sql::ident::quote_name(&a.instances[i].label));
+                let first =
+                    self.add_item(self.input_of(i)?, SqlTemplate::default().text(all), width);
+                output.extend(
+                    (first.column..first.column + width)
+                        .map(|column| InputColumn { column, ..first }),
+                );
+            }
+        }
+        Some(output)
+    }
+
+    /// Gives the statement's ORDER BY to the driver.
+    fn sort_driver(&mut self) -> Option<()> {
+        for item in &self.query.order_by {
+            let value = self.block.resolved(&item.value)?;
+            let is_of_tables = value
+                .columns
+                .iter()
+                .all(|c| matches!(c.binding, Binding::Instance(_)));
+            let sorted = match value.plain_column() {
+                Some(column) => {
+                    SqlTemplate::default().text(self.qualified(self.a.base_column(column)?)?)
+                }
+                // The driver's select list has the alias, but other positions.
+                None if item.value.plain_column().is_some() => {
+                    SqlTemplate::default().excerpt(item.value.tokens?)
+                }
+                None if is_of_tables && !value.columns.is_empty() => {
+                    SqlTemplate::default().excerpt(value.tokens?)
+                }
+                None => return None,
+            };
+            self.inputs[0]
+                .order
+                .push(sorted.text(if item.is_descending { " DESC" } else { "" }));
+        }
+        Some(())
+    }
+
+    /// Plans a sort of the joined rows, which is possible by integers and dates.
+    fn sort_in_proxy(&mut self) -> Option<Vec<JoinSortKey>> {
+        let (a, block, query) = (self.a, self.block, self.query);
+        let keys = query.order_by.iter().map(|item| {
+            let column = a.base_column(block.resolved(&item.value)?.plain_column()?)?;
+            let kind = JoinKeyType::of(column.definition)
+                .filter(|k| matches!(k, JoinKeyType::Integer | JoinKeyType::DateTime))?;
+            Some(JoinSortKey {
+                at: self.add_hidden(column)?,
+                kind,
+                is_descending: item.is_descending,
+            })
+        });
+        keys.collect()
+    }
+
+    /// Completes the order of each input with the primary keys of its tables, so that the pages of a result
+    /// neither repeat nor lose rows.
+    fn break_ties(&mut self) {
+        let (a, order_by) = (self.a, &self.query.order_by);
+        let sorted = order_by
+            .iter()
+            .filter_map(|o| a.base_column(self.block.resolved(&o.value)?.plain_column()?));
+        let sorted = Vec::from_iter(sorted);
+        let is_descending = order_by.last().is_some_and(|o| o.is_descending);
+        let is_paged = !order_by.is_empty() || self.query.limit.is_some();
+        for input in self
+            .inputs
+            .iter_mut()
+            .filter(|i| !matches!(i.role, InputRole::Semi | InputRole::Anti))
+        {
+            let is_sorted = !input.order.is_empty();
+            // A sort would keep the driver from stopping at its first rows.
+            if !is_paged || input.role == InputRole::Driver && order_by.is_empty() {
+                continue;
+            }
+            let mut tables = input.instances.clone();
+            tables.sort_by_key(|i| sorted.first().is_none_or(|c| c.instance != *i));
+            // Further tables would defeat an index on the sort columns.
+            for i in tables
+                .into_iter()
+                .take(if is_sorted { 1 } else { usize::MAX })
+            {
+                let key = a.instances[i]
+                    .table()
+                    .map_or(&[][..], |t| tie_breakers(&t.definition));
+                for column in key {
+                    let name = quote_qualified(&a.instances[i].label, column);
+                    let is_known = is_sorted
+                        && sorted
+                            .iter()
+                            .any(|c| c.instance == i && c.definition.name == *column)
+                        || input.keys.iter().any(|k| k.inner == name);
+                    if !is_known {
+                        let direction = if is_sorted && is_descending {
+                            " DESC"
+                        } else {
+                            ""
+                        };
+                        input
+                            .order
+                            .push(SqlTemplate::default().text(name + direction));
+                    }
+                }
+            }
+        }
+    }
+
+    /// False if an input other than the driver would read the clock or run a subquery, once per batch.
+    fn are_lookups_simple(&self) -> bool {
+        let driver = &self.inputs[0].instances;
+        let is_simple = |e: &&AnalyzedExpr<'a>| !self.a.properties(e).effects.clock;
+        let of_subqueries = self
+            .a
+            .blocks
+            .iter()
+            .filter(|b| !std::ptr::eq(*b, self.block));
+        let mut inner = of_subqueries.flat_map(Block::expressions);
+        let is_of_driver = |e: &AnalyzedExpr<'a>| {
+            !e.instances.is_empty() && e.instances.iter().all(|i| driver.contains(i))
+        };
+        let is_lookup = |e: &AnalyzedExpr<'a>| {
+            let blocks = e.queries.iter().map(|q| self.a.block_of(*q));
+            blocks
+                .into_iter()
+                .all(|b| b.is_some_and(|b| self.inputs.iter().any(|i| i.instances == b.instances)))
+        };
+        let mut own = self.block.expressions().into_iter();
+        inner.all(|e| is_simple(&e))
+            && own.all(|e| is_of_driver(e) || is_simple(&e) && is_lookup(e))
+    }
+}

@@ -1,0 +1,68 @@
+//! SQL assembled from fixed text and excerpts of the client's statement, whose literals vary per execution.
+
+use super::filter::FilterText;
+use crate::args::Args;
+use sql::TokenRange;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Piece {
+    Text(String),
+    Excerpt(TokenRange),
+}
+
+/// A piece of SQL that is rendered for each execution.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SqlTemplate(Vec<Piece>);
+
+impl SqlTemplate {
+    /// Appends fixed text.
+    pub(crate) fn text(mut self, text: impl Into<String>) -> Self {
+        self.0.push(Piece::Text(text.into()));
+        self
+    }
+
+    /// Appends tokens of the statement.
+    pub(crate) fn excerpt(mut self, tokens: TokenRange) -> Self {
+        self.0.push(Piece::Excerpt(tokens));
+        self
+    }
+
+    /// Appends another template.
+    pub(crate) fn then(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    /// Appends the conjunction of `conditions`, or TRUE if there are none.
+    pub(crate) fn conjunction(mut self, conditions: &[TokenRange]) -> Self {
+        for (n, condition) in conditions.iter().enumerate() {
+            let before = if n == 0 { "(" } else { " AND (" };
+            self = self.text(before).excerpt(*condition).text(")");
+        }
+        if conditions.is_empty() {
+            self.text("TRUE")
+        } else {
+            self
+        }
+    }
+
+    /// Joins templates with commas.
+    pub(crate) fn list(items: Vec<Self>) -> Self {
+        let joined = items
+            .into_iter()
+            .reduce(|all, item| all.text(", ").then(item));
+        joined.unwrap_or_default()
+    }
+
+    /// Renders the SQL with the literals and parameters of one execution.
+    pub(crate) fn render(&self, args: &Args<'_>) -> FilterText {
+        let mut out = FilterText::plain("");
+        for piece in &self.0 {
+            match piece {
+                Piece::Text(text) => out.push_str(text),
+                Piece::Excerpt(tokens) => out.push(&FilterText::part(*tokens, args)),
+            }
+        }
+        out
+    }
+}

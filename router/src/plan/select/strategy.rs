@@ -1,0 +1,63 @@
+//! The strategies for a cross-shard read, and the choice among them for one execution.
+
+use catalog::TableId;
+
+/// A way to run a cross-shard read, in order of preference. Each may decline before it has sent a row, and
+/// the next one then runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Strategy {
+    /// The proxy merges sorted rows or groups.
+    Merge,
+    /// The proxy joins rows that it looks up by key.
+    LookupJoin,
+    /// Subqueries run first and become constants.
+    Subqueries,
+    /// Small tables are copied to the shards of a large one.
+    Broadcast,
+    /// The shards group a large table by its join columns, before the join.
+    TableAggregation,
+    /// The shards aggregate co-located joins.
+    PartialAggregation,
+    /// Rows are copied to one shard.
+    Gather,
+}
+
+/// A set of strategies.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Strategies(u8);
+
+impl Strategies {
+    /// Every strategy that precedes the gather.
+    pub const ALL_BUT_GATHER: Self = Self((1 << Strategy::Gather as u8) - 1);
+
+    /// Adds a strategy.
+    pub fn insert(&mut self, strategy: Strategy) {
+        self.0 |= 1 << strategy as u8;
+    }
+
+    /// True if the set has `strategy`.
+    pub fn contains(self, strategy: Strategy) -> bool {
+        self.0 & 1 << strategy as u8 != 0
+    }
+
+    /// The strategies of either set.
+    pub fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+/// What an execution has learned that affects the choice of its strategy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PlanChoice {
+    /// The strategies that have declined, or that the session or the estimates rule out.
+    pub declined: Strategies,
+    /// The table whose rows are too many to copy, by the shards' estimates.
+    pub large_table: Option<TableId>,
+}
+
+impl PlanChoice {
+    /// True unless `strategy` has been ruled out.
+    pub fn allows(self, strategy: Strategy) -> bool {
+        !self.declined.contains(strategy)
+    }
+}

@@ -1,0 +1,150 @@
+//! Plans subqueries that run first, as statements of their own. Constants then replace them, and the resulting
+//! statement is planned normally (Vitess's pull-out subqueries).
+
+mod aggregate;
+mod key_list;
+
+pub use aggregate::AggregateRoute;
+pub use key_list::KeyListRoute;
+
+use super::filter::params_where;
+use crate::analyze::Analysis;
+use crate::plan::{Planner, RouteContext, Shards};
+use crate::statement_flags::StatementFlags;
+use aggregate::AggregateSubquery;
+use catalog::ShardId;
+use key_list::KeyListSubquery;
+use sql::splice::without_version_delimiters;
+use sql::{Token, TokenRange};
+use std::borrow::Cow;
+
+/// The subqueries of a statement that run first, in text order.
+#[derive(Debug, Clone)]
+pub(super) struct Subqueries(Vec<Subquery>);
+
+#[derive(Debug, Clone)]
+enum Subquery {
+    Aggregate(AggregateSubquery),
+    KeyList(KeyListSubquery),
+}
+
+/// The subqueries that run first, with the values of one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SubqueriesRoute {
+    /// All shards that the statement may read.
+    pub shards: Shards,
+    /// The subqueries that become typed constants.
+    pub aggregates: Vec<AggregateRoute>,
+    /// The subqueries that become lists of keys.
+    pub key_lists: Vec<KeyListRoute>,
+    /// The indexes of the client's parameters that remain in the statement.
+    pub params: Vec<u16>,
+}
+
+impl Subquery {
+    /// The tokens that are rewritten.
+    fn tokens(&self) -> TokenRange {
+        match self {
+            Self::Aggregate(s) => s.whole,
+            Self::KeyList(s) => s.condition,
+        }
+    }
+
+    /// True if a token moves from the statement to the subquery's input.
+    fn takes(&self, at: TokenRange) -> bool {
+        match self {
+            Self::Aggregate(s) => {
+                s.part.source.holds(at) || s.part.calls.iter().any(|c| c.whole.holds(at))
+            }
+            Self::KeyList(s) => s.condition.holds(at),
+        }
+    }
+}
+
+impl Planner<'_> {
+    /// Finds the subqueries in conditions whose values can be replaced with equivalent constants.
+    pub(super) fn subqueries(self, a: &Analysis<'_>) -> Option<Subqueries> {
+        let mut found = Vec::new();
+        for block in &a.blocks {
+            for condition in block.conditions.iter().chain(&block.having) {
+                let aggregates = condition
+                    .queries
+                    .iter()
+                    .filter_map(|q| aggregate::plan(a, (block, condition), *q));
+                found.extend(
+                    aggregates
+                        .filter(|s| self.can_combine(&s.part))
+                        .map(Subquery::Aggregate),
+                );
+            }
+            let key_lists = block
+                .conditions
+                .iter()
+                .filter_map(|c| key_list::plan(a, block, c));
+            found.extend(key_lists.map(Subquery::KeyList));
+        }
+        // A result column takes its name and type from its text.
+        let items = a.blocks.iter().flat_map(|b| &b.items);
+        found.retain(|s| {
+            items
+                .clone()
+                .all(|i| i.tokens.is_some_and(|t| !t.holds(s.tokens())))
+        });
+        found.sort_by_key(|s| s.tokens().start);
+        // A nested subquery is planned with the input that contains it.
+        found.dedup_by(|inner, outer| outer.tokens().holds(inner.tokens()));
+        (!found.is_empty() && self.reads_clock_once(&found)).then_some(Subqueries(found))
+    }
+
+    /// False if several of the resulting statements read the clock: they would see different times.
+    fn reads_clock_once(self, subqueries: &[Subquery]) -> bool {
+        let statement_of = |at: u32| {
+            subqueries
+                .iter()
+                .position(|s| s.takes(TokenRange::new(at, at + 1)))
+        };
+        let has_clock = |statement: &Option<usize>| {
+            let own = self
+                .tokens
+                .iter()
+                .zip(0u32..)
+                .filter(|(_, at)| statement_of(*at) == *statement);
+            let tokens: Vec<Token> = own.map(|(t, _)| *t).collect();
+            StatementFlags::of(self.text, &tokens).clock
+        };
+        let statements = (0..subqueries.len()).map(Some).chain([None]);
+        !self.flags.clock || statements.filter(has_clock).count() < 2
+    }
+}
+
+impl Subqueries {
+    /// Routes the subqueries with the values of one execution; `None` if they rule it out.
+    pub(super) fn route(
+        &self,
+        cx: &RouteContext<'_>,
+        shards: &[ShardId],
+    ) -> Option<SubqueriesRoute> {
+        let args = &cx.args;
+        // Half of a versioned comment could remain.
+        let plain = without_version_delimiters(args.text, args.tokens);
+        let is_cut = |s: &Subquery| {
+            plain.get(s.tokens().bytes(args.tokens)) != args.text.get(s.tokens().bytes(args.tokens))
+        };
+        if matches!(plain, Cow::Owned(_)) && self.0.iter().any(is_cut) {
+            return None;
+        }
+        let mut route = SubqueriesRoute {
+            shards: shards.into(),
+            aggregates: Vec::new(),
+            key_lists: Vec::new(),
+            params: params_where(args, |at| !self.0.iter().any(|s| s.takes(at))),
+        };
+        for subquery in &self.0 {
+            match subquery {
+                Subquery::Aggregate(s) => route.aggregates.push(s.route(args)?),
+                Subquery::KeyList(s) => route.key_lists.push(s.route(args)?),
+            }
+        }
+        Some(route)
+    }
+}
