@@ -5,6 +5,7 @@ pub(crate) mod definition_cache;
 pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
+mod gather_slots;
 pub(crate) mod lock_waits;
 mod managed_shards;
 mod pipeline_selection;
@@ -77,6 +78,7 @@ pub(crate) struct Worker {
     replicas: replica_cache::ReplicaCache,
     pub readers: ReadersByLevel,
     pub user_shares: user_quotas::UserShares,
+    pub gather_slots: gather_slots::GatherSlots,
     /// Controls the thread's scheduling policy.
     pub batching: batching::Batching,
     /// The plan cache, keyed by digest.
@@ -143,6 +145,7 @@ impl Worker {
             failover: Default::default(),
             replicas: Default::default(),
             readers: ReadersByLevel::default(),
+            gather_slots: Default::default(),
             user_shares: user_quotas::UserShares::new(
                 shared.pool.connections_per_user_percent.clone(),
             ),

@@ -72,6 +72,13 @@ area! {
         "Too many connections on shard {shard}. Raise max_connections there, or lower \
          pool.connections_per_shard";
 
+    /// A statement that copies rows into temporary tables needs two connections to a shard, so at most half a
+    /// pool's worth of them run at once.
+    TooManyGathers { max: usize, waited_ms: u64 } = ER_CON_COUNT_ERROR, Unavailable, Later:
+        "{max} statements of this worker are copying rows between shards, and none ended within \
+         {waited_ms} ms (pool.wait_ms). Run fewer of them at once, or raise max_connections on the shards \
+         (and pool.connections_per_shard, if it is set)";
+
     /// Open transactions or long-running statements in other sessions of the same user hold that user's
     /// entire share of the connection pool.
     UserShareExhausted { user: String, shard: String, max: usize }

@@ -1,5 +1,5 @@
-//! EXPLAIN SHARD shows the plan that the proxy would execute. EXPLAIN ANALYZE SHARD executes it, and shows what
-//! each operator did.
+//! EXPLAIN SHARD shows the plan that the proxy would execute. EXPLAIN ANALYZE SHARD executes it, and shows
+//! what each operator did.
 
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;

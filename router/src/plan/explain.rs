@@ -434,7 +434,7 @@ fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -
             |t: &&GatherTableRoute| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
         if let Some(source) = route.tables.iter().find(has_values) {
             let (to, table, from) = (&link.to.1, &source.table.name.table, &link.from.1);
-            what += &format!("; lookup join possible on {to} = {table}.{from}");
+            what += &format!("; semi-join possible on {to} = {table}.{from}");
         }
     }
     what

@@ -226,6 +226,17 @@ impl Operator {
         })
     }
 
+    /// The shard on which the operator fills temporary tables first, if it has any.
+    pub fn gather_shard(&self) -> Option<ShardId> {
+        match self {
+            Self::Gather(route) => Some(route.gather_shard),
+            Self::Partial(route) => Some(route.gather_shard),
+            Self::Broadcast(route) => Some(route.gather.gather_shard),
+            Self::Stage(route) => Some(route.gather.gather_shard),
+            _ => None,
+        }
+    }
+
     /// The operator that runs if the lookup by id is skipped.
     pub fn unresolved(self) -> Self {
         match self {

@@ -8,4 +8,5 @@ pub mod routine_call;
 pub(crate) mod sequences;
 pub(crate) mod shard_pruning;
 pub(crate) mod temporary_tables;
+pub(crate) mod trailing_clauses;
 pub(crate) mod unused_views;

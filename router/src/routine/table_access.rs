@@ -9,7 +9,7 @@ use crate::analyze::Analysis;
 use crate::analyze::dml::changed_instances;
 use crate::args::ValueSource;
 use crate::plan::PlanContext;
-use crate::plan::routing::query_planner;
+use crate::plan::routing::trailing_clauses;
 use crate::table_references::{ReferencedTables, enclosing, referenced_tables};
 use catalog::definition::ROW_ID;
 use catalog::{SameName, Table};
@@ -104,7 +104,7 @@ impl RoutineScope<'_> {
     /// The accesses of a SELECT, UPDATE or DELETE.
     fn of_query(self, names: &ReferencedTables, original: &[Token]) -> Accesses {
         let (tokens, placeholders) = self.with_placeholders(original);
-        let tokens = query_planner::body(self.text, &tokens);
+        let tokens = trailing_clauses::body(self.text, &tokens);
         let parsed = match sql::parse::parse(self.text, tokens, self.ctx.mode) {
             Ok(parsed) => parsed,
             Err(error) => return self.by_names(names, original, &error.to_string()),

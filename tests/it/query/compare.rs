@@ -120,6 +120,16 @@ impl Seen {
         row.is_some_and(|(_, row)| row.contains(" of shard "))
     }
 
+    /// Shows CHAR columns as VARCHAR.
+    pub fn with_varchars(&self) -> Seen {
+        let mut out = self.clone();
+        if let Seen::Success { columns, .. } = &mut out {
+            let chars = columns.iter_mut().filter(|c| c.2 == 254);
+            chars.for_each(|c| c.2 = 253);
+        }
+        out
+    }
+
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
         if let Seen::Success { columns, .. } = &mut out {

@@ -101,6 +101,59 @@ async fn gathered_rows_and_bytes_are_limited() {
 }
 
 #[tokio::test]
+async fn more_gathers_than_connections_all_complete() {
+    let cluster = Cluster::start("gather_pool", 2, &[]);
+    let [native, _] = verifiers("pw");
+    let users = format!(
+        "[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n[pool]\nconnections_per_shard = 6\n\
+         wait_ms = 60000\n"
+    );
+    let one_worker = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
+    let servers = servers_of(&cluster, 2);
+    let proxy = ProxyProcess::start_with_env("gather_pool_proxy", &servers, &users, &one_worker);
+    let mut c = connect_as(proxy.port, "app", "pw").await;
+    c.query_drop("CREATE DATABASE crowd; USE crowd")
+        .await
+        .unwrap();
+    fill(&mut c, 20).await;
+    for sql in [
+        "SELECT id, RANK() OVER (ORDER BY v) FROM crowd.t",
+        "SELECT v, COUNT(*) FROM crowd.t GROUP BY v WITH ROLLUP",
+        "SELECT a.id FROM crowd.t a JOIN crowd.t b ON a.v < b.v",
+    ] {
+        let mut clients = Vec::new();
+        for _ in 0..16 {
+            clients.push(connect_as(proxy.port, "app", "pw").await);
+        }
+        let running = clients
+            .into_iter()
+            .map(|mut c| tokio::spawn(async move { c.query_drop(sql).await }));
+        for client in Vec::from_iter(running) {
+            client.await.unwrap().unwrap();
+        }
+    }
+    drop(c);
+    drop(proxy);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn found_rows_of_a_gather_does_not_depend_on_the_result_character_set() {
+    let (mut c, _) = database().await;
+    fill(&mut c, 20).await;
+    for sql in [
+        "SET character_set_results = utf16",
+        "SELECT SQL_CALC_FOUND_ROWS id, RANK() OVER (ORDER BY v) FROM t LIMIT 3",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    assert_eq!(
+        c.exec_first("SELECT FOUND_ROWS()", ()).await.ok(),
+        Some(Some(20))
+    );
+}
+
+#[tokio::test]
 async fn gather_has_a_timeout() {
     let cluster = Cluster::start("gather_time", 2, &[]);
     let [native, _] = verifiers("pw");

@@ -160,6 +160,12 @@ impl ServerPair {
             }
             (Seen::Error(..), Seen::Error(..)) => tally.compared += 1,
             _ if self.agree(ours, theirs) => tally.compared += 1,
+            // MariaDB reports a CHAR column of a ROLLUP as VARCHAR only if it sorts in a temporary table.
+            _ if sql.contains("with rollup")
+                && self.agree(&ours.with_varchars(), &theirs.with_varchars()) =>
+            {
+                tally.compared += 1
+            }
             _ => {
                 let how = if prepared { "prepared" } else { "text" };
                 let (ours, theirs) = (ours.shown(), theirs.shown());

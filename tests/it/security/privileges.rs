@@ -71,6 +71,24 @@ async fn show_where_cannot_read_tables_or_call_stored_functions() {
     }
 }
 
+#[tokio::test]
+async fn a_grant_on_a_cross_shard_view_suffices_to_read_it() {
+    let mut root = databases(&["vg_shop"]).await;
+    add(ctl_cluster(), "vg_reader", "p");
+    for sql in [
+        "CREATE TABLE vg_shop.t (id INT PRIMARY KEY, peer INT) SHARD BY HASH (id)",
+        "INSERT INTO vg_shop.t VALUES (1, 2), (2, 3), (3, 1)",
+        "CREATE VIEW vg_shop.v AS SELECT a.id, b.peer FROM vg_shop.t a JOIN vg_shop.t b ON b.id = a.peer",
+        "GRANT SELECT ON vg_shop.v TO vg_reader",
+    ] {
+        root.query_drop(sql).await.unwrap();
+    }
+    let mut c = log_in("vg_reader", "p", "vg_shop").await.unwrap();
+    let peers: Vec<u32> = c.query("SELECT peer FROM v ORDER BY id").await.unwrap();
+    assert_eq!(peers, [3, 1, 2]);
+    assert_eq!(error_of(&mut c, "SELECT peer FROM t").await.0, 1142);
+}
+
 /// Rows can leak through conditions, errors and warnings, and through statements that copy them elsewhere.
 #[tokio::test]
 async fn write_only_user_cannot_read_rows() {

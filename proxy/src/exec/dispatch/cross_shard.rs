@@ -1,6 +1,6 @@
 //! Runs cross-shard operators, whose results the proxy combines. If a read operator declines, the statement
-//! is routed again without its strategy. The proxy's own processing time is measured separately, so that it is
-//! not attributed to a shard.
+//! is routed again without its strategy. The proxy's own processing time is measured separately, so that it
+//! is not attributed to a shard.
 
 use super::plan_choice::{choose, context};
 use crate::exec::backend::leased;
@@ -13,6 +13,7 @@ use crate::exec::read::{
 use crate::exec::transaction::cross_shard_write::Write;
 use crate::exec::transaction::{cross_shard_write, key_moves, snapshot};
 use crate::exec::{Run, any_shard};
+use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::{AvailabilityError, Cause, ReadError};
@@ -22,6 +23,7 @@ use router::{Access, Operator, QueryPlan};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::{Duration, Instant};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// A statement that has copied this many bytes no longer relies on its cached estimates.
 const UNDERESTIMATED_BYTES: usize = 256 << 10;
@@ -40,6 +42,7 @@ pub(crate) async fn run(
             operator = route(s, f, choice, run)?;
         }
     }
+    let slot = gather_slot(s, &operator).await?;
     let (has_snapshot, merged) = (
         snapshot::open_for_read(s, (f, &operator), run).await?,
         s.branches.merged,
@@ -49,7 +52,7 @@ pub(crate) async fn run(
             timed(run_strategies(
                 s,
                 f,
-                (operator, choice, had_estimates),
+                (operator, choice, had_estimates, slot),
                 (run, run_query),
             ))
             .await
@@ -69,6 +72,23 @@ pub(crate) async fn run(
         run.plan.estimates.clear();
     }
     done.map_err(|error| with_join_advice(f, error))
+}
+
+/// The permission to fill temporary tables, if a statement had to ask for it.
+type Slot = Option<OwnedSemaphorePermit>;
+
+/// Waits for a gather slot if `operator` needs one. A session that holds connections does not wait: the
+/// statements that have the slots may be waiting for its locks.
+async fn gather_slot(s: &Session, operator: &Operator) -> Result<Slot, ExecError> {
+    let holds_nothing = s.branches.iter().next().is_none();
+    let Some(shard) = operator.gather_shard().filter(|_| holds_nothing) else {
+        return Ok(None);
+    };
+    let pool = s.worker.pool(shard)?;
+    let waiting = s.worker.gather_slots.take(&pool);
+    Ok(Some(
+        cancellable(&s.worker, &s.io, &s.client.info, waiting).await??,
+    ))
 }
 
 /// Returns the operator of the first strategy that `choice` allows, or else the gather.
@@ -94,7 +114,7 @@ fn route(
 async fn run_strategies(
     s: &mut Session,
     f: &QueryPlan,
-    (mut operator, mut choice, mut had_estimates): (Operator, PlanChoice, bool),
+    (mut operator, mut choice, mut had_estimates, mut slot): (Operator, PlanChoice, bool, Slot),
     (run, run_query): (Run<'_>, RunQuery),
 ) -> ExecResult {
     loop {
@@ -138,11 +158,17 @@ async fn run_strategies(
             (Ok(Operator::Gather(_)) | Err(_), Some(error)) => return Err(error),
             (routed, _) => routed?,
         };
+        if slot.is_none() {
+            slot = gather_slot(s, &operator).await?;
+        }
     }
 }
 
 fn is_gather_forbidden(error: &ExecError) -> bool {
-    matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Read(ReadError::GatherBinlogFormat { .. })))
+    let ExecError::Error(e) = error else {
+        return false;
+    };
+    matches!(e.cause(), Cause::Read(ReadError::GatherBinlogFormat { .. }))
 }
 
 /// For a join that is too large for every plan, names its tables and a sharding key that co-locates them.

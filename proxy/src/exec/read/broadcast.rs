@@ -130,11 +130,7 @@ async fn copy_rows(
     targets: &mut Sources<'_>,
     batches: &mut [(ShardId, Batch)],
 ) -> Result<(u64, usize), ExecError> {
-    let list = table.encoding.in_utc().select_list("", columns);
-    let (select, conn) = (
-        format!("SELECT {list} FROM {}", table.name.quoted()),
-        source.conn()?,
-    );
+    let (select, conn) = (table.select_gathered(columns), source.conn()?);
     let mut rows = RowStream::select(conn, select.as_bytes(), (&ParamList::default(), &[])).await?;
     let mut count = 0;
     while rows.next(conn).await? {

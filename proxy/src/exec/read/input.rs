@@ -24,6 +24,8 @@ use wire::rows::{RowBytes, RowEvent, RowReader};
 const BYTES_MAX: usize = 16 << 20;
 
 pub(super) const TOO_MANY_ROWS: NoResult = NoResult::Declined("an input has too many rows");
+pub(super) const OTHER_COLUMNS: NoResult =
+    NoResult::Declined("a table has other columns than the catalog shows");
 pub(super) const INEXACT_VALUE: NoResult =
     NoResult::Declined("a value cannot be written as an equivalent literal");
 
@@ -132,6 +134,8 @@ pub(super) struct Inputs<'r> {
     run_query: RunQuery,
     /// The size of the rows collected so far.
     bytes: usize,
+    /// The bytes that the shards sent for them.
+    received: usize,
     shards: SmallVec<[ShardId; 2]>,
 }
 
@@ -141,6 +145,7 @@ impl<'r> Inputs<'r> {
             run,
             run_query,
             bytes: 0,
+            received: 0,
             shards: SmallVec::new(),
         }
     }
@@ -172,6 +177,7 @@ impl<'r> Inputs<'r> {
         s.client
             .planning
             .leave(profiled, &outcome.shards, outcome.output());
+        self.received += outcome.bytes;
         self.shards.extend(outcome.shards);
         let captured = captured.ok_or(TOO_MANY_ROWS)?;
         self.bytes += captured.len();
@@ -198,7 +204,7 @@ impl<'r> Inputs<'r> {
         outcome.shards.dedup();
         Outcome {
             path: Path::MultiShard,
-            bytes: outcome.bytes + self.bytes,
+            bytes: outcome.bytes + self.received,
             ..outcome
         }
     }

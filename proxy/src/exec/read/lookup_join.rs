@@ -4,7 +4,7 @@
 mod joined_rows;
 mod lookup;
 
-use super::input::{InputRows, Inputs, TOO_MANY_ROWS};
+use super::input::{InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS};
 use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
 use crate::session::client_io::OUT_BYTES_MAX;
@@ -22,9 +22,6 @@ const GROWTH: u64 = 8;
 /// The maximum number of joined rows, and of the rows of an input other than the driver.
 const ROWS_MAX: u64 = 100_000;
 const NOT_NULL_FLAG: u16 = 1;
-
-const OTHER_COLUMNS: NoResult =
-    NoResult::Declined("a table has other columns than the catalog shows");
 
 /// Joins the inputs and sends the result.
 pub(crate) async fn run(

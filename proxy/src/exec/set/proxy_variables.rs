@@ -48,14 +48,14 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
         READS if is_default => s.client.reads.of_session = None,
         READS => {
             let Some(chosen) = ReadPreference::named(value.as_bytes()) else {
-                return Err(invalid_value(READS, value, "primary, replica and any"));
+                return Err(invalid_value(READS, value, "primary, replica or any"));
             };
             s.client.reads.of_session = Some(chosen);
         }
         PLAN if is_default => s.client.planning.mode = PlanMode::default(),
         PLAN => {
             let Some(mode) = PlanMode::named(&value) else {
-                return Err(invalid_value(PLAN, value, "auto, gather and broadcast"));
+                return Err(invalid_value(PLAN, value, "auto, gather or broadcast"));
             };
             s.client.planning.mode = mode;
         }
@@ -64,7 +64,7 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
         }
         CONSISTENT => {
             let Some(chosen) = ConsistentRead::named(&value) else {
-                return Err(invalid_value(CONSISTENT, value, "AUTO, ON and OFF"));
+                return Err(invalid_value(CONSISTENT, value, "AUTO, ON or OFF"));
             };
             s.client.transactions.consistent_read = chosen;
         }
@@ -88,7 +88,7 @@ fn choose_mode(s: &mut Session, value: String) -> Result<(), ExecError> {
         return Err(invalid_value(
             MODE,
             value,
-            "auto, xa, compensating, single and best_effort",
+            "auto, xa, compensating, single or best_effort",
         ));
     };
     if mode == TransactionMode::Xa

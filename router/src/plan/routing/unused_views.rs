@@ -1,7 +1,7 @@
 //! A column or alias may have the same name as a cross-shard view. Such a statement does not read the view,
 //! and is planned as if the view did not exist.
 
-use super::query_planner::body;
+use super::trailing_clauses::body;
 use crate::analyze::Analysis;
 use crate::plan::PlanContext;
 use crate::statement_flags::is_word;

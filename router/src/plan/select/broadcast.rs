@@ -126,6 +126,14 @@ fn other_tables(a: &Analysis<'_>, local: &[TableId]) -> Vec<TableId> {
     ids
 }
 
+impl GatherTable {
+    /// The query that reads `columns` back from the table's temporary table, for transfer to other shards.
+    pub fn select_gathered(&self, columns: &[String]) -> String {
+        let list = self.encoding.in_utc().select_list("", columns);
+        format!("SELECT {list} FROM {}", self.name.quoted())
+    }
+}
+
 impl Broadcast {
     /// True if `table` stays on its shards.
     pub(super) fn is_local(&self, table: TableId) -> bool {

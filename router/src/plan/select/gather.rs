@@ -181,7 +181,7 @@ impl Gather {
     pub(crate) fn without(&self, a: &Analysis<'_>, removed: &[TableInstanceId]) -> Option<Self> {
         let mut tables = Vec::new();
         for mut table in self.tables.iter().cloned() {
-            let left = table.uses.as_mut()?.remove(a, removed);
+            let left = table.uses.as_mut()?.remove(a, removed)?;
             if let [only] = left[..]
                 && let Some(keyed) = KeyedTable::of(a, only)
             {

@@ -1,6 +1,6 @@
-//! Plans lookup joins, which the proxy runs without temporary tables. It reads the rows of a driving fragment,
-//! and for each further fragment the rows that have their keys. A fragment is a set of co-located tables, and
-//! is read by a statement of its own, so the shards evaluate all expressions and conditions but the key
+//! Plans lookup joins, which the proxy runs without temporary tables. It reads the rows of a driving
+//! fragment, and for each further fragment the rows that have their keys. A fragment is a set of co-located
+//! tables with a statement of its own, so the shards evaluate all expressions and conditions but the key
 //! equalities.
 
 mod fragments;

@@ -1,5 +1,5 @@
-//! Partial aggregation: the shards group the rows of a fragment, their groups go to a temporary table, and the
-//! rewritten statement runs on it, with any other tables gathered.
+//! Partial aggregation: the shards group the rows of a fragment, their groups go to a temporary table, and
+//! the rewritten statement runs on it, with any other tables gathered.
 //!
 //! A fragment is the FROM and WHERE of any SELECT whose tables are co-located. It may also be one large table
 //! of a join or semi-join, which is then grouped by its join columns too (eager aggregation, Yan and Larson
@@ -61,6 +61,19 @@ pub struct PartialRoute {
     pub finish_params: Vec<u16>,
 }
 
+/// The first candidates that do not overlap an earlier one.
+fn disjoint(candidates: impl Iterator<Item = PartialSelect>) -> Vec<PartialSelect> {
+    let mut parts = Vec::new();
+    for part in candidates {
+        let overlaps =
+            |p: &PartialSelect| p.block == part.block || p.source.holds(part.source.tokens());
+        if parts.len() < PARTS_MAX && !parts.iter().any(overlaps) {
+            parts.push(part);
+        }
+    }
+    parts
+}
+
 impl Planner<'_> {
     /// Plans partial aggregation, if its result would match that of a single server. `gather` is the plan
     /// that would be used otherwise. With `large_table`, the plan must group that table before a join.
@@ -93,15 +106,8 @@ impl Planner<'_> {
         };
         let large = (0..a.instances.len()).filter(is_large);
         candidates.extend(large.filter_map(|i| PartialPlanner::table(a, i)));
-        let (mut parts, mut covered) = (Vec::<PartialSelect>::new(), Vec::new());
-        for part in candidates.into_iter().filter(|p| self.can_combine(p)) {
-            let overlaps =
-                |p: &PartialSelect| p.block == part.block || p.source.holds(part.source.tokens());
-            if parts.len() < PARTS_MAX && !parts.iter().any(overlaps) {
-                covered.extend(&part.instances);
-                parts.push(part);
-            }
-        }
+        let parts = disjoint(candidates.into_iter().filter(|p| self.can_combine(p)));
+        let covered = Vec::from_iter(parts.iter().flat_map(|p| &p.instances).copied());
         let groups_table = parts
             .iter()
             .any(|p| matches!(p.source, Source::Table { .. }));

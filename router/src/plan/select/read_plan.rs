@@ -1,7 +1,7 @@
 //! Plans the operators that may run a cross-shard read, and picks the first one that applies to an execution.
 
 use super::broadcast::Broadcast;
-use super::gather::cost::TableEstimate;
+use super::gather::cost::RowEstimate;
 use super::gather::{Gather, GatherRoute};
 use super::lookup_join::LookupJoin;
 use super::merge::Merge;
@@ -170,7 +170,7 @@ impl ReadPlan {
     pub fn choose(
         &self,
         gather: &GatherRoute,
-        estimates: &[TableEstimate],
+        estimates: &[RowEstimate],
         limits: CostLimits,
     ) -> PlanChoice {
         let copied = gather.copied_rows(estimates, limits.keys_max, |_| true);

@@ -1,5 +1,5 @@
-//! Plans subqueries that run first, as statements of their own. Constants then replace them, and the resulting
-//! statement is planned normally (Vitess's pull-out subqueries).
+//! Plans subqueries that run first, as statements of their own. Constants then replace them, and the
+//! resulting statement is planned normally (Vitess's pull-out subqueries).
 
 mod aggregate;
 mod key_list;

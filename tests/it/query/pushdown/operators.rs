@@ -12,7 +12,7 @@ pub const LIMITS: &str = "[pool]\ngather_rows_max = 2000\n";
 const OFF_KEY: &str = "FROM orders o JOIN products p ON p.id = o.product_id";
 
 /// Statements, where `@` stands for [`OFF_KEY`], with their operators under autocommit and in a transaction.
-const STATEMENTS: [(&str, &str, &str); 16] = [
+const STATEMENTS: [(&str, &str, &str); 18] = [
     (
         "SELECT o.id, p.name @ WHERE o.user_id = 7 ORDER BY o.id",
         "lookup join",
@@ -40,7 +40,8 @@ const STATEMENTS: [(&str, &str, &str); 16] = [
         "lookup join",
     ),
     (
-        "SELECT id, name FROM products WHERE id IN (SELECT product_id FROM orders WHERE user_id = 7) ORDER BY id",
+        "SELECT id, name FROM products WHERE id IN (SELECT product_id FROM orders WHERE user_id = 7) \
+         ORDER BY id",
         "subqueries first",
         "subqueries first",
     ),
@@ -85,9 +86,21 @@ const STATEMENTS: [(&str, &str, &str); 16] = [
         "partial aggregation",
         "partial aggregation",
     ),
+    (
+        "SELECT p.id, COUNT(o.id) FROM products p LEFT JOIN orders o ON o.product_id = p.id \
+         GROUP BY p.id ORDER BY 1",
+        "partial aggregation",
+        "partial aggregation",
+    ),
+    (
+        "SELECT * FROM sales WHERE product_id = 7",
+        "gather",
+        "gather",
+    ),
     ("SELECT * FROM spending WHERE id = 7", "gather", "gather"),
     (
-        "SELECT o.id + p.id AS v @ WHERE (o.user_id = 1 AND p.category < 9) OR (o.user_id = 2 AND p.id > 5) ORDER BY v",
+        "SELECT o.id + p.id AS v @ WHERE (o.user_id = 1 AND p.category < 9) \
+         OR (o.user_id = 2 AND p.id > 5) ORDER BY v",
         "gather",
         "gather",
     ),
@@ -123,6 +136,7 @@ async fn create_shop(c: &mut Conn, database: &str) {
         &format!("INSERT INTO orders VALUES {}", rows(6_000, order)),
         "CREATE VIEW spending AS SELECT u.id, SUM(o.total) AS total FROM users u \
          JOIN orders o ON o.user_id = u.id GROUP BY u.id",
+        "CREATE VIEW sales AS SELECT product_id, COUNT(*) AS n FROM orders GROUP BY product_id",
         "ANALYZE TABLE users, products, orders",
     ] {
         c.query_drop(sql).await.unwrap();

@@ -71,8 +71,8 @@ const COMPUTED: [&str; 8] = [
     "@.n = '2'",
 ];
 
-/// Query templates: `T` is a table, `J` a join type, `P` and `Q` are comparable columns, `N` is a small
-/// number, `{x}` is a condition on `x`, and `{xy}` a condition between `x` and `y`.
+/// Query templates: `T` is a table, `V` a view, `J` a join type, `P` and `Q` are comparable columns, `N` is a
+/// small number, `{x}` is a condition on `x`, and `{xy}` a condition between `x` and `y`.
 const READS: [&str; 33] = [
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x}",
     "SELECT x.id, y.id FROM T x J T y ON {xy} AND {y} WHERE {x} AND {y}",
@@ -111,7 +111,7 @@ const READS: [&str; 33] = [
     "SELECT x.id FROM T x WHERE NOT EXISTS (SELECT 1 FROM T y WHERE {xy}) ORDER BY x.id LIMIT N FOR UPDATE",
 ];
 /// Templates for the operators other than a gather. `A` is an aggregate of `x`, and `G` a column to group by.
-const COMPOSED: [&str; 30] = [
+const COMPOSED: [&str; 36] = [
     "SELECT x.*, y.s, y.t, y.e, y.m FROM T x J T y ON {xy} WHERE {x}",
     "SELECT * FROM T x J T y ON {xy} AND {xy} J T z ON {yz} WHERE {x}",
     "SELECT x.id + 1, CONCAT(y.s, '-'), 7 FROM T x J T y ON {xy} WHERE {x} AND {y}",
@@ -143,8 +143,33 @@ const COMPOSED: [&str; 30] = [
     "SELECT DISTINCT x.n, y.d FROM T x J T y ON {xy}",
     "SELECT x.id FROM T x J T y ON {xy} UNION ALL SELECT z.id FROM T z WHERE {z}",
     "SELECT x.id, (SELECT MAX(y.n) FROM T y WHERE {xy}) FROM T x",
+    "SELECT y.id, COUNT(x.k), SUM(x.m), A FROM T y LEFT JOIN T x ON {xy} AND {x} GROUP BY y.id",
+    "SELECT x.G, COUNT(x.id), AVG(x.n) FROM T y LEFT JOIN T x ON {xy} WHERE {x} GROUP BY 1",
+    "SELECT x.id, x.n, x.m FROM V x WHERE {x}",
+    "SELECT A FROM V x WHERE {x} AND {x}",
+    "SELECT x.id, y.id FROM V x J T y ON {xy} WHERE {x}",
+    "SELECT y.id FROM T y WHERE y.P IN (SELECT x.Q FROM V x WHERE {x})",
 ];
-const AGGREGATES: [&str; 7] = [
+/// Views with the columns of a table, which only a cross-shard query can evaluate.
+const VIEWS: [(&str, &str); 4] = [
+    (
+        "va",
+        "SELECT x.id, x.k, x.n, x.s, y.l, y.b, y.m, y.d, x.t, y.e FROM ta x LEFT JOIN tb y ON y.id = x.n",
+    ),
+    (
+        "vb",
+        "SELECT x.id, x.k, y.n, x.s, x.l, x.b, SUM(y.m) AS m, x.d, x.t, x.e FROM ta x JOIN td y ON y.n = x.id \
+         GROUP BY x.id, x.k, y.n, x.s, x.l, x.b, x.d, x.t, x.e",
+    ),
+    ("vc", "SELECT * FROM ta ORDER BY id LIMIT 9"),
+    (
+        "vd",
+        "SELECT x.* FROM ta x WHERE NOT EXISTS (SELECT 1 FROM tc y WHERE y.n = x.id)",
+    ),
+];
+const AGGREGATES: [&str; 9] = [
+    "COUNT(x.n)",
+    "SUM(COALESCE(x.n, 1))",
     "COUNT(*)",
     "SUM(x.m)",
     "MIN(x.d) IS NULL",
@@ -207,6 +232,7 @@ fn filled(rng: &mut Rng, form: &str) -> String {
         let word = piece.trim_end_matches(ends_word);
         let with = match word {
             "T" => rng.pick(&TABLES).0.to_string(),
+            "V" => rng.pick(&VIEWS).0.to_string(),
             "J" => rng
                 .pick(&["JOIN", "JOIN", "LEFT JOIN", "RIGHT JOIN"])
                 .to_string(),
@@ -239,6 +265,7 @@ fn schema(rng: &mut Rng, database: &str) -> Vec<String> {
         let rows: Vec<String> = (1..=ROWS).map(row).collect();
         out.push(format!("INSERT INTO {table} VALUES {}", rows.join(", ")));
     }
+    out.extend(VIEWS.map(|(name, query)| format!("CREATE VIEW {name} AS {query}")));
     out.push(format!(
         "SET time_zone = '{}'",
         rng.pick(&["+00:00", "-03:30", "+09:00"])

@@ -171,6 +171,23 @@ impl<'r> Fetcher<'r> {
         }
     }
 
+    /// Returns the indexes of a read's table if the read should name one, and none otherwise.
+    async fn hintable_indexes(
+        &self,
+        sources: &mut Sources<'_>,
+        gather: &GatherConn,
+        read: &TableRead<'r>,
+    ) -> Result<Vec<(String, String)>, ExecError> {
+        // A full-text search fails if index hints exclude its index.
+        let is_wanted = read.wants_indexes(self.locking.locks) && gather.searches.is_empty();
+        let Some(shard) = read.shards.first().filter(|_| is_wanted) else {
+            return Ok(Vec::new());
+        };
+        sources.use_session_settings(false);
+        let create = sources.definition(*shard, &read.copied.table.name).await?;
+        Ok(indexes(&create, sources.worker.flavor.get()))
+    }
+
     /// Copies the rows of a read, or only estimates their number. Returns the warning count.
     async fn execute_read(
         &mut self,
@@ -180,16 +197,8 @@ impl<'r> Fetcher<'r> {
         is_estimate: bool,
     ) -> Result<u32, ExecError> {
         let (table, needs_session) = (&read.copied.table, read.copied.needs_session());
-        let (lock, mut known) = (self.lock_of(read), Vec::new());
-        if let Some(shard) = read.shards.first()
-            && read.wants_indexes(self.locking.locks)
-            // A full-text search fails if index hints exclude its index.
-            && gather.searches.is_empty()
-        {
-            sources.use_session_settings(false);
-            let create = sources.definition(*shard, &table.name).await?;
-            known = indexes(&create, sources.worker.flavor.get());
-        }
+        let lock = self.lock_of(read);
+        let known = self.hintable_indexes(sources, gather, read).await?;
         if needs_session {
             sources.use_predicate_settings()
         } else {

@@ -12,7 +12,7 @@ use crate::worker::definition_cache::DefinitionKey;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use router::args::time_zone::SessionZone;
-use shard::{Begin, ServerConn, Settings};
+use shard::{ACTIVE_ROLE, Begin, ServerConn, Settings};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -76,6 +76,7 @@ impl<'s> Sources<'s> {
         } else {
             Settings::default()
         });
+        settings.restore(ACTIVE_ROLE, &client.settings.all);
         if filtered {
             // Reads are not validated, and predicates must evaluate under the client's SQL mode.
             let mode = client.settings.all.get("sql_mode");

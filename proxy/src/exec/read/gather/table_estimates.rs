@@ -9,7 +9,7 @@ use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::cancellable;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
-use router::plan::select::gather::cost::TableEstimate;
+use router::plan::select::gather::cost::RowEstimate;
 use router::plan::select::gather::schedule::TableRead;
 use router::plan::select::gather::{GatherRoute, GatherTableRoute};
 
@@ -22,7 +22,7 @@ pub(crate) async fn of(
     s: &mut Session,
     route: &GatherRoute,
     run: Run<'_>,
-) -> Result<Option<Vec<TableEstimate>>, ExecError> {
+) -> Result<Option<Vec<RowEstimate>>, ExecError> {
     let (isolation, was_idle) = (
         isolation_variable(s),
         s.branches.transaction == Transaction::Idle,
@@ -50,7 +50,7 @@ async fn of_table(
     sources: &mut Sources<'_>,
     table: &GatherTableRoute,
     run: Run<'_>,
-) -> Result<TableEstimate, ExecError> {
+) -> Result<RowEstimate, ExecError> {
     let mut rows_of = async |read: &TableRead<'_>, is_filtered: bool| {
         let (select, params) = read.estimate_select(is_filtered);
         let query = ShardQuery {
@@ -59,7 +59,7 @@ async fn of_table(
         };
         Ok::<_, ExecError>(estimate(sources, (query, run.bound)).await?.rows())
     };
-    let mut out = TableEstimate::default();
+    let mut out = RowEstimate::default();
     for (n, fetch) in table.fetches.iter().enumerate() {
         let read = TableRead::of(table, fetch);
         if n == 0 {

@@ -1,8 +1,9 @@
 //! Looks up the rows of one input of a lookup join, in batches of keys.
 
-use super::OTHER_COLUMNS;
 use super::joined_rows::Key;
-use crate::exec::read::input::{INEXACT_VALUE, InputRows, Inputs, TOO_MANY_ROWS, key_set};
+use crate::exec::read::input::{
+    INEXACT_VALUE, InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS, key_set,
+};
 use crate::exec::read::operator::NoResult;
 use crate::session::Session;
 use router::plan::select::filter::FilterText;

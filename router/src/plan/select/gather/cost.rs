@@ -4,7 +4,7 @@ use super::{GatherRoute, GatherTable};
 
 /// The shards' row estimates for one table of a gather.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct TableEstimate {
+pub struct RowEstimate {
     /// All rows.
     pub total: u64,
     /// The rows that pass the pushed-down predicates.
@@ -16,7 +16,7 @@ impl GatherRoute {
     /// the smallest table is read first, and up to `keys_max` of its values reduce the tables joined to it.
     pub(in crate::plan::select) fn copied_rows(
         &self,
-        estimates: &[TableEstimate],
+        estimates: &[RowEstimate],
         keys_max: u64,
         is_copied: impl Fn(&GatherTable) -> bool,
     ) -> Vec<u64> {

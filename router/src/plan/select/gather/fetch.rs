@@ -21,6 +21,8 @@ const USES_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct TableUse {
     instance: TableInstanceId,
+    /// The instance belongs to a view's query, so the statement's analysis does not know it.
+    is_in_view: bool,
     /// Other instances that need only these rows.
     followers: Vec<TableInstanceId>,
     pushdown_predicates: Vec<PushdownPredicate>,
@@ -88,6 +90,7 @@ impl TableUses {
             let leads_here = |l: &&SemiJoin| l.to.0 == instance && (is_alone || has_key);
             TableUse {
                 instance,
+                is_in_view: false,
                 followers: Vec::new(),
                 pushdown_predicates: a.pushdown_predicates(instance),
                 implied_predicates: a.implied_predicates(instance),
@@ -114,6 +117,7 @@ impl TableUses {
             own.pushdown_predicates = predicates_of(own.instance);
             (own.implied_predicates, own.first) = (Vec::new(), None);
             own.instance += first_instance;
+            own.is_in_view = true;
             for link in &mut own.links {
                 link.from.0 += first_instance;
                 link.to.0 += first_instance;
@@ -137,7 +141,7 @@ impl TableUses {
         for own in self
             .0
             .iter_mut()
-            .filter(|u| u.links.is_empty() && u.first.is_none())
+            .filter(|u| u.links.is_empty() && u.first.is_none() && !u.is_in_view)
         {
             let name = quote_qualified(&table.database, &table.table);
             own.distinct = a.distinct_pushdown(own.instance).map(|rows| (rows, name));
@@ -151,12 +155,16 @@ impl TableUses {
         all
     }
 
-    /// Removes instances that need no fetched rows, and returns the remaining ones.
+    /// Removes instances that need no fetched rows, and returns the remaining ones; `None` if a view uses
+    /// the table.
     pub(super) fn remove(
         &mut self,
         a: &Analysis<'_>,
         removed: &[TableInstanceId],
-    ) -> Vec<TableInstanceId> {
+    ) -> Option<Vec<TableInstanceId>> {
+        if self.0.iter().any(|u| u.is_in_view) {
+            return None;
+        }
         self.0.retain(|u| !removed.contains(&u.instance));
         for own in &mut self.0 {
             own.links.retain(|l| !removed.contains(&l.from.0));
@@ -164,7 +172,7 @@ impl TableUses {
         if let [only] = &mut self.0[..] {
             only.first = a.limit_pushdown(only.instance);
         }
-        self.0.iter().map(|u| u.instance).collect()
+        Some(self.0.iter().map(|u| u.instance).collect())
     }
 
     /// Keeps only the reference `leader` if all others are joined to it on the full primary key and so need

@@ -7,7 +7,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, BlockKind, QueryId, QueryPosition};
 use crate::analyze::instance::TableInstance;
 use crate::plan::PlanContext;
-use crate::plan::routing::query_planner;
+use crate::plan::routing::trailing_clauses;
 use catalog::TableName;
 use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;
@@ -41,7 +41,7 @@ pub fn avoid_reopen(
     tables: &[TableName],
     added: Option<&TableName>,
 ) -> Result<Option<ReopenRewrite>, &'static str> {
-    let body = query_planner::body(text, tokens);
+    let body = trailing_clauses::body(text, tokens);
     let parsed = sql::parse::parse(text, body, ctx.mode).ok();
     let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, body, p));
     let known = |a: &&Analysis<'_>| a.is_understood && a.doubt.is_none();

@@ -7,7 +7,7 @@ use crate::analyze::block::{Binding, Block, ColumnRef};
 use crate::args::Args;
 use crate::plan::Planner;
 use crate::plan::locking::key_literals::KeyLiterals;
-use crate::plan::routing::query_planner::locking_clause;
+use crate::plan::routing::trailing_clauses::locking_clause;
 use catalog::definition::TableDefinition;
 use sql::ident::{quote_name, quote_qualified};
 use sql::splice::excerpt;

@@ -98,8 +98,10 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
     pub(super) fn table(a: &'s Analysis<'a>, i: TableInstanceId) -> Option<PartialSelect> {
         let (id, tokens) = (a.instances[i].block, a.instances[i].tokens?);
         let block = &a.blocks[id];
+        // On the nullable side of an outer join, a row that is filtered out would come back as NULLs.
         let is_pushed = |c: &AnalyzedExpr<'_>| {
-            c.instances == [i]
+            !a.is_on_nullable_side(i)
+                && c.instances == [i]
                 && c.queries.is_empty()
                 && !c.has_unresolved
                 && a.properties(c).is_row_local()
@@ -108,8 +110,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         let conditions = pushed.map(|c| c.tokens).collect::<Option<_>>()?;
         let mut planner = Self::new(a, id, Source::Table { tokens, conditions })?;
         let is_correlated = |q: &Query<'_>| q.outer.contains(&i) || q.has_unresolved;
-        if a.is_on_nullable_side(i)
-            || block.from.iter().any(FromItem::has_implicit_columns)
+        if block.from.iter().any(FromItem::has_implicit_columns)
             || a.queries.iter().any(is_correlated)
         {
             return None;
@@ -414,6 +415,13 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             "SUM", "COUNT", "AVG", "MIN", "MAX", "BIT_AND", "BIT_OR", "BIT_XOR",
         ];
         let function = *known.iter().find(|k| **k == name)?;
+        // A row that an outer join adds for a missing group has no partial values, so it must not count.
+        let may_be_missing = matches!(self.out.source, Source::Table { .. })
+            && self.own.iter().any(|i| self.a.is_on_nullable_side(*i));
+        let is_column = |c: &ColumnRef<'_>| c.tokens == Some(arguments);
+        if may_be_missing && !expression.columns.iter().any(is_column) {
+            return None;
+        }
         let inside = |c: &&ColumnRef<'_>| c.tokens.is_none_or(|t| arguments.holds(t));
         for column in expression.columns.iter().filter(inside) {
             matches!(column.binding, Binding::Instance(i) if self.own.contains(&i)).then_some(())?;
