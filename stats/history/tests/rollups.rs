@@ -119,14 +119,12 @@ fn old_days_lose_their_minutes_first_and_then_expire() {
     let dir = Dir::new("budget");
     let sent = fill(&mut dir.open(u64::MAX, START_S), 6);
     assert_eq!(dir.names()[0], "2026-01-03.hours");
-    // Open stores are larger than closed ones.
-    let unlimited = dir.open(u64::MAX, *sent.last().unwrap());
-    let stores = fs::read_dir(&dir.0).unwrap().flatten();
-    let files = stores.flat_map(|store| fs::read_dir(store.path()).unwrap().flatten());
-    let bytes: u64 = files.map(|file| file.metadata().unwrap().len()).sum();
-    drop(unlimited);
-    // A sixteenth of the budget is kept free.
-    let mut rollups = dir.open((bytes - 20_000) * 16 / 15, *sent.last().unwrap());
+    // Sparse files give the eight stores equal sizes, whatever sled allocates.
+    for store in dir.names() {
+        let padding = fs::File::create(dir.0.join(store).join("padding"));
+        padding.unwrap().set_len(8 << 20).unwrap();
+    }
+    let mut rollups = dir.open(64 << 20, *sent.last().unwrap());
     let has = |name: &str| dir.names().contains(&name.to_string());
     assert!(
         has("2026-01-03.hours") && !has("2026-01-03.minutes"),

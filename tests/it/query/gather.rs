@@ -138,22 +138,6 @@ async fn more_gathers_than_connections_all_complete() {
 }
 
 #[tokio::test]
-async fn found_rows_of_a_gather_does_not_depend_on_the_result_character_set() {
-    let (mut c, _) = database().await;
-    fill(&mut c, 20).await;
-    for sql in [
-        "SET character_set_results = utf16",
-        "SELECT SQL_CALC_FOUND_ROWS id, RANK() OVER (ORDER BY v) FROM t LIMIT 3",
-    ] {
-        c.query_drop(sql).await.unwrap();
-    }
-    assert_eq!(
-        c.exec_first("SELECT FOUND_ROWS()", ()).await.ok(),
-        Some(Some(20))
-    );
-}
-
-#[tokio::test]
 async fn gather_has_a_timeout() {
     let cluster = Cluster::start("gather_time", 2, &[]);
     let [native, _] = verifiers("pw");

@@ -122,9 +122,11 @@ async fn create_shop(c: &mut Conn, database: &str) {
     for sql in [
         &format!("CREATE DATABASE {database}; USE {database}"),
         "CREATE TABLE users (id INT PRIMARY KEY, city VARCHAR(20)) COMMENT 'shard by hash(id)'",
-        "CREATE TABLE products (id INT PRIMARY KEY, name VARCHAR(20), category INT) COMMENT 'shard by hash(id)'",
-        "CREATE TABLE orders (id INT, user_id INT, product_id INT, state TINYINT, total DECIMAL(10,2), day DATE, \
-         PRIMARY KEY (id, user_id), KEY (user_id), KEY (product_id)) COMMENT 'shard by hash(user_id)'",
+        "CREATE TABLE products (id INT PRIMARY KEY, name VARCHAR(20), category INT) \
+         COMMENT 'shard by hash(id)'",
+        "CREATE TABLE orders (id INT, user_id INT, product_id INT, state TINYINT, total DECIMAL(10,2), \
+         day DATE, PRIMARY KEY (id, user_id), KEY (user_id), KEY (product_id)) \
+         COMMENT 'shard by hash(user_id)'",
         &format!(
             "INSERT INTO users VALUES {}",
             rows(300, |i| format!("({i}, 'city{}')", i % 7))

@@ -158,8 +158,8 @@ const VIEWS: [(&str, &str); 4] = [
     ),
     (
         "vb",
-        "SELECT x.id, x.k, y.n, x.s, x.l, x.b, SUM(y.m) AS m, x.d, x.t, x.e FROM ta x JOIN td y ON y.n = x.id \
-         GROUP BY x.id, x.k, y.n, x.s, x.l, x.b, x.d, x.t, x.e",
+        "SELECT x.id, x.k, y.n, x.s, x.l, x.b, SUM(y.m) AS m, x.d, x.t, x.e \
+         FROM ta x JOIN td y ON y.n = x.id GROUP BY x.id, x.k, y.n, x.s, x.l, x.b, x.d, x.t, x.e",
     ),
     ("vc", "SELECT * FROM ta ORDER BY id LIMIT 9"),
     (
