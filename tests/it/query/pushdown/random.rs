@@ -322,7 +322,10 @@ async fn random_joins_agree() {
 /// Compares the reads of one seed under every plan with a single server. Returns the kinds of plans used.
 pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<String> {
     let (mut rng, mut kinds) = (Rng::new(seed), Vec::new());
-    for sql in schema(&mut rng, &format!("composed{seed}")) {
+    let mut setup = schema(&mut rng, &format!("composed{seed}"));
+    // MariaDB's materialized NOT IN overlooks a NULL in the list if the value is beyond the list's type.
+    setup.push("SET optimizer_switch = 'materialization=off'".to_string());
+    for sql in setup {
         ours.query_drop(&sql).await.unwrap();
         theirs.query_drop(&sql).await.unwrap();
     }
