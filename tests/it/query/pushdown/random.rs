@@ -122,7 +122,8 @@ const COMPOSED: [&str; 36] = [
     "SELECT x.id, y.id FROM T x J T y ON {xy} WHERE {x} AND EXISTS (SELECT * FROM T z WHERE {yz} LIMIT 1)",
     "SELECT x.id FROM T x WHERE {x} AND NOT (EXISTS (SELECT 1 FROM T y, T z WHERE {xy} AND {yz}))",
     "SELECT x.id FROM T x WHERE {x} AND x.k NOT IN (SELECT y.id FROM T y WHERE {xy})",
-    "SELECT COUNT(*) FROM T x WHERE x.P NOT IN (SELECT y.Q FROM T y WHERE {y})",
+    // Both sides have one type: MariaDB overlooks a NULL in the list if a value is beyond the list's type.
+    "SELECT COUNT(*) FROM T x WHERE x.P NOT IN (SELECT y.P FROM T y WHERE {y})",
     "SELECT COUNT(*) FROM T x WHERE NOT EXISTS (SELECT 1 FROM T y WHERE {xy} AND {y})",
     "SELECT A FROM T x WHERE x.P IN (SELECT y.Q FROM T y)",
     "SELECT x.id FROM T x WHERE x.P = (SELECT y.Q FROM T y WHERE y.id = N)",
@@ -322,10 +323,7 @@ async fn random_joins_agree() {
 /// Compares the reads of one seed under every plan with a single server. Returns the kinds of plans used.
 pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<String> {
     let (mut rng, mut kinds) = (Rng::new(seed), Vec::new());
-    let mut setup = schema(&mut rng, &format!("composed{seed}"));
-    // MariaDB's materialized NOT IN overlooks a NULL in the list if the value is beyond the list's type.
-    setup.push("SET optimizer_switch = 'materialization=off'".to_string());
-    for sql in setup {
+    for sql in schema(&mut rng, &format!("composed{seed}")) {
         ours.query_drop(&sql).await.unwrap();
         theirs.query_drop(&sql).await.unwrap();
     }
