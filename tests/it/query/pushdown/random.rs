@@ -85,7 +85,7 @@ const READS: [&str; 33] = [
     "SELECT x.id, y.id, z.id FROM T x J (T y J T z ON {yz} AND {z}) ON {xz} WHERE {x}",
     "SELECT x.id, y.id, z.id FROM T x, T y, T z WHERE {xy} AND {yz} AND {xz} AND {y}",
     "SELECT x.id FROM T x WHERE x.P IN (SELECT y.Q FROM T y WHERE {y}) AND {x}",
-    "SELECT x.id FROM T x WHERE x.P NOT IN (SELECT y.Q FROM T y WHERE {y}) AND {x}",
+    "SELECT x.id FROM T x WHERE x.P NOT IN (SELECT y.P FROM T y WHERE {y}) AND {x}",
     "SELECT x.id, x.P IN (SELECT y.Q FROM T y WHERE {y}) FROM T x WHERE {x}",
     "SELECT x.id FROM T x WHERE {x} AND x.n IN (SELECT y.k FROM T y GROUP BY y.k HAVING COUNT(*) > 2)",
     "SELECT x.id FROM T x WHERE {x} AND x.n IN (SELECT z.n FROM T y J T z ON {yz} WHERE {y})",
