@@ -43,6 +43,8 @@ struct DdlExecutor<'s> {
     has_query: bool,
     /// Connections that hold locks on the tables being changed.
     table_locks: Vec<LockedTables>,
+    /// If set, the statement waits only briefly for a metadata lock, and is repeated until this time.
+    lock_retries_until: Option<tokio::time::Instant>,
     /// The catalog at the start of the statement.
     initial_catalog: Arc<Catalog>,
     /// The plan for the foreign keys of CREATE TABLE or ALTER TABLE.
@@ -64,6 +66,7 @@ impl<'s> DdlExecutor<'s> {
             definer_mode: DefinerMode::NoDefiner,
             has_query: false,
             table_locks: Vec::new(),
+            lock_retries_until: None,
             initial_catalog: s.worker.catalog(),
             planned_keys: None,
             ok: OkPacket::default(),

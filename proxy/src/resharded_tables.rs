@@ -1,21 +1,47 @@
-//! Tracks the tables that are being or have been resharded, and which statements they affect.
+//! Tracks the tables that are being or have been resharded or altered, and which statements they affect.
 
 use catalog::reshard::named_locks;
-use catalog::{Catalog, JobId, Reshard, TableName, Tables};
+use catalog::{Catalog, Job, JobId, Reshard, TableName, Tables};
 use router::IdentifierSet;
 use router::views::Views;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How much longer than `online_ddl_pause_ms_max` statements wait for an ALTER TABLE whose proxy may be gone.
+const ALTER_GRACE: Duration = Duration::from_secs(4);
+/// How long an altered table is tracked after its job, so that its undo logs are restored before use.
+const ALTERED_FOR: Duration = Duration::from_secs(60);
 
 /// A table that is being or has been resharded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReshardedTable {
     /// The table's qualified name.
     pub name: Rc<str>,
-    /// The resharding job in progress, if any. All tables of a job are cut over together.
+    /// The resharding or ALTER TABLE job in progress, if any. All tables of a job are cut over together.
     pub job: Option<JobId>,
-    /// Statements are being buffered: only sessions with a claim on the job's tables may use this table.
-    pub is_buffering: bool,
+    pub buffering: Buffering,
+}
+
+/// Whether only sessions with a claim on the job's tables may use a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Buffering {
+    Off,
+    /// Until the catalog says otherwise: the table may be renamed on some shards.
+    Cutover,
+    /// At most until this time. An ALTER TABLE is safe without it, but statements can then get errors.
+    Alter(Instant),
+}
+
+impl ReshardedTable {
+    pub(crate) fn is_buffering(&self) -> bool {
+        match self.buffering {
+            Buffering::Off => false,
+            Buffering::Cutover => true,
+            Buffering::Alter(until) => Instant::now() < until,
+        }
+    }
 }
 
 /// The resharding state of the tables that a statement uses.
@@ -30,12 +56,12 @@ pub(crate) struct ReshardState {
 impl ReshardState {
     /// Returns true if statements on any of the tables are being buffered.
     pub(crate) fn is_buffering(&self) -> bool {
-        self.tables.iter().any(|t| t.is_buffering)
+        self.tables.iter().any(ReshardedTable::is_buffering)
     }
 
     /// Returns a table name for an error message, preferring a table that is being buffered.
     pub(crate) fn table(&self) -> String {
-        let buffering = self.tables.iter().find(|t| t.is_buffering);
+        let buffering = self.tables.iter().find(|t| t.is_buffering());
         let any = buffering.or(self.tables.first());
         any.map_or(String::new(), |t| t.name.to_string())
     }
@@ -50,13 +76,35 @@ fn named_lock_state(catalog: &Catalog) -> Option<(Vec<TableName>, ReshardState)>
     let locks = ReshardedTable {
         name: "the named-lock shard".into(),
         job: Some(*job),
-        is_buffering: true,
+        buffering: Buffering::Cutover,
     };
     let state = ReshardState {
         tables: vec![locks],
         cutover_epoch: 0,
     };
     Some((named_locks().collect(), state))
+}
+
+/// Returns the jobs that may buffer statements on a table, each with its current state.
+fn jobs_on(
+    catalog: &Catalog,
+    name: &TableName,
+    expiries: &BTreeMap<JobId, Instant>,
+) -> Vec<(Option<JobId>, Buffering)> {
+    let reshards = catalog.reshards.iter().filter(|(_, r)| r.moves(name));
+    let reshards = reshards.map(|(id, r)| match r.phase.is_buffering() {
+        true => (Some(*id), Buffering::Cutover),
+        false => (Some(*id), Buffering::Off),
+    });
+    let alters = catalog
+        .jobs
+        .values()
+        .filter(|job| job.staged_tables().any(|t| t == name));
+    let alters = alters.map(|job| match expiries.get(&job.id) {
+        Some(until) => (Some(job.id), Buffering::Alter(*until)),
+        None => (Some(job.id), Buffering::Off),
+    });
+    reshards.chain(alters).collect()
 }
 
 /// The resharded tables of one catalog, with the views over them.
@@ -66,13 +114,21 @@ pub(crate) struct ReshardedTables {
     all: Vec<(Vec<TableName>, ReshardState)>,
     /// Cached view definitions, parsed again only when a table has changed.
     views: Option<(Arc<Tables>, Rc<Views>)>,
+    /// The tables of current and recent ALTER TABLE jobs, with the last time that the job was seen.
+    altered: BTreeMap<TableName, Instant>,
+    /// When the buffering of each ALTER TABLE job expires.
+    expiries: BTreeMap<JobId, Instant>,
 }
 
 impl ReshardedTables {
     /// Builds the set for a newer catalog.
     pub(crate) fn next(&self, catalog: &Catalog) -> ReshardedTables {
         let epoch = catalog.epoch;
-        if catalog.reshards.is_empty() && catalog.moved.is_empty() {
+        let (now, mut altered) = (Instant::now(), self.altered.clone());
+        altered.retain(|name, seen| now - *seen < ALTERED_FOR && catalog.tables.contains_key(name));
+        let staged = catalog.jobs.values().flat_map(Job::staged_tables);
+        altered.extend(staged.map(|name| (name.clone(), now)));
+        if catalog.reshards.is_empty() && catalog.moved.is_empty() && altered.is_empty() {
             return ReshardedTables {
                 epoch,
                 ..ReshardedTables::default()
@@ -84,28 +140,47 @@ impl ReshardedTables {
             Some((_, views)) => views.clone(),
             None => Views::of(catalog).into(),
         };
+        let pause = Duration::from_millis(catalog.integer_setting("online_ddl_pause_ms_max"));
+        let expiry = |id| {
+            self.expiries
+                .get(id)
+                .copied()
+                .unwrap_or(now + pause + ALTER_GRACE)
+        };
+        let buffering = catalog.jobs.iter().filter(|(_, job)| job.is_buffering());
+        let expiries: BTreeMap<_, _> = buffering.map(|(id, _)| (*id, expiry(id))).collect();
         let mut all = Vec::new();
         for table in catalog.tables.values() {
-            let in_progress = catalog.reshards.iter().find(|(_, r)| r.moves(&table.name));
             let arrived = catalog.moved.get(&table.id).copied();
-            if in_progress.is_none() && arrived.is_none() {
+            let mut jobs = jobs_on(catalog, &table.name, &expiries);
+            if jobs.is_empty() && (arrived.is_some() || altered.contains_key(&table.name)) {
+                jobs.push((None, Buffering::Off));
+            }
+            if jobs.is_empty() {
                 continue;
             }
             let mut names = vec![table.name.clone()];
             names.extend(views.over(&names));
+            let name: Rc<str> = table.name.to_string().into();
+            let entry = |(job, buffering)| ReshardedTable {
+                name: name.clone(),
+                job,
+                buffering,
+            };
             let state = ReshardState {
-                tables: vec![ReshardedTable {
-                    name: table.name.to_string().into(),
-                    job: in_progress.map(|(id, _)| *id),
-                    is_buffering: in_progress.is_some_and(|(_, r)| r.phase.is_buffering()),
-                }],
+                tables: jobs.into_iter().map(entry).collect(),
                 cutover_epoch: arrived.unwrap_or(0),
             };
             all.push((names, state));
         }
         all.extend(named_lock_state(catalog));
-        let views = Some((catalog.tables.clone(), views));
-        ReshardedTables { epoch, all, views }
+        ReshardedTables {
+            epoch,
+            all,
+            views: Some((catalog.tables.clone(), views)),
+            altered,
+            expiries,
+        }
     }
 
     /// Returns the combined resharding state of all tables that a statement may reference.

@@ -126,6 +126,7 @@ impl Session {
             default_mode: worker.shared.transactions.mode,
             reads: Default::default(),
             planning: Default::default(),
+            online_ddl: Default::default(),
             statements: Statements::new(max),
             release: false,
             running: None,

@@ -2,7 +2,9 @@
 
 pub(crate) mod batch_writer;
 pub(crate) mod checkpoint;
+pub(crate) mod collisions;
 pub(crate) mod commit_wait;
+pub(crate) mod conversion;
 pub(crate) mod copy_stream;
 pub(crate) mod rate_limit;
 pub(crate) mod row_diff;

@@ -30,15 +30,20 @@ pub use model::table_names::MOVE_DATABASE;
 pub use server::fencing::fence_deregistered_proxies;
 pub use server::privileges::matches_grant_pattern;
 
+use catalog::TableName;
+use catalog::reshard::JobFailure;
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;
 use shard::ShardError;
+use shard::commands::ddl_validation::is_data_error;
 use txn::undo::is_killed_by_lock_check;
 
 /// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT.
 const LOCK_CONFLICTS: [u16; 3] = [1205, 1213, 3572];
 /// ER_MASTER_FATAL_ERROR_READING_BINLOG: the binlog position is no longer available.
 const BINLOG_LOST: u16 = 1236;
+/// ER_UNKNOWN_ERROR.
+const UNKNOWN_ERROR: u16 = 1105;
 
 /// An error that interrupts a resharding job; the job is retried.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,6 +54,8 @@ pub struct ReshardError {
     code: Option<u16>,
     /// The cause is in the binlog and would recur on every retry, so catch-up cannot continue.
     is_permanent: bool,
+    /// The SQLSTATE, if a server refused the values of a row.
+    data_error: Option<String>,
 }
 
 impl ReshardError {
@@ -61,6 +68,7 @@ impl ReshardError {
             text,
             code,
             is_permanent: false,
+            data_error: None,
         }
     }
 
@@ -69,6 +77,28 @@ impl ReshardError {
         Self {
             is_permanent: true,
             ..Self::new(text)
+        }
+    }
+
+    /// Turns a server's refusal of a row into the permanent error that ends a rebuild. `row` identifies the
+    /// row. Other errors are returned unchanged.
+    pub(crate) fn for_unfit_row(self, table: &TableName, row: &str) -> Self {
+        if self.data_error.is_none() || self.is_permanent {
+            return self;
+        }
+        Self {
+            text: format!("{} in {row} of {table}", self.text),
+            is_permanent: true,
+            ..self
+        }
+    }
+
+    /// Returns the error as the client of a rebuild gets it.
+    pub(crate) fn to_failure(&self) -> JobFailure {
+        JobFailure {
+            code: self.code.unwrap_or(UNKNOWN_ERROR),
+            sqlstate: self.data_error.as_deref().unwrap_or("HY000").to_string(),
+            message: self.text.trim_end_matches(": cancel the job").to_string(),
         }
     }
 
@@ -110,6 +140,12 @@ impl From<ShardError> for ReshardError {
             ShardError::Server { err, .. } if is_killed_by_lock_check(err.code, &err.message) => {
                 let why = ClientError::from(TransactionError::RowInDoubt);
                 return Self::in_use(why.to_string());
+            }
+            ShardError::Server { err, shard } if is_data_error(err) => {
+                return Self {
+                    data_error: Some(String::from_utf8_lossy(&err.sqlstate).into_owned()),
+                    ..Self::with_code(format!("{} on shard {shard}", err.message), Some(err.code))
+                };
             }
             ShardError::Server { err, .. } => Some(err.code),
             ShardError::Unusable(_) => None,

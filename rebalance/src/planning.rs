@@ -3,6 +3,7 @@
 pub mod balancing;
 pub mod key_isolation;
 pub mod partition_sizes;
+pub mod rebuild;
 
 use catalog::slot::SLOTS;
 use catalog::{InvalidSharding, NoPartition};

@@ -3,6 +3,7 @@
 //! verified by their copy stream. After a change of primary, rows that differ are also copied again.
 
 use crate::ReshardError;
+use crate::backfill::collisions;
 use crate::backfill::copy_stream::{CHUNK_ROWS, CopyStream, SharedState, StreamStates, chunk_end};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
 use crate::model::primary_key::Literal;
@@ -71,6 +72,30 @@ impl Verifier {
         Ok((high, mismatches))
     }
 
+    /// Like [`Self::compare_chunk`], for a table whose two copies sort their keys differently. Lists a chunk
+    /// of one side, a source or a target, and compares those rows by key.
+    async fn compare_listed(
+        &mut self,
+        (n, side): (usize, usize),
+        low: Option<&[Literal]>,
+    ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
+        let shared = self.shared.clone();
+        let (table, key) = (&shared.tables[n], &shared.tables[n].key);
+        let (shard, name) = match side.checked_sub(table.sources.len()) {
+            None => (table.sources[side], shared.serving(table)),
+            Some(target) => (table.targets[target], table.shadow_sql()),
+        };
+        let (list, after, order) = (key.select_list(), key.between(low, None), key.order());
+        let sql =
+            format!("SELECT {list} FROM {name} WHERE {after} ORDER BY {order} LIMIT {CHUNK_ROWS}");
+        let rows = self.conns.on(shard).await?.run(&sql).await?.text_rows()?;
+        let listed = rows
+            .iter()
+            .map(|row| (n, key.condition_of(&key.literals(row))));
+        let mismatches = self.recheck(&listed.collect()).await?;
+        Ok((rows.last().map(|row| key.literals(row)), mismatches))
+    }
+
     /// Returns the mismatches that still differ.
     pub(crate) async fn recheck(
         &mut self,
@@ -91,6 +116,8 @@ impl Verifier {
 pub(crate) struct VerifyPass {
     verifier: Verifier,
     table: usize,
+    /// The side that is being listed; see [`Verifier::compare_listed`].
+    side: usize,
     /// The last key verified in the current table.
     low: Option<Vec<Literal>>,
     /// Chunks verified in the current table.
@@ -112,6 +139,7 @@ impl VerifyPass {
         Self {
             verifier: Verifier::new(shared),
             table: 0,
+            side: 0,
             low: None,
             chunks: 0,
             rounds: 0,
@@ -132,6 +160,7 @@ impl VerifyPass {
         let verifier = &mut self.verifier;
         if self.table == verifier.shared.tables.len() {
             if self.mismatches.is_empty() || self.rounds == RECHECK_ROUNDS {
+                collisions::check(&verifier.shared, streams, &self.mismatches).await?;
                 return Ok(PassProgress::Complete(std::mem::take(&mut self.mismatches)));
             }
             self.rounds += 1;
@@ -139,24 +168,37 @@ impl VerifyPass {
             self.mismatches = verifier.recheck(&self.mismatches).await?;
             return Ok(PassProgress::Partial(self.table, 0));
         }
-        let chunk = verifier.compare_chunk(self.table, self.low.as_deref());
-        let (high, more) = chunk.await?;
+        let (table, low) = (&verifier.shared.tables[self.table], self.low.as_deref());
+        let is_listed = table
+            .conversion
+            .as_ref()
+            .is_some_and(|c| c.is_key_recollated);
+        let has_more_sides = is_listed && self.side + 1 < table.sources.len() + table.targets.len();
+        let (high, more) = if is_listed {
+            verifier
+                .compare_listed((self.table, self.side), low)
+                .await?
+        } else {
+            verifier.compare_chunk(self.table, low).await?
+        };
         if verifier.shared.needs_repair.get() {
             CopyStream::repair(&verifier.shared, streams, &more).await?;
         }
         self.mismatches.extend(more);
-        self.limit_mismatches().await?;
+        self.limit_mismatches(streams).await?;
         self.chunks += 1;
         let done = PassProgress::Partial(self.table, self.chunks);
-        if high.is_none() {
-            (self.table, self.chunks) = (self.table + 1, 0);
+        if high.is_none() && has_more_sides {
+            self.side += 1;
+        } else if high.is_none() {
+            (self.table, self.side, self.chunks) = (self.table + 1, 0, 0);
         }
         self.low = high;
         Ok(done)
     }
 
     /// Fails if there are too many mismatches, after giving catch-up time to copy a burst of changes.
-    async fn limit_mismatches(&mut self) -> Result<(), ReshardError> {
+    async fn limit_mismatches(&mut self, streams: &StreamStates) -> Result<(), ReshardError> {
         for _ in 0..RECHECK_ROUNDS {
             if self.mismatches.len() <= MISMATCHES_MAX {
                 return Ok(());
@@ -164,6 +206,7 @@ impl VerifyPass {
             tokio::time::sleep(RECHECK_PAUSE).await;
             self.mismatches = self.verifier.recheck(&self.mismatches).await?;
         }
+        collisions::check(&self.verifier.shared, streams, &self.mismatches).await?;
         let (n, row) = self.mismatches.first().cloned().unwrap_or_default();
         let tables = &self.verifier.shared.tables;
         let one = tables.get(n).map(|t| t.mismatch_message(&row));

@@ -114,6 +114,8 @@ pub enum Command {
         /// The change to apply.
         effect: Effect,
     },
+    /// Moves an ALTER TABLE job to another stage.
+    SetAlterStage(JobId, crate::job::AlterStage),
     /// Finishes a job that is done on every shard, and applies its effect to the catalog.
     FinishJob {
         /// Job id.
@@ -389,7 +391,9 @@ impl Command {
             Command::DropSilence { number } => format!("removed silence {number}"),
             Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
-            Command::FinishJob { .. } | Command::Index(_) => return None,
+            Command::FinishJob { .. } | Command::Index(_) | Command::SetAlterStage(..) => {
+                return None;
+            }
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })
     }

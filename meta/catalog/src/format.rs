@@ -4,7 +4,7 @@
 //! every node and proxy supports that format, and the catalog then records it. Until then, the catalog must
 //! serialize as the older versions expect: a new field is skipped while it has its default value.
 
-use crate::{Catalog, Change, Command};
+use crate::{Catalog, Change, Command, NewJobKind};
 
 /// The format that every version supports.
 pub const FIRST_FORMAT: u32 = 1;
@@ -47,6 +47,9 @@ impl Command {
             Command::Set { name, .. } if crate::settings::is_override(name) => 2,
             Command::Set { name, .. } if name.starts_with("audit_dml_") => 2,
             Command::Administrator(_) => 2,
+            Command::StartJob(job) if matches!(job.kind, NewJobKind::Alter(..)) => 2,
+            Command::StartReshard(job) if job.conversion().is_some() => 2,
+            Command::Set { name, .. } if name.starts_with("online_ddl_") => 2,
             _ => FIRST_FORMAT,
         }
     }

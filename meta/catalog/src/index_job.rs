@@ -172,7 +172,10 @@ impl Catalog {
             (_, None) => {
                 self.change_options(&name, |options| set_state(options, IndexState::Public))
             }
-            (_, Some(why)) => self.change_options(&name, |o| o.index_error = Some(why.clone())),
+            (_, Some(why)) => {
+                self.change_options(&name, |o| o.index_error = Some(why.clone()));
+                self.roll_back_rebuild(&name, why);
+            }
         }
         Ok(())
     }

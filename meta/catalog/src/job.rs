@@ -1,8 +1,10 @@
 //! DDL and import jobs: catalog changes that take several steps and track their progress per shard.
 
 mod ownership;
+mod table_access;
 
 pub use ownership::{JobLease, JobState, JobTransition, JobType};
+pub use table_access::{AlterStage, TableAccess};
 
 use crate::index_job::IndexJob;
 use crate::model::{ShardId, Table, TableName};
@@ -51,6 +53,8 @@ pub struct JobOrigin {
 pub enum NewJobKind {
     /// A DDL statement, as the client sent it.
     Ddl(String),
+    /// An ALTER TABLE that goes through the stages of [`AlterStage`], with [`TableAccess::related`].
+    Alter(String, Vec<TableName>),
     /// An import of a table that already exists on the shards, with the text of its sharding rule.
     Import(String),
 }
@@ -95,6 +99,9 @@ pub struct DdlJob {
     /// The part of the work that the job has reached.
     #[serde(default, skip_serializing_if = "DdlPhase::is_applying")]
     pub phase: DdlPhase,
+    /// Set for an ALTER TABLE that buffers statements while it needs the table for itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<TableAccess>,
 }
 
 /// The phase of a DDL job. Only a job that builds global indexes leaves the first one.
@@ -184,12 +191,18 @@ impl NewJob {
     /// Builds the job, with every shard pending.
     pub(crate) fn start(self, id: JobId) -> Job {
         let shards = self.shards.into_iter();
+        let ddl = |statement, access| DdlJob {
+            statement,
+            shards: Vec::from_iter(shards.clone().map(|s| (s, ShardProgress::Pending))),
+            phase: DdlPhase::Applying,
+            access,
+        };
         let kind = match self.kind {
-            NewJobKind::Ddl(statement) => JobKind::Ddl(DdlJob {
-                statement,
-                shards: shards.map(|s| (s, ShardProgress::Pending)).collect(),
-                phase: DdlPhase::Applying,
-            }),
+            NewJobKind::Ddl(statement) => JobKind::Ddl(ddl(statement, None)),
+            NewJobKind::Alter(statement, related) => {
+                let stage = AlterStage::Online;
+                JobKind::Ddl(ddl(statement, Some(TableAccess { stage, related })))
+            }
             NewJobKind::Import(clause) => JobKind::Import(ImportJob {
                 clause,
                 shards: shards.map(|s| (s, ImportCheck::Pending)).collect(),
@@ -209,7 +222,7 @@ impl NewJob {
     /// Returns the DDL statement, or a description of the import, for the audit log.
     pub fn statement_text(&self) -> String {
         match &self.kind {
-            NewJobKind::Ddl(statement) => statement.clone(),
+            NewJobKind::Ddl(statement) | NewJobKind::Alter(statement, _) => statement.clone(),
             NewJobKind::Import(clause) => import_text(&self.objects, clause),
         }
     }

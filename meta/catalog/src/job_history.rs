@@ -62,8 +62,11 @@ pub struct JobRecord {
     pub rows: u64,
     /// How long statements were buffered during the cutover, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// The last error of a DDL, import or provisioning job; empty if there was none.
+    /// The last error of a DDL, import, rebuild or provisioning job; empty if there was none.
     pub error: String,
+    /// The MySQL code and SQLSTATE of the error that has ended an online rebuild.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_code: Option<(u16, String)>,
 }
 
 impl JobRecord {
@@ -79,6 +82,7 @@ impl JobRecord {
             rows: 0,
             pause_ms: None,
             error: String::new(),
+            error_code: None,
         }
     }
 
@@ -258,8 +262,13 @@ impl JobHistory {
             if let Some(progress) = progress.get(id) {
                 record.record_progress(progress);
             }
+            if let Some(failure) = &last.failure {
+                record.error = shortened(&failure.message);
+                record.error_code = Some((failure.code, failure.sqlstate.clone()));
+            }
             let outcome = match (last.phase.is_cut_over(), record.cutover_at_ms) {
                 (true, _) => JobOutcome::Completed,
+                _ if last.failure.is_some() => JobOutcome::Failed,
                 (false, Some(_)) => JobOutcome::RolledBack,
                 (false, None) => JobOutcome::Cancelled,
             };

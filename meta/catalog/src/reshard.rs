@@ -5,9 +5,11 @@
 //! must survive the process running the job. Checkpoints are stored on the shards, and [`ReshardProgress`] is
 //! only for display.
 
+mod rebuild;
 mod shard_removal;
 mod transitions;
 
+pub use rebuild::{Conversion, JobFailure, Rebuild};
 pub use shard_removal::{claims_on, named_locks};
 
 use crate::command::Rejected;
@@ -49,6 +51,9 @@ pub struct TableMove {
     /// The foreign keys that become colocated or not enforced at the cutover.
     #[serde(default, skip_serializing_if = "ForeignKeyChanges::is_empty")]
     pub foreign_keys: ForeignKeyChanges,
+    /// Set if the table is copied for an ALTER TABLE.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<Rebuild>,
 }
 
 impl TableMove {
@@ -93,14 +98,13 @@ impl TableMove {
             options: options.clone(),
             options_before: options,
             foreign_keys: ForeignKeyChanges::default(),
+            rebuild: None,
         }
     }
 
-    /// Returns true if the cutover changes the table's placement or the options of its sharding rule.
+    /// Returns true if the cutover changes the table's rows, or the options of its sharding rule.
     pub fn changes_rule(&self) -> bool {
-        self.before != self.after
-            || self.options != self.options_before
-            || !self.foreign_keys.is_empty()
+        self.is_copied() || self.options != self.options_before || !self.foreign_keys.is_empty()
     }
 
     /// Returns true if the move involves every shard, so that a shard added during it would be incomplete.
@@ -108,7 +112,7 @@ impl TableMove {
         use PlacementRecord::{Reference, Sharded};
         match (&self.before, &self.after) {
             (Reference, _) | (_, Reference) => true,
-            (Sharded(b), Sharded(a)) => b.key != a.key,
+            (Sharded(b), Sharded(a)) => b.key != a.key || self.rebuild.is_some(),
             (Sharded(_), _) | (_, Sharded(_)) => true,
             _ => false,
         }
@@ -264,6 +268,9 @@ pub struct Reshard {
     /// The catalog epoch at which the job started. Older transactions may use the tables without holding
     /// table claims.
     pub since: u64,
+    /// The error that ends a rebuild and leaves its table unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<JobFailure>,
 }
 
 /// A state transition of a resharding job.
@@ -293,6 +300,8 @@ pub enum ReshardStep {
     SetGoal(Goal),
     /// Finishes the job without a cutover. Rejected once the job has cut over.
     Cancel,
+    /// Finishes a rebuild without a cutover, because a row does not fit the new definition.
+    Fail(JobFailure),
     /// Changes the job's limits.
     SetLimits(ReshardLimits),
 }
@@ -312,6 +321,7 @@ impl ReshardStep {
                 Goal::RolledBack => "was told to roll back".to_string(),
                 Goal::Finished => "was told to finish".to_string(),
             },
+            ReshardStep::Fail(failure) => format!("failed with error {}", failure.code),
             ReshardStep::Cancel => "was cancelled".to_string(),
             ReshardStep::SetLimits(l) if l.paused => "was paused".to_string(),
             ReshardStep::SetLimits(_) => "was given new limits".to_string(),
@@ -378,6 +388,10 @@ impl Catalog {
         for t in &new.tables {
             let known = self.tables.get(&t.name);
             let known = known.ok_or_else(|| Rejected::Missing(format!("table {}", t.name)))?;
+            if t.conversion().is_some_and(|c| c.before != known.definition) {
+                let why = format!("the definition of {} has changed in the meantime", t.name);
+                return Err(Rejected::Invalid(why));
+            }
             if TableRecord::from(&**known).placement != t.before {
                 let why = format!("the placement of {} has changed in the meantime", t.name);
                 return Err(Rejected::Invalid(why));
@@ -392,6 +406,7 @@ impl Catalog {
             phase: ReshardPhase::Copying,
             driver: 0,
             since: self.epoch,
+            failure: None,
         };
         self.reshards.insert(JobId(self.last_id), reshard.into());
         Ok(())
@@ -442,6 +457,9 @@ impl Catalog {
         });
         if let Some(translation) = &moved.translation {
             record.definition = translation.definition(after).clone();
+        }
+        if let Some(c) = moved.conversion() {
+            record.definition = if after { &c.after } else { &c.before }.clone();
         }
         moved.foreign_keys.apply(known, &mut record, after);
         self.put_record(record)

@@ -95,18 +95,34 @@ area! {
     CascadeChangesKey { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Unsupported foreign key on {table}: {why}; use RESTRICT";
 
-    /// Existing rows were placed by the sharding key in its current type. Only changes that leave every row
-    /// on its shard are allowed.
-    AlterShardingKey { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: column {column} is part of the sharding key, which determines row placement. \
-         MODIFY can keep its type or, if the table has no triggers, widen an integer, VARBINARY or PAD \
-         SPACE string type, with the same collation, default and AUTO_INCREMENT; for other changes, create \
-         a new table and copy the rows";
+    /// Existing rows were placed by the sharding key in its current type and collation. A change that can
+    /// move rows needs an online rebuild, and this statement or table does not allow one.
+    AlterShardingKey { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table} changes the sharding key, which needs an online rebuild, but {why}; change the \
+         statement, or reshard the table by another key first";
 
-    /// The collation defines which key values are equal, and therefore which shard stores a row.
-    KeyCollation { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: changing the collation of the sharding key would change row placement; create \
-         a new table and copy the rows";
+    /// The server would block writes during the change, and the table cannot be rebuilt online either.
+    LockNoneUnsupported { table: String, why: String } = ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, Unsupported, No:
+        "LOCK=NONE is not supported for this change of {table}: {why}. Try LOCK=SHARED";
+
+    /// The checks before an online rebuild could not reach a shard. The table is unchanged.
+    RebuildNotStarted { table: String, why: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
+        "Cannot prepare the online rebuild of {table}: {why}; nothing was changed, retry the statement";
+
+    /// A warning, not an error. The change was applied, but could not run as an online rebuild.
+    AlterWasBlocking { table: String, why: String } = ER_UNKNOWN_ERROR, Unsupported, No:
+        "Writes to {table} were blocked during ALTER TABLE, because it could not be rebuilt online: {why}";
+
+    /// A note, not an error. The table was rebuilt online, and the old one is kept up to date for a while.
+    RebuildReversible { table: String, job: u64 } = ER_UNKNOWN_ERROR, Mistake, No:
+        "{table} was rebuilt online; shardctl reshard rollback {job} reverts that until the rollback window \
+         closes or the table's schema changes again";
+
+    /// The table has its new definition, but a unique key has duplicates on different shards, and later
+    /// writes do not fit the old definition.
+    RebuildNotRolledBack { why: String, table: String, job: u64 } = ER_DUP_ENTRY, Mistake, No:
+        "{why}. {table} keeps its new definition, because job {job} cannot be rolled back; run shardctl \
+         reshard finish {job}, remove the duplicates, then run shardctl index rebuild {table}";
 
     /// The column has a unique key that does not include the sharding key, so no shard can enforce its
     /// uniqueness.

@@ -1,14 +1,18 @@
-//! ALTER TABLE, CREATE INDEX and DROP INDEX: checks the statement against the sharding key, runs it as a job,
-//! and reloads the table definition into the catalog.
+//! ALTER TABLE, CREATE INDEX and DROP INDEX: checks the statement, runs it on the shards or as an online
+//! rebuild, and reloads the table definition into the catalog.
 
-pub(crate) mod force;
+mod buffering;
 pub(crate) mod in_doubt;
+mod planning;
+mod rebuild;
 pub(crate) mod revert;
+pub(crate) mod rollback_window;
 pub(crate) mod sharding_key;
 mod unique_keys;
 pub(crate) mod validation;
 
 use super::job::catalog_refresh::child_tables;
+use super::job::epoch_barrier::WARNING_CODE;
 use super::job::progress::ActiveJob;
 use super::table::create::TargetPlacement;
 use super::{DdlExecutor, table_exists_error};
@@ -17,10 +21,15 @@ use crate::session::ExecError;
 use catalog::job::{DdlPhase, Effect};
 use catalog::{Table, TableName};
 use errors::DdlError;
+use planning::{AlterPlan, AlterRequest, ShardPlan};
 use router::plan::ddl::alter::check_alter;
+use router::plan::ddl::method::AlterMethod;
 use router::plan::ddl::steps::JobStep;
-use sql::ddl::AlterAction;
-use sql::{ObjectName, Token};
+use sql::ObjectName;
+use sql::cursor::Cursor;
+use sql::ddl::{AlterAction, AlterClauses};
+use std::time::Duration;
+use tokio::time::Instant;
 
 impl DdlExecutor<'_> {
     pub(super) async fn alter_table(
@@ -40,7 +49,6 @@ impl DdlExecutor<'_> {
             actions,
             (run.text, &run.lexed.tokens),
         )?;
-        self.check_key_columns(&entry, actions, run).await?;
         let mut renamed = None;
         for action in actions {
             match action {
@@ -110,25 +118,29 @@ impl DdlExecutor<'_> {
         actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let shards = self.shards_of(entry);
-        let sql = String::from_utf8_lossy(run.text).into_owned();
-        let mut objects = vec![name.clone()];
-        for action in actions {
-            // The other table's rows are replaced too, without row events in the binlog.
-            if let AlterAction::ExchangePartition(Some(other)) = action {
-                objects.push(self.table(other)?.0);
+        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let clauses = AlterClauses::of(cursor).unwrap_or_default();
+        let mut request = AlterRequest {
+            table: entry,
+            actions,
+            clauses: &clauses,
+            run,
+            changes_key: false,
+        };
+        if let Some(job) = self.running_rebuild(name, run) {
+            Box::pin(self.await_rebuild(job, name)).await?;
+        } else if self.resumes_index_build(name, run) {
+            let plan = ShardPlan::unknown(AlterMethod::Direct);
+            Box::pin(self.alter_on_shards(request, plan)).await?;
+        } else {
+            request.changes_key = Box::pin(self.changes_sharding_key(entry, actions, run)).await?;
+            if !request.changes_key {
+                Box::pin(self.check_unique_keys(entry, actions, run)).await?;
             }
-        }
-        if !self.resumes_index_build(name, run) {
-            Box::pin(self.check_unique_keys(entry, actions, run)).await?;
-        }
-        let mut job = self.start_job(&sql, objects, &shards).await?;
-        match self.phase_of(&job) {
-            DdlPhase::Applying => {
-                self.apply_alter(&mut job, entry, actions, (&sql, run))
-                    .await?
+            match Box::pin(self.plan_alter(request)).await? {
+                AlterPlan::OnShards(plan) => Box::pin(self.alter_on_shards(request, plan)).await?,
+                AlterPlan::Rebuild(job, lock) => Box::pin(self.rebuild(name, (*job, lock))).await?,
             }
-            phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await?,
         }
         // A column that their foreign keys reference may have been renamed.
         let children = child_tables(&self.worker.catalog(), std::slice::from_ref(name));
@@ -138,28 +150,88 @@ impl DdlExecutor<'_> {
             .await
     }
 
+    /// Starts or resumes the job in which the shards apply the statement, and runs it to its end.
+    async fn alter_on_shards(
+        &mut self,
+        request: AlterRequest<'_>,
+        plan: ShardPlan,
+    ) -> Result<(), ExecError> {
+        let (entry, shards) = (request.table, self.shards_of(request.table));
+        let sql = String::from_utf8_lossy(request.run.text).into_owned();
+        let mut objects = vec![entry.name.clone()];
+        for action in request.actions {
+            // The other table's rows are replaced too, without row events in the binlog.
+            if let AlterAction::ExchangePartition(Some(other)) = action {
+                objects.push(self.table(other)?.0);
+            }
+        }
+        // The session's LOCK TABLES keeps other statements away already.
+        let related = (!self.is_under_locks()).then(|| self.related_tables(entry));
+        let mut job = self
+            .start_staged_job(&sql, (objects, &shards), related)
+            .await?;
+        let done = match self.phase_of(&job) {
+            DdlPhase::Applying => self.apply_alter(&mut job, (request, &plan), &sql).await,
+            phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await,
+        };
+        if done.is_err() {
+            self.release_after_error(&job);
+        } else if let Some(why) = plan.blocks_because {
+            let table = entry.name.to_string();
+            let warning = DdlError::AlterWasBlocking { table, why };
+            self.notes.warn(WARNING_CODE, warning.to_string());
+        }
+        done
+    }
+
     /// Runs `sql` on the shards that have not applied it, and finishes the job.
     async fn apply_alter(
         &mut self,
         job: &mut ActiveJob,
-        entry: &Table,
-        actions: &[AlterAction],
-        (sql, run): (&str, Run<'_>),
+        (request, plan): (AlterRequest<'_>, &ShardPlan),
+        sql: &str,
     ) -> Result<(), ExecError> {
+        let AlterRequest {
+            table: entry,
+            actions,
+            run,
+            ..
+        } = request;
         let name = &entry.name;
+        if job.resumed {
+            self.stop_buffering(job).await?;
+        }
         if let Err(stop) = self.resolve_in_doubt(job, name, actions).await {
             self.abandon_unless_begun(job).await?;
             return Err(stop);
         }
-        self.validate_on_shards(job, entry, actions, run).await?;
-        let is_no_wait = |t: &Token| router::statement_flags::is_word(run.text, *t, b"NOWAIT");
-        let may_wait = !run.lexed.tokens.iter().any(is_no_wait);
-        self.probe_metadata_locks(job, name, may_wait).await?;
+        if !plan.method.is_parallel() {
+            self.validate_on_shards(job, entry, actions, run).await?;
+        }
+        let before = self.definitions_before(job, name, actions, run).await;
+        let limit = request
+            .clauses
+            .wait_s
+            .map_or(self.lock_wait_timeout(), Duration::from_secs);
+        let (mut timer, deadline) = (None, Instant::now() + limit);
+        if self.stage_of(job).is_some() && !job.resumed {
+            match Box::pin(self.take_table(job, plan, limit)).await {
+                Ok(release) => timer = release,
+                Err(stop) => {
+                    self.abandon_unless_begun(job).await?;
+                    return Err(stop);
+                }
+            }
+        }
         let change = self.alteration(actions, run);
         Box::pin(self.drop_indexes(job, name, |index| change.outdates(entry, &index.columns)))
             .await?;
-        let before = self.definitions_before(job, name, actions, run).await;
-        if let Err(stop) = self.run_job(job, sql).await {
+        job.is_parallel = plan.method.is_parallel();
+        self.lock_retries_until = Some(deadline);
+        let done = self.run_job(job, sql).await;
+        self.lock_retries_until = None;
+        drop(timer);
+        if let Err(stop) = done {
             return Err(self.revert_alter(job, name, &before).await?.unwrap_or(stop));
         }
         let known = self.find(name).ok_or(DdlError::JobCancelled)?;

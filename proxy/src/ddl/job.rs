@@ -5,5 +5,6 @@ pub(crate) mod epoch_barrier;
 pub(crate) mod execution;
 pub(crate) mod ownership;
 pub(crate) mod progress;
+mod registration;
 pub(crate) mod shard_execution;
 pub(crate) mod undo_capture;

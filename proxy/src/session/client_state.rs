@@ -132,6 +132,8 @@ pub(crate) struct ClientState {
     pub reads: ReadChoice,
     /// How the session's cross-shard reads are planned.
     pub planning: super::read_planning::ReadPlanning,
+    /// SET shardwright_online_ddl.
+    pub online_ddl: super::ddl_state::OnlineDdlMode,
     /// Prepared statements.
     pub statements: Statements,
     /// Close the session after the response, as for COMMIT RELEASE.

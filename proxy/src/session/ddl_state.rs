@@ -50,3 +50,13 @@ impl DdlState {
         };
     }
 }
+
+/// The values of `shardwright_online_ddl`.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnlineDdlMode {
+    /// Large tables are rebuilt online, and cut over as soon as they are ready.
+    #[default]
+    Auto,
+    /// Tables of any size are rebuilt online, and wait for `shardctl reshard cutover`.
+    Postpone,
+}

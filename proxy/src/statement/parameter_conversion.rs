@@ -98,7 +98,7 @@ pub(super) async fn plan_after_cutover(
     let catalog = s.worker.catalog();
     let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     match &plan.resharding {
-        Some(held) if !cutover_buffer::may_proceed(s, held, &plan.statement)? => {
+        Some(held) if !cutover_buffer::may_proceed(s, held, &plan)? => {
             let replanned = cutover_buffer::wait_for_cutover(s, held, (text, &lexed));
             let replanned = Box::pin(replanned).await?;
             Ok((replanned.catalog, replanned.plan))

@@ -1,4 +1,4 @@
-//! Restores the undo logs of resharded tables before transactions use them again.
+//! Restores the undo logs of resharded and altered tables before transactions use them again.
 //!
 //! A cutover leaves its tables without undo triggers, and CREATE TRIGGER waits for every transaction that has
 //! used the table. Transactions that went ahead would block the triggers that they need, and fail.
@@ -6,29 +6,52 @@
 use super::Worker;
 use super::undo_table_cache::PendingUndoLog;
 use crate::resharded_tables::ReshardState;
-use catalog::Catalog;
+use catalog::{Catalog, Job};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use txn::undo::policy::is_set_up_ahead;
 
 impl Worker {
-    /// Notes the tables that were cut over between the worker's catalog and `next`.
+    /// Notes the tables that were cut over or altered between the worker's catalog and `next`.
     pub(super) fn note_cutovers(&self, next: &Catalog) {
         let mut pending = self.undo_tables.after_cutover.borrow_mut();
         pending.retain(|_, log| next.tables.contains_key(&log.table));
-        let is_new = |epoch: &u64| *epoch > self.epoch();
-        if !next.moved.values().any(is_new) || !is_set_up_ahead(next, self.flavor.get()) {
+        if !is_set_up_ahead(next, self.flavor.get()) {
             return;
         }
-        for table in next.tables.values() {
-            if next.moved.get(&table.id).is_some_and(is_new) {
-                let (table, restored) = (table.name.clone(), OnceCell::new());
-                pending.insert(
-                    table.to_string(),
-                    Rc::new(PendingUndoLog { table, restored }),
-                );
-            }
+        let (now, mut names) = (self.catalog(), Vec::new());
+        let is_new = |epoch: &u64| *epoch > now.epoch;
+        if next.moved.values().any(is_new) {
+            let moved = next
+                .tables
+                .values()
+                .filter(|t| next.moved.get(&t.id).is_some_and(is_new));
+            names.extend(moved.map(|table| &table.name));
+            // The parents of a moved table have lost the triggers that serve it.
+            let jobs = now
+                .reshards
+                .values()
+                .filter(|job| names.iter().any(|name| job.moves(name)));
+            names.extend(Vec::from_iter(
+                jobs.flat_map(|job| &job.spec.tables).map(|t| &t.name),
+            ));
+        }
+        let ended = now
+            .jobs
+            .values()
+            .filter(|job| !next.jobs.contains_key(&job.id));
+        names.extend(
+            ended
+                .filter(|job| !job.keeps_undo_logs())
+                .flat_map(Job::staged_tables),
+        );
+        for name in names {
+            let (table, restored) = (name.clone(), OnceCell::new());
+            pending.insert(
+                name.to_string(),
+                Rc::new(PendingUndoLog { table, restored }),
+            );
         }
     }
 

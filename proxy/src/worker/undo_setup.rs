@@ -163,7 +163,7 @@ impl Worker {
 }
 
 fn is_being_changed(catalog: &Catalog, table: &TableName) -> bool {
-    let changes = |j: &Job| j.changes_definitions() && j.works_on(table);
+    let changes = |j: &Job| !j.keeps_undo_logs() && j.works_on(table);
     catalog.jobs.values().any(changes)
 }
 

@@ -18,6 +18,7 @@ pub(crate) async fn copy(
     writers: &mut ShardConns,
     (table, placer, needs_verification): (&MovingTable, &RowPlacer, &Cell<bool>),
     (source, mut rows): (&mut ServerConn, RowStream),
+    verb: &str,
 ) -> Result<Option<u64>, ReshardError> {
     let mut batches: BTreeMap<ShardId, Batch> = BTreeMap::new();
     let (mut count, mut all_known) = (0, true);
@@ -41,7 +42,7 @@ pub(crate) async fn copy(
         for shard in shards {
             let batch = batches
                 .entry(shard)
-                .or_insert_with(|| replace(table, &rows));
+                .or_insert_with(|| new_batch(verb, table, &rows));
             batch.add(rows.columns(), rows.row())?;
             sent += 1;
             if batch.may_be_full() && batch.is_full_for(writers.on(shard).await?).await? {
@@ -72,9 +73,9 @@ pub(crate) async fn copy(
     Ok(all_known.then_some(count))
 }
 
-fn replace(table: &MovingTable, rows: &RowStream) -> Batch {
+fn new_batch(verb: &str, table: &MovingTable, rows: &RowStream) -> Batch {
     let head = format!(
-        "REPLACE INTO {} ({}) VALUES ",
+        "{verb} INTO {} ({}) VALUES ",
         table.shadow_sql(),
         table.columns
     );

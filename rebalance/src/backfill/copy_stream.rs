@@ -11,11 +11,13 @@
 //! A primary sends a transaction to binlog readers before a replica has it, so a stream can act on a change
 //! that a failover then loses. The new primary's binlog does not name such rows; see [`CopyStream::repair`].
 
+mod row_copy;
+
 use crate::ReshardError;
 use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
+use crate::backfill::commit_wait;
 use crate::backfill::rate_limit::{StreamLimiter, rest_time};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
-use crate::backfill::{batch_writer, commit_wait};
 use crate::catch_up::binlog_reader::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::{ChangedRows, Literal};
@@ -24,12 +26,12 @@ use crate::model::table_names::{Layout, quoted};
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
 use catalog::{ShardId, TableName};
-use shard::{BinlogPosition, ResumePoint, RowStream, ServerConn};
+use row_copy::Read;
+use shard::{BinlogPosition, ResumePoint, ServerConn};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
-use wire::command::execute::ParamList;
 
 /// Rows per chunk.
 pub(crate) const CHUNK_ROWS: u32 = 5_000;
@@ -39,7 +41,6 @@ const CHANGED_MAX: usize = 250;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause when there is nothing to do.
 const IDLE: Duration = Duration::from_millis(50);
-const TRIES: u32 = 20;
 
 /// State shared by the copy streams of a job.
 pub(crate) struct SharedState {
@@ -156,6 +157,8 @@ pub(crate) struct CopyStream {
     writers: ShardConns,
     checkpointed_at: Instant,
     checkpointed: ResumePoint,
+    /// `REPLACE`, or `INSERT` to make a collision an error.
+    verb: &'static str,
 }
 
 impl CopyStream {
@@ -168,33 +171,9 @@ impl CopyStream {
             writers: ShardConns::new(shared.servers.clone(), write),
             checkpointed_at: Instant::now(),
             checkpointed: ResumePoint::default(),
+            verb: "REPLACE",
             shared,
         }
-    }
-
-    /// Copies differing rows again. Their sources are unknown, so all are read, and all streams pause.
-    pub(crate) async fn repair(
-        shared: &Rc<SharedState>,
-        streams: &StreamStates,
-        mismatches: &BTreeSet<Mismatch>,
-    ) -> Result<(), ReshardError> {
-        let (Some(source), false) = (streams.keys().next(), mismatches.is_empty()) else {
-            return Ok(());
-        };
-        let roles = (Role::RepairRead, Role::RepairWrite);
-        let (mut stream, mut guards) = (Self::new(*source, shared.clone(), roles), Vec::new());
-        for other in streams.values() {
-            guards.push(other.step_lock.lock().await);
-        }
-        for (n, table) in shared.tables.iter().enumerate() {
-            let rows = mismatches.iter().filter(|m| m.0 == n);
-            let rows: Vec<&str> = rows.map(|m| &*m.1).collect();
-            for some in rows.chunks(CHANGED_MAX) {
-                let rows = some.join(" OR ");
-                stream.replace_rows(table, &table.sources, &rows).await?;
-            }
-        }
-        Ok(())
     }
 
     /// Connects to the source shard and loads the checkpoint.
@@ -409,72 +388,6 @@ impl CopyStream {
         Ok(())
     }
 
-    /// Replaces the shadow rows that match the condition `rows` with those of `sources`.
-    async fn replace_rows(
-        &mut self,
-        table: &MovingTable,
-        sources: &[ShardId],
-        rows: &str,
-    ) -> Result<(), ReshardError> {
-        // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
-        for target in &table.targets {
-            let sql = format!("DELETE FROM {} WHERE {rows}", table.shadow_sql());
-            let conn = self.writers.on(*target).await?;
-            run_with_retries(conn, &sql).await?;
-        }
-        let serving = self.shared.serving(table);
-        let sql = format!(
-            "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
-            table.selected
-        );
-        for source in sources {
-            self.copy_result(table, *source, &sql).await?;
-        }
-        Ok(())
-    }
-
-    /// Copies the result of a `SELECT` on a source shard. Retries after a lock conflict, or if a server had
-    /// to be asked for the collation weights of some sharding keys.
-    async fn copy_result(
-        &mut self,
-        table: &MovingTable,
-        source: ShardId,
-        sql: &str,
-    ) -> Result<u64, ReshardError> {
-        let shared = self.shared.clone();
-        for _ in 0..TRIES {
-            let conn = self.readers.on(source).await?;
-            let none = (&ParamList::default(), &[][..]);
-            let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
-            let to = (table, &shared.placer, &shared.needs_verification);
-            match batch_writer::copy(&mut self.writers, to, (conn, rows)).await {
-                Ok(Some(count)) => return Ok(count),
-                Ok(None) => {
-                    // An external server may lack the collation that the key has on the shards.
-                    let conn = match table.targets.first().filter(|_| conn.is_external) {
-                        Some(target) => self.writers.on(*target).await?,
-                        None => conn,
-                    };
-                    shared.placer.learn(conn).await?;
-                }
-                Err(e) if e.is_lock_conflict() => {
-                    if table.may_collide() {
-                        // The affected-row counts of some batches are lost.
-                        shared.needs_verification.set(true);
-                    }
-                    // The connections still have unread rows and responses.
-                    self.readers.clear();
-                    self.writers.clear();
-                }
-                Err(e) => return Err(e),
-            }
-        }
-        Err(ReshardError::new(format!(
-            "timed out waiting for row locks of {}",
-            table.name
-        )))
-    }
-
     /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
     /// is complete.
     async fn copy_chunk(&mut self) -> Result<Option<u64>, ReshardError> {
@@ -509,8 +422,9 @@ impl CopyStream {
         if !conn.version.contains("MariaDB") {
             commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
         }
-        let sql = format!("SELECT {} FROM {serving} WHERE {chunk}", table.selected);
-        let rows = self.copy_result(table, source, &sql).await?;
+        let rows = self
+            .copy_from(table, source, (&chunk, Read::Snapshot))
+            .await?;
         let copied = match high {
             Some(high) => BackfillPosition::UpTo(high),
             None => BackfillPosition::Complete,
@@ -524,21 +438,6 @@ impl CopyStream {
         self.state.tables.borrow_mut().insert(n, (all, is_done));
         Ok(Some(rows))
     }
-}
-
-/// Runs a statement, retrying on lock conflicts.
-async fn run_with_retries(conn: &mut ServerConn, sql: &str) -> Result<(), ReshardError> {
-    for _ in 0..TRIES {
-        match conn.run(sql).await.map_err(ReshardError::from) {
-            Ok(_) => return Ok(()),
-            Err(e) if e.is_lock_conflict() => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Err(ReshardError::new(format!(
-        "timed out waiting for row locks on {}",
-        conn.shard
-    )))
 }
 
 /// Returns the key of the last row in the chunk of `rows` rows after `low`; `None` if fewer rows remain.

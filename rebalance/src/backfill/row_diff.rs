@@ -2,9 +2,11 @@
 //! where checksums differ.
 
 use crate::ReshardError;
+use crate::backfill::conversion::SourceRows;
 use crate::model::moving_table::MovingTable;
 use crate::server::connections::ShardConns;
 use catalog::{Placement, ShardId};
+use shard::ServerConn;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Limit on tracked mismatches; beyond it the tables count as entirely different.
@@ -18,6 +20,28 @@ pub(crate) type Mismatch = (usize, String);
 /// One side of a comparison: the shards, and the table's quoted name on them.
 type Side<'s> = (&'s [ShardId], &'s str);
 
+/// Returns the FROM clause for the rows of `copy` that match a condition, in the shadow table's form.
+async fn rows_of(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    (copy, condition): (&str, &str),
+) -> Result<String, ReshardError> {
+    let Some(conversion) = table
+        .conversion
+        .as_ref()
+        .filter(|_| copy != table.shadow_sql())
+    else {
+        return Ok(format!("{copy} WHERE {condition}"));
+    };
+    let rows = SourceRows {
+        table,
+        conversion,
+        serving: copy,
+        condition,
+    };
+    rows.converted(conn).await
+}
+
 /// Returns the row count and the XOR of the row fingerprints.
 async fn checksum(
     conns: &mut ShardConns,
@@ -26,10 +50,11 @@ async fn checksum(
     rows: &str,
 ) -> Result<(u64, u64), ReshardError> {
     let print = &table.fingerprint;
-    let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {copy} WHERE {rows}");
     let mut sum = (0, 0);
     for shard in shards {
         let conn = conns.on(*shard).await?;
+        let from = rows_of(conn, table, (copy, rows)).await?;
+        let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {from}");
         let result = conn.run(&sql).await?.text_rows()?;
         let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
         let (count, prints) = number(0)
@@ -48,10 +73,11 @@ async fn fingerprints(
     rows: &str,
 ) -> Result<BTreeMap<String, u64>, ReshardError> {
     let (print, key) = (&table.fingerprint, table.key.select_list());
-    let sql = format!("SELECT {print}, {key} FROM {copy} WHERE {rows}");
     let mut out = BTreeMap::<String, u64>::new();
     for shard in shards {
         let conn = conns.on(*shard).await?;
+        let from = rows_of(conn, table, (copy, rows)).await?;
+        let sql = format!("SELECT {print}, {key} FROM {from}");
         for row in conn.run(&sql).await?.text_rows()? {
             let Some((print, key)) = row.split_first() else {
                 continue;
@@ -80,7 +106,17 @@ pub(crate) async fn find_mismatches(
         Placement::Reference => 1,
         _ => table.targets.len().max(1),
     };
-    for targets in table.targets.chunks(together) {
+    let pairs = if table.is_local() {
+        Vec::from_iter(serving.0.chunks(1).map(|own| ((own, serving.1), own)))
+    } else {
+        Vec::from_iter(
+            table
+                .targets
+                .chunks(together)
+                .map(|targets| (serving, targets)),
+        )
+    };
+    for (serving, targets) in pairs {
         let old = checksum(conns, table, serving, rows).await?;
         if old == checksum(conns, table, (targets, &next), rows).await? {
             continue;

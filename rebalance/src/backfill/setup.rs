@@ -87,6 +87,10 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
         if let Some(why) = unsupported_feature(&create, flavor) {
             return Err(ReshardError::new(format!("{} {why}", table.name)));
         }
+        let create = match table.conversion.as_ref().and_then(|c| c.create.as_ref()) {
+            Some(altered) => format!("CREATE TABLE {} {altered}", table.shadow_sql()),
+            None => create,
+        };
         let create = match &table.cross_engine {
             Some(c) => format!(
                 "CREATE TABLE {} {}",

@@ -90,6 +90,7 @@ async fn work(
         external_rename::rename_on_all((&cx.servers, &catalog), &reshard).await?;
     }
     let is_rollback = plan.serving == Layout::New;
+    let is_rebuild = plan.tables.iter().any(|t| t.conversion.is_some());
     let Some(mut work) = Workflow::begin(cx, plan, permit).await? else {
         wait_without_rollback(cx, "a server has lost changes or was replaced").await;
         return Ok(());
@@ -103,6 +104,10 @@ async fn work(
             let why = e.text.trim_end_matches(": cancel the job");
             wait_without_rollback(cx, why).await;
             return Ok(());
+        }
+        Err(e) if e.is_permanent && is_rebuild => {
+            let fail = cx.command(ReshardStep::Fail(e.to_failure()));
+            cx.meta.propose(fail, None).await?;
         }
         _ => {}
     }

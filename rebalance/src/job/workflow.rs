@@ -19,7 +19,7 @@ use crate::ddl::routines;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::Layout;
-use crate::preflight::job_checks::server_obstacles;
+use crate::preflight::job_checks::{keeps_placements, server_obstacles};
 use crate::progress::STAGE_READY;
 use crate::server::connections::Role;
 use crate::server::fencing::{Unfenceable, find_unfenceable};
@@ -317,6 +317,9 @@ impl<'c> Workflow<'c> {
         let found = server_obstacles(&cx.servers, (&catalog, &self.plan), &reshard).await?;
         if let Some(first) = found.first() {
             return Ok(Some(ReshardError::new(first)));
+        }
+        if keeps_placements(&reshard.spec.tables) {
+            return Ok(None);
         }
         let routines = routines::install(&cx.servers, &reshard.spec.tables).await?;
         Ok(wait_for_calls((&cx.servers, &cx.peers), routines)

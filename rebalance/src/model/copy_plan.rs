@@ -46,7 +46,7 @@ impl CopyPlan {
         let tables = reshard.spec.tables.iter().filter(|t| !is_view(t));
         let joins = &reshard.spec.joins[..];
         let buffered = by_shard(catalog, tables.clone());
-        let tables = tables.filter(|t| !joins.is_empty() || t.before != t.after);
+        let tables = tables.filter(|t| !joins.is_empty() || t.is_copied());
         let tables = tables.map(|t| moving_table(catalog, job, t, (serving, joins)));
         let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
         let views = Views::of(catalog);

@@ -1,9 +1,10 @@
 //! Describes a table that a job moves, in the direction in which rows are currently copied.
 
-use crate::model::affected_shards::affected_shards;
+use crate::model::affected_shards::{affected_shards, shards_with};
 use crate::model::cascade::Cascade;
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
+use crate::model::row_conversion::RowConversion;
 use crate::model::table_names::{Layout, quoted};
 use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
@@ -33,6 +34,8 @@ pub(crate) struct MovingTable {
     has_loose_key: bool,
     /// Set if the shadow table is on a server of the other engine.
     pub cross_engine: Option<CrossEngine>,
+    /// Set if the table is rebuilt. `columns`, `selected` and `fingerprint` then refer to the shadow table.
+    pub conversion: Option<RowConversion>,
     /// Positions of the sharding key columns in `columns`.
     pub sharding_columns: Vec<usize>,
     /// The target placement.
@@ -130,7 +133,10 @@ pub(crate) fn moving_table(
     };
     let (from, to) = (placement(is_rollback)?, placement(!is_rollback)?);
     let cross_engine = CrossEngine::of(moved, is_rollback);
-    let all = affected_shards(&from, &to, &catalog.shard_ids());
+    let all = match moved.rebuild {
+        Some(_) => BTreeSet::from_iter(shards_with(&from, &catalog.shard_ids())),
+        None => affected_shards(&from, &to, &catalog.shard_ids()),
+    };
     let holders_now = holders(catalog, &from, &all);
     let keeps_source = !joins.is_empty();
     let sources = if keeps_source {
@@ -141,12 +147,16 @@ pub(crate) fn moving_table(
     };
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
-    let stored = definition.columns.iter().filter(|c| c.generated.is_none());
+    let conversion = RowConversion::of(moved, definition, is_rollback);
+    let stored = conversion
+        .as_ref()
+        .map_or(&definition.columns, |c| &c.written);
+    let stored = stored.iter().filter(|c| c.generated.is_none());
     let selected = Vec::from_iter(stored.clone().map(|c| selected(c, cross_engine.is_some())));
     let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
     let key_changes = moved.foreign_keys.clone();
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
-    Ok(MovingTable {
+    let table = MovingTable {
         name: name.clone(),
         id: table.id,
         views: Vec::new(),
@@ -157,6 +167,7 @@ pub(crate) fn moving_table(
         stored_generated: stored_generated(definition),
         has_loose_key: has_loose_key(&from, definition),
         cross_engine,
+        conversion: None,
         sharding_columns: sharding_columns(&to, &stored).map_err(of)?,
         foreign_keys: definition.foreign_keys.clone(),
         target_keys: key_changes.enforced(&definition.foreign_keys, !is_rollback),
@@ -175,10 +186,32 @@ pub(crate) fn moving_table(
         to,
         away: serving.name(job, table.id),
         shadow: serving.other().name(job, table.id),
-    })
+    };
+    Ok(conversion.into_iter().fold(table, MovingTable::rebuilt))
 }
 
 impl MovingTable {
+    /// Adapts the description to a rebuild.
+    fn rebuilt(mut self, conversion: RowConversion) -> MovingTable {
+        if conversion.is_key_recollated {
+            self.key = self.key.recollated();
+        }
+        if conversion.is_local && self.to == Placement::Reference {
+            self.sources.clone_from(&self.holders);
+        }
+        self.fingerprint = fingerprint(&conversion.compared, None);
+        self.stored_generated.clear();
+        self.has_loose_key = !conversion.is_local;
+        self.can_relocate &= !conversion.is_local;
+        self.conversion = Some(conversion);
+        self
+    }
+
+    /// True if each source shard writes only its own shadow table.
+    pub(crate) fn is_local(&self) -> bool {
+        self.conversion.as_ref().is_some_and(|c| c.is_local)
+    }
+
     /// Returns the keys that the shadow table gets with the sharding key added.
     pub(crate) fn colocated_keys(&self) -> Vec<ForeignKey> {
         let converted = self.key_changes.converted.iter();
@@ -196,7 +229,9 @@ impl MovingTable {
     /// True if two serving rows may collide in a unique key of the shadow table, where one replaces the
     /// other.
     pub(crate) fn may_collide(&self) -> bool {
-        self.has_loose_key || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
+        self.has_loose_key
+            || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
+            || self.conversion.as_ref().is_some_and(|c| c.may_collide)
     }
 
     /// True if the steps of two streams must not overlap: a stale row could replace a newer one that has its

@@ -55,6 +55,9 @@ enum PartKind {
     Unsigned,
     /// A string with its character set and collation.
     Text(String, String),
+    /// A string in this character set whose collation differs in the shadow table. Each table compares it by
+    /// its own collation, so a range holds for one table only.
+    Recollated(String),
     /// Binary data, zero-padded to this length; the binlog omits the padding.
     Bytes(usize),
     Temporal,
@@ -112,6 +115,7 @@ impl PartKind {
             }
             PartKind::Enum(_) => format!("{name} + 0"),
             PartKind::Text(..) | PartKind::Bytes(_) => format!("HEX({name})"),
+            PartKind::Recollated(charset) => format!("HEX(CONVERT({name} USING {charset}))"),
             PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
                 format!("CAST({name} AS CHAR)")
             }
@@ -128,6 +132,7 @@ impl PartKind {
             PartKind::Text(charset, collation) => {
                 format!("_{charset} x'{shown}' COLLATE {collation}")
             }
+            PartKind::Recollated(charset) => format!("_{charset} x'{shown}'"),
             PartKind::Bytes(_) => format!("x'{shown}'"),
             PartKind::Temporal | PartKind::Uuid | PartKind::Inet6 | PartKind::Inet4 => {
                 format!("'{shown}'")
@@ -157,7 +162,9 @@ impl PartKind {
                 let unused = 64 - 8 * u32::from(bytes);
                 ((raw << unused) as i64 >> unused).to_string()
             }
-            (PartKind::Text(..), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, 0)),
+            (PartKind::Text(..) | PartKind::Recollated(_), FieldValue::Bytes(b)) => {
+                self.literal_from_result(&hex(b, 0))
+            }
             (PartKind::Bytes(len), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, *len)),
             (PartKind::Temporal, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
             (PartKind::Temporal, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
@@ -170,6 +177,17 @@ impl PartKind {
             }
             _ => return None,
         })
+    }
+
+    /// Builds the condition that the column has the value of a literal.
+    fn equals(&self, name: &str, literal: &str) -> String {
+        match self {
+            PartKind::Recollated(charset) => format!(
+                "{name} = {literal} AND CAST(CONVERT({name} USING {charset}) AS BINARY) = \
+                 CAST({literal} AS BINARY)"
+            ),
+            _ => format!("{name} = {literal}"),
+        }
     }
 
     /// Builds a comparison of the column with a literal; `than` is `>`, `<` or `<=`.
@@ -251,6 +269,25 @@ impl PrimaryKey {
         parts.map(PrimaryKey)
     }
 
+    /// Returns the key for conditions that also hold in a shadow table with other collations.
+    pub(crate) fn recollated(mut self) -> PrimaryKey {
+        for part in &mut self.0 {
+            if let PartKind::Text(charset, _) = &part.kind {
+                part.kind = PartKind::Recollated(charset.clone());
+            }
+        }
+        self
+    }
+
+    /// Returns an expression that shows a row's key to people.
+    pub(crate) fn shown_list(&self) -> String {
+        let shown = self.0.iter().map(|p| match p.kind {
+            PartKind::Bytes(_) => format!("CONCAT('0x', HEX({}))", p.name),
+            _ => format!("CONVERT({} USING utf8mb4)", p.name),
+        });
+        format!("CONCAT_WS(', ', {})", Vec::from_iter(shown).join(", "))
+    }
+
     /// Returns the positions of the key columns in ascending order, as in binlog events.
     pub(crate) fn logged_columns(&self) -> Vec<usize> {
         let mut all: Vec<_> = self.0.iter().map(|p| p.index).collect();
@@ -264,7 +301,7 @@ impl PrimaryKey {
         let parts = self.0.iter().map(|p| {
             let at = order.iter().position(|i| *i == p.index)?;
             let literal = p.kind.literal_from_binlog(*logged.get(at)?)?;
-            Some(format!("{} = {literal}", p.name))
+            Some(p.kind.equals(&p.name, &literal))
         });
         let parts: Option<Vec<String>> = parts.collect();
         Some(format!("({})", parts?.join(" AND ")))
@@ -273,7 +310,7 @@ impl PrimaryKey {
     /// Builds the condition for one row from literals in key order.
     pub(crate) fn condition_of(&self, literals: &[Literal]) -> String {
         let parts = self.0.iter().zip(literals);
-        let parts: Vec<_> = parts.map(|(p, l)| format!("{} = {l}", p.name)).collect();
+        let parts: Vec<_> = parts.map(|(p, l)| p.kind.equals(&p.name, l)).collect();
         format!("({})", parts.join(" AND "))
     }
 

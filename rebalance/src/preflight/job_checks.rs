@@ -80,6 +80,7 @@ pub async fn run_preflight(
         phase: ReshardPhase::Copying,
         driver: 0,
         since: 0,
+        failure: None,
     };
     let servers = Servers {
         shards,
@@ -125,7 +126,7 @@ async fn check_without_plan(
     moves: &[TableMove],
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
-    for moved in moves.iter().filter(|moved| moved.before != moved.after) {
+    for moved in moves.iter().filter(|moved| moved.is_copied()) {
         if let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) {
             out.obstacles.extend(definition_obstacles(table));
         }
@@ -171,12 +172,21 @@ pub(crate) async fn server_obstacles(
     Ok(found)
 }
 
+/// Returns true for a rebuild after which stored programs and views find the same rows as before.
+pub(crate) fn keeps_placements(moves: &[TableMove]) -> bool {
+    let mut copied = moves.iter().filter(|moved| moved.is_copied()).peekable();
+    copied.peek().is_some() && copied.all(TableMove::is_local_rebuild)
+}
+
 /// Finds the stored programs and views that would stop working at the cutover.
 async fn dependent_objects(
     servers: &Servers,
     catalog: &Catalog,
     moves: &[TableMove],
 ) -> Result<Vec<String>, ReshardError> {
+    if keeps_placements(moves) {
+        return Ok(Vec::new());
+    }
     let mut found = routines::find_obstacles(servers, catalog, moves).await?;
     for moved in moves {
         found.extend(unknown_views(servers, catalog, moved).await?);
@@ -352,11 +362,13 @@ fn check_definition(
     let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
     let placed = catalog.placement_of(moved, true);
     let is_left_alone = |p| affected_shards(&table.placement, p, &catalog.shard_ids()).is_empty();
-    if table.is_view() || placed.as_ref().is_ok_and(is_left_alone) {
+    if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }
     out.extend(triggers::obstacles(name, &d.triggers));
-    out.extend(triggers::used_by(catalog, name).filter(|_| moved.before != moved.after));
+    out.extend(
+        triggers::used_by(catalog, name).filter(|_| moved.is_copied() && !moved.is_local_rebuild()),
+    );
     if let Some(after) = later.tables.get(name) {
         let checked = side_effects::check(later, name, &after.placement, &after.definition);
         out.extend(checked.err().map(|why| format!("{name}: {why}")));

@@ -19,15 +19,27 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 const KILL_POLL: Duration = Duration::from_millis(20);
 /// Prepared statements per connection: enough for full batches of a few tables.
 const PREPARED_MAX: usize = 16;
-/// Session settings: stored values are accepted unchanged, timestamps are in UTC, and lock waits are short.
+/// Session settings, besides those of [`restore_settings`]. Lock waits are short.
 const SETTINGS: [&str; 3] = [
     // MySQL refuses some statements without a default database, even if all names are qualified.
     "USE shardwright_sys",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
-    "SET NAMES utf8mb4, \
-     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', foreign_key_checks = 0, \
-     innodb_lock_wait_timeout = 5, wait_timeout = 28800",
+    "SET NAMES utf8mb4, foreign_key_checks = 0, innodb_lock_wait_timeout = 5, wait_timeout = 28800",
 ];
+
+/// Makes a session accept stored values unchanged, with timestamps in UTC.
+pub(crate) async fn restore_settings(conn: &mut ServerConn) -> Result<(), ReshardError> {
+    // Rows that a shard has already stored are not validated again.
+    let checks = if conn.version.contains("MariaDB") {
+        ", check_constraint_checks = 0"
+    } else {
+        ""
+    };
+    let modes = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES";
+    let set = format!("SET SESSION sql_mode = '{modes}', time_zone = '+00:00'{checks}");
+    conn.run(&set).await?;
+    Ok(())
+}
 
 /// No job has this id.
 const NO_JOB: JobId = JobId(0);
@@ -154,10 +166,7 @@ impl Servers {
         for set in SETTINGS {
             conn.run(set).await?;
         }
-        if conn.version.contains("MariaDB") {
-            // Rows that a shard has already stored are not validated again.
-            conn.run("SET SESSION check_constraint_checks = 0").await?;
-        }
+        restore_settings(&mut conn).await?;
         Ok(conn)
     }
 

@@ -6,9 +6,11 @@ use crate::lexer::{Op, TokenKind};
 use crate::shard_by::{ClauseError, Rule, parse_rule};
 use std::ops::Range;
 
+mod algorithm;
 mod alter;
 mod constraints;
 mod trigger;
+pub use algorithm::AlterClauses;
 pub use alter::{AlterAction, ForeignKeyClause, ReferenceAction};
 pub use constraints::{AddedForeignKey, ConstraintClauses, DeclaredIndex};
 pub use trigger::{TriggerHead, trigger};

@@ -3,6 +3,7 @@
 pub mod alter;
 pub mod check;
 pub mod create_select;
+pub mod method;
 pub mod rename;
 pub mod steps;
 pub mod table_maintenance;

@@ -2,9 +2,11 @@
 //!
 //! Layer 1. DDL, imports and the drift check read definitions only through this crate.
 
+pub mod alter_probe;
 mod catalog_update;
 pub mod collation_weights;
 mod column;
+pub mod definition_change;
 pub mod dependents;
 pub mod difference;
 pub mod exact_definition;

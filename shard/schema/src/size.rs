@@ -92,6 +92,18 @@ pub async fn table_size(
     Ok(found.map(|(_, size)| size))
 }
 
+/// Like [`table_size`], but bypasses the statistics that MySQL caches for a day.
+pub async fn current_table_size(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<Option<TableSize>, ShardError> {
+    if !conn.version.contains("MariaDB") {
+        conn.set_session("information_schema_stats_expiry = 0")
+            .await?;
+    }
+    table_size(conn, name).await
+}
+
 /// Reads the sizes of all tables of a database on one server.
 pub async fn database_sizes(
     conn: &mut ServerConn,

@@ -7,9 +7,18 @@ use catalog::SameName;
 use catalog::{Table, TableName};
 use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
 use std::rc::Rc;
+use wire::reply::ErrPacket;
 
 /// Initial name of the temporary copy, before it is renamed to shadow the table on its connection.
 const COPY: &str = "shardwright validation";
+
+/// Returns true for a server error caused by row data: duplicates, NULLs, values out of range, or failed
+/// constraints.
+pub fn is_data_error(err: &ErrPacket) -> bool {
+    /// Such errors without a specific SQLSTATE class.
+    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
+    matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
+}
 
 /// A column as reported by SHOW FULL COLUMNS.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -424,8 +424,9 @@ async fn gather_ends_when_a_shard_freezes_midway() {
     run(&mut writer, &[create, "BEGIN", "UPDATE t SET v = -7"]).await;
     let kill = format!("KILL QUERY {}", writer.id());
     let mut shard = connect(servers_of(&env.cluster, 2)[1].port).await;
+    // A locking read runs on the transaction's own connections, whichever plan is chosen.
+    let gather = "SELECT t.id FROM t JOIN e ON e.id = t.v FOR UPDATE".to_string();
     run(&mut shard, &["LOCK TABLES f.e WRITE"]).await;
-    let gather = "SELECT t.id FROM t JOIN e ON e.id = t.v".to_string();
     let killed = tokio::spawn(async move { error_code(&mut writer, gather).await });
     poll_number(&mut shard, WAITING, |n| n > 0).await;
     // This looks up what the ENUM's '?' stands for, on a connection outside the pools.

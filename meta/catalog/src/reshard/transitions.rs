@@ -22,7 +22,7 @@ impl Catalog {
         next.phase = match (step, known.phase) {
             (ReshardStep::TakeOver { .. } | ReshardStep::SetLimits(_), phase) => phase,
             (ReshardStep::SetGoal(goal), phase) => {
-                check_goal(*goal, phase)?;
+                check_goal(*goal, &known)?;
                 next.spec.goal = *goal;
                 phase
             }
@@ -30,6 +30,10 @@ impl Catalog {
                 check_cancellable(id, phase)?;
                 next.spec.goal = Goal::Finished;
                 phase
+            }
+            (ReshardStep::Fail(failure), Copying) => {
+                (next.spec.goal, next.failure) = (Goal::Finished, Some(failure.clone()));
+                Copying
             }
             (ReshardStep::StartBuffering, Copying) => Buffering,
             (ReshardStep::StartBuffering, CutOver(at)) => RollbackBuffering(at),
@@ -59,20 +63,26 @@ impl Catalog {
         if let ReshardStep::SetLimits(limits) = step {
             next.spec.limits = limits.clone();
         }
-        if matches!(step, ReshardStep::Cutover { .. }) && known.spec.changes_shards() {
-            for id in &known.spec.joins {
-                let joined = self.joining.remove(id);
-                self.shards.extend(joined.map(|s| (*id, s)));
-            }
-            known.spec.leaves.iter().for_each(|s| self.remove_shard(*s));
-        } else if matches!(step, ReshardStep::Cutover { .. }) {
-            self.apply_cutover(&known.spec.tables, known.phase == Buffering)?;
-            if known.phase != Buffering {
-                // After a rollback, the job must not cut over again.
+        if matches!(step, ReshardStep::Cutover { .. }) {
+            self.cut_over(&known)?;
+            // After a rollback, the job must not cut over again.
+            if known.phase != Buffering || !known.spec.is_reversible() {
                 next.spec.goal = Goal::Finished;
             }
         }
         self.reshards.insert(id, Arc::new(next));
+        Ok(())
+    }
+
+    fn cut_over(&mut self, job: &Reshard) -> Result<(), Rejected> {
+        if !job.spec.changes_shards() {
+            return self.apply_cutover(&job.spec.tables, job.phase == Buffering);
+        }
+        for id in &job.spec.joins {
+            let joined = self.joining.remove(id);
+            self.shards.extend(joined.map(|s| (*id, s)));
+        }
+        job.spec.leaves.iter().for_each(|s| self.remove_shard(*s));
         Ok(())
     }
 
@@ -83,8 +93,11 @@ impl Catalog {
                 continue;
             };
             self.place(moved, after)?;
+            if moved.conversion().is_some() {
+                self.detach_outdated_indexes(&before);
+            }
             self.adapt_indexes(&before);
-            if moved.before != moved.after {
+            if moved.is_copied() {
                 Arc::make_mut(&mut self.moved).insert(before.id, self.epoch);
             }
         }
@@ -145,9 +158,13 @@ fn check_cutover_wanted(id: JobId, known: &Reshard, step: &ReshardStep) -> Resul
     }
 }
 
-fn check_goal(goal: Goal, phase: ReshardPhase) -> Result<(), Rejected> {
-    let why = match (goal, phase) {
+fn check_goal(goal: Goal, job: &Reshard) -> Result<(), Rejected> {
+    let why = match (goal, job.phase) {
         (_, ReshardPhase::Cleanup(_)) => "the job is already finishing",
+        (Goal::Ready | Goal::CutOver, _) if job.failure.is_some() => "the job has failed",
+        (Goal::RolledBack, _) if !job.spec.is_reversible() => {
+            "the schema change discards data, so it cannot be rolled back"
+        }
         (Goal::Ready | Goal::CutOver, phase) if phase.is_cut_over() => {
             "the job has already cut over"
         }

@@ -3,7 +3,7 @@
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::execution::DATA_WARNING_CODES;
-use crate::ddl::job::progress::{ActiveJob, is_data_error};
+use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -13,6 +13,7 @@ use router::plan::ddl::text::alter_table;
 use router::statement_flags::is_word;
 use schema::reverse_alter::reverse;
 use shard::ShardError;
+use shard::commands::ddl_validation::is_data_error;
 use sql::ddl::AlterAction;
 
 /// Keywords of changes that remove rows, which is not visible in the table definition.

@@ -1,14 +1,14 @@
-//! Validates MODIFY of a sharding key column. A server derives the new column definition, which must keep
-//! every row on its current shard.
+//! Finds out whether an ALTER TABLE leaves every row on its shard. A server derives the new definition of a
+//! sharding key column.
 
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::cancellation::cancellable;
 use catalog::{KeyColumn, KeyType, ShardId, Table};
-use errors::DdlError;
-use router::plan::ddl::alter::check_not_used_by_triggers;
+use router::plan::ddl::alter::{check_not_used_by_triggers, replaces_key_column};
 use router::statement_flags::is_word;
+use schema::key::altered_key_type;
 use shard::commands::ddl_validation::ShownColumn;
 use shard::{ServerConn, ShardError};
 use sql::TokenRange;
@@ -16,20 +16,19 @@ use sql::ddl::AlterAction;
 use sql::splice::excerpt;
 
 impl DdlExecutor<'_> {
-    /// Refuses ALTER actions that would change how sharding key values are stored or compared.
-    pub(crate) async fn check_key_columns(
+    /// Returns true if the statement changes how sharding key values are stored or compared.
+    pub(crate) async fn changes_sharding_key(
         &self,
         table: &Table,
         actions: &[AlterAction],
         run: Run<'_>,
-    ) -> Result<(), ExecError> {
+    ) -> Result<bool, ExecError> {
         let Some(sharding) = table.sharding() else {
-            return Ok(());
+            return Ok(false);
         };
-        let refusal = |key: &KeyColumn| {
-            let (table, column) = (table.name.to_string(), key.name.clone());
-            ExecError::from(DdlError::AlterShardingKey { table, column })
-        };
+        if replaces_key_column(table, actions) {
+            return Ok(true);
+        }
         let has = |word: &[u8]| run.lexed.tokens.iter().any(|t| is_word(run.text, *t, word));
         for action in actions {
             match action {
@@ -38,11 +37,11 @@ impl DdlExecutor<'_> {
                     if has(b"PRIMARY")
                         && (self.client.settings.mode.non_strict || has(b"IGNORE")) =>
                 {
-                    let may_be_null = |k: &&KeyColumn| {
+                    let may_be_null = |k: &KeyColumn| {
                         table.definition.column(&k.name).is_some_and(|c| c.nullable)
                     };
-                    if let Some(key) = sharding.key.iter().find(may_be_null) {
-                        return Err(refusal(key));
+                    if sharding.key.iter().any(may_be_null) {
+                        return Ok(true);
                     }
                 }
                 AlterAction::Redefined { column, tokens } => {
@@ -51,21 +50,22 @@ impl DdlExecutor<'_> {
                     };
                     let is_integer = matches!(key.kind, KeyType::Integer { .. });
                     let query = self.redefined((table, &key.name, is_integer), *tokens, run);
-                    let (old, new) = query.await?.ok_or_else(|| refusal(key))?;
-                    let kind = schema::key::altered_key_type(key, &old, &new)
-                        .ok_or_else(|| refusal(key))?;
-                    if kind != key.kind {
-                        // Triggers copy key values between columns, which must have the same type.
-                        check_not_used_by_triggers(&self.worker.catalog(), &table.name, &[])?;
-                        if !table.definition.triggers.is_empty() {
-                            return Err(refusal(key));
-                        }
+                    let kind = query
+                        .await?
+                        .and_then(|(old, new)| altered_key_type(key, &old, &new));
+                    if kind.as_ref() == Some(&key.kind) {
+                        continue;
+                    }
+                    // Triggers copy key values between columns, which must have the same type.
+                    check_not_used_by_triggers(&self.worker.catalog(), &table.name, &[])?;
+                    if kind.is_none() || !table.definition.triggers.is_empty() {
+                        return Ok(true);
                     }
                 }
                 _ => {}
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Returns a column's definition before and after the ALTER action in `tokens`. The flag in `column`

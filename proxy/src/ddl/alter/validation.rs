@@ -3,7 +3,7 @@
 //! the client gets the server's own error and no shard is changed.
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::progress::{ActiveJob, is_data_error};
+use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::cancellation::cancellable;
@@ -12,6 +12,7 @@ use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
 use router::plan::ddl::validation::for_validation_table;
 use router::statement_flags::is_word;
+use shard::commands::ddl_validation::is_data_error;
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
 use sql::{Op, Token, TokenKind};
@@ -82,6 +83,19 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
+    /// Returns the `sql_mode` that the session has on a shard.
+    pub(super) async fn sql_mode_on(&self, shard: ShardId) -> Result<String, ShardError> {
+        match self.client.settings.all.get("sql_mode") {
+            Some(mode) => Ok(mode.to_string()),
+            None => {
+                self.connect_privileged(shard)
+                    .await?
+                    .global_variable("sql_mode")
+                    .await
+            }
+        }
+    }
+
     /// Refuses to redefine an id column if values could be truncated, because no shard could detect the
     /// resulting duplicates.
     pub(crate) async fn check_ids_not_truncated(
@@ -95,13 +109,7 @@ impl DdlExecutor<'_> {
         let Some(&shard) = self.shards_of(table).first().filter(|_| is_id) else {
             return Ok(());
         };
-        let mode = match self.client.settings.all.get("sql_mode") {
-            Some(mode) => mode.to_string(),
-            None => {
-                let mut conn = self.connect_privileged(shard).await?;
-                conn.global_variable("sql_mode").await?
-            }
-        };
+        let mode = self.sql_mode_on(shard).await?;
         if mode.contains("STRICT_") && !has_word(run, "IGNORE") {
             return Ok(());
         }

@@ -76,6 +76,7 @@ impl DdlExecutor<'_> {
                 .await?;
             self.publish(job, phase, (&*table, &created)).await?;
             self.worker.restore_undo_logs(&before, &job.objects).await;
+            self.stop_buffering(job).await?;
             self.fill_indexes(job, &table.name).await
         };
         match Box::pin(built).await {

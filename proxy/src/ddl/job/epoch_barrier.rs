@@ -64,7 +64,8 @@ impl DdlExecutor<'_> {
         self.notes.warn(WARNING_CODE, text);
     }
 
-    async fn run_barrier(
+    /// Runs the barrier, waiting up to `statements` for older statements on `objects`.
+    pub(crate) async fn run_barrier(
         &self,
         epoch: u64,
         objects: &[TableName],

@@ -8,14 +8,11 @@ use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Placement;
-use catalog::job::Effect;
-use catalog::{
-    Catalog, Command, JobId, JobKind, NewJob, NewJobKind, Rejected, ShardId, ShardProgress,
-    TableName,
-};
+use catalog::job::{AlterStage, Effect};
+use catalog::{Catalog, Command, JobKind, ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
-use meta_client::{MetaError, Precondition};
+use meta_client::Precondition;
 use router::plan::ddl::steps::JobStep;
 use router::plan::ddl::steps::referencing_table_shard;
 use router::statement_flags::is_word;
@@ -62,6 +59,17 @@ impl DdlExecutor<'_> {
         objects: Vec<TableName>,
         shards: &[ShardId],
     ) -> Result<ActiveJob, ExecError> {
+        self.start_staged_job(statement, (objects, shards), None)
+            .await
+    }
+
+    /// Like [`Self::start_job`]. With `related`, the job goes through stages, and starts with its undo logs.
+    pub(crate) async fn start_staged_job(
+        &mut self,
+        statement: &str,
+        (objects, shards): (Vec<TableName>, &[ShardId]),
+        related: Option<Vec<TableName>>,
+    ) -> Result<ActiveJob, ExecError> {
         let planned = self.planned_keys.as_ref();
         let sent = planned.and_then(|keys| keys.client_statement(statement));
         let statement = sent.as_deref().unwrap_or(statement);
@@ -88,7 +96,9 @@ impl DdlExecutor<'_> {
                 }
             }
             None => {
-                let id = self.new_job(statement, (&objects, shards), owner).await?;
+                let id = self
+                    .new_job((statement, related), (&objects, shards), owner)
+                    .await?;
                 let pending = shards.iter().map(|s| (*s, ShardProgress::Pending));
                 (id, pending.collect())
             }
@@ -113,7 +123,9 @@ impl DdlExecutor<'_> {
             self.await_epoch(self.worker.catalog().epoch, &job.objects)
                 .await
         };
-        if ready.is_ok() {
+        let keeps_undo_logs =
+            self.stage_of(&job).map(AlterStage::unbuffered) == Some(AlterStage::Online);
+        if ready.is_ok() && !keeps_undo_logs {
             ready = self.disable_undo_logs(&job.objects, &job.shards).await;
         }
         if let Err(why) = ready {
@@ -121,58 +133,6 @@ impl DdlExecutor<'_> {
             return Err(why);
         }
         Ok(job)
-    }
-
-    async fn new_job(
-        &mut self,
-        statement: &str,
-        (objects, shards): (&[TableName], &[ShardId]),
-        owner: u64,
-    ) -> Result<JobId, ExecError> {
-        let command = Command::StartJob(NewJob {
-            database: self.client.database.name().map(str::to_string),
-            objects: objects.to_vec(),
-            shards: shards.to_vec(),
-            kind: NewJobKind::Ddl(statement.to_string()),
-            owner,
-            origin: self.job_origin(statement),
-        });
-        let catalog = self.propose_job(command, (objects, shards.first())).await?;
-        // The catalog may have advanced since, so identify the job by its objects, not by its id.
-        let ours = catalog.jobs.values().find(|j| j.objects == objects);
-        Ok(ours.ok_or(DdlError::JobCancelled)?.id)
-    }
-
-    /// Registers a job in the catalog, waiting for a conflicting job of another session where possible.
-    async fn propose_job(
-        &mut self,
-        command: Command,
-        own: (&[TableName], Option<&ShardId>),
-    ) -> Result<Arc<Catalog>, ExecError> {
-        loop {
-            let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
-            // An index job holds no DDL lock, and may change the table and end before a proposal arrives.
-            let planned = self.worker.catalog();
-            let is_index_job = |id| {
-                planned
-                    .jobs
-                    .get(&JobId(id))
-                    .is_some_and(|j| j.is_index_job())
-            };
-            let proposed = match planned.check_unlocked(own.0) {
-                Err(busy @ Rejected::Busy(job, ..)) if is_index_job(job) => Err(busy.into()),
-                _ => meta.propose_as(user, command.clone(), None).await,
-            };
-            if let Err(MetaError::Rejected(Rejected::Busy(job, ..))) = &proposed {
-                self.record_conflict(JobId(*job), own).await;
-                if self.wait_for_blocking_job(own.0).await? {
-                    continue;
-                }
-            }
-            let catalog = proposed?;
-            self.worker.set_catalog(catalog.clone());
-            return Ok(catalog);
-        }
     }
 
     /// Runs the statement on every shard that has not applied it. If it fails with nothing applied, the job
@@ -199,7 +159,9 @@ impl DdlExecutor<'_> {
                 continue;
             }
             let begun = job.has_begun();
-            if begun && let Some(responses) = self.run_on_remaining(job, i, sql).await? {
+            if (begun || job.is_parallel)
+                && let Some(responses) = self.run_on_remaining(job, i, sql).await?
+            {
                 // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
                 for (i, response) in responses {
                     self.record_response(job, i, (response, sql)).await?;

@@ -8,6 +8,7 @@ use crate::ddl::lock::ddl_lock::DdlLock;
 use catalog::{Command, JobId, ShardId, ShardProgress, TableName};
 use errors::AvailabilityError;
 use shard::ShardError;
+use shard::commands::ddl_validation::is_data_error;
 use std::collections::BTreeMap;
 use wire::reply::ErrPacket;
 
@@ -28,6 +29,8 @@ pub(crate) struct ActiveJob {
     pub before: BTreeMap<ShardId, u32>,
     /// An earlier attempt has changed a shard, or may have.
     pub resumed: bool,
+    /// The statement is known to be valid, so no shard has to accept it before the others get it.
+    pub is_parallel: bool,
     /// The tables or databases that the job changes.
     pub objects: Vec<TableName>,
     /// Keeps other sessions from running DDL on `objects`.
@@ -56,6 +59,7 @@ impl ActiveJob {
             shards,
             failures: Vec::new(),
             resumed: false,
+            is_parallel: false,
             objects,
             ddl_lock,
             cancel_watch: None,
@@ -107,14 +111,6 @@ impl ActiveJob {
     pub(crate) fn may_have_begun(&self) -> bool {
         self.has_begun() || !self.in_doubt().is_empty()
     }
-}
-
-/// Returns true for a server error caused by row data: duplicates, NULLs, values out of range, or failed
-/// constraints.
-pub(crate) fn is_data_error(err: &ErrPacket) -> bool {
-    /// Such errors without a specific SQLSTATE class.
-    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
-    matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 
 /// Returns true for a server error that a later attempt may avoid: a lock wait timeout, a deadlock, a

@@ -1,15 +1,28 @@
 //! Executes a DDL statement on one shard: chooses the account and the connection.
 
+use crate::ddl::lock::metadata_locks::ER_LOCK_WAIT_TIMEOUT;
 use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
+use crate::registry::Kill;
 use crate::session::ExecError;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{self, Diagnostics};
 use catalog::ShardId;
 use errors::AvailabilityError;
-use shard::{Login, ServerConn, ShardError};
+use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ObjectName;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::Instant;
 use wire::reply::OkPacket;
+
+/// While a statement waits for a metadata lock, all later ones queue behind it.
+const BRIEF_LOCK_WAIT: &str = "lock_wait_timeout = 1";
+/// The first and the longest pause before a statement that has timed out is repeated.
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(16);
+/// How often such a pause checks for KILL.
+const KILL_POLL: Duration = Duration::from_millis(50);
 
 /// Pairs an OK packet with its warnings, fetching them if there are any.
 async fn attach_warnings(
@@ -80,10 +93,50 @@ impl DdlExecutor<'_> {
         sql: &str,
         cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
-        self.plan_clock(conn);
-        let ending = cancel_on.on(login.clone(), conn.thread_id);
-        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
-        attach_warnings(conn, response?.ok.unwrap_or_default()).await
+        if self.lock_retries_until.is_some() {
+            conn.set_session(BRIEF_LOCK_WAIT).await?;
+        }
+        let mut pause = RETRY_PAUSE_MIN;
+        loop {
+            self.plan_clock(conn);
+            let ending = cancel_on.on(login.clone(), conn.thread_id);
+            match ending.wait(self.io, &self.client.info, conn.run(sql)).await {
+                Err(ShardError::Server { err, .. })
+                    if err.code == ER_LOCK_WAIT_TIMEOUT && self.pause_before_retry(pause).await =>
+                {
+                    pause = (pause * 2).min(RETRY_PAUSE_MAX)
+                }
+                response => return attach_warnings(conn, response?.ok.unwrap_or_default()).await,
+            }
+        }
+    }
+
+    /// Lets the queued statements run for `pause`. Returns false if the DDL is not to be repeated.
+    async fn pause_before_retry(&self, pause: Duration) -> bool {
+        let Some(deadline) = self.lock_retries_until.filter(|at| Instant::now() < *at) else {
+            return false;
+        };
+        let (until, info) = (deadline.min(Instant::now() + pause), &self.client.info);
+        while Instant::now() < until && info.kill_state() == Kill::No {
+            tokio::time::sleep(KILL_POLL).await;
+        }
+        info.kill_state() == Kill::No
+    }
+
+    /// Connects with the management account, to read and copy definitions exactly.
+    pub(crate) async fn connect_for_definitions(
+        &self,
+        shard: ShardId,
+    ) -> Result<ServerConn, ShardError> {
+        let login = match self.management_login(shard) {
+            Some(manager) => manager,
+            None => self.worker.pool(shard)?.login.clone(),
+        };
+        let mut conn = ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await?;
+        conn.assign_to(&login, self.client.info.id);
+        let wait_s = u32::try_from(self.lock_wait_timeout().as_secs()).unwrap_or(u32::MAX);
+        schema::exact_definition::configure_connection(&mut conn, wait_s).await?;
+        Ok(conn)
     }
 
     fn plan_clock(&self, conn: &mut ServerConn) {
@@ -125,7 +178,7 @@ impl DdlExecutor<'_> {
     }
 
     /// The login for the user's DDL on a shard, which has no privileges beyond the user's.
-    fn ddl_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+    pub(crate) fn ddl_login(&self, shard: ShardId) -> Result<Login, ShardError> {
         let pool = self.worker.pool(shard)?;
         Ok(pool.login.with_account(self.client.class.account.ddl()))
     }

@@ -20,14 +20,12 @@ use tokio::time::Instant;
 /// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
 const WAIT_ABORTED_CODES: [u16; 5] = [1205, 1213, 1317, 1969, 3024];
 /// ER_LOCK_WAIT_TIMEOUT.
-const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
+pub(crate) const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// The timeout of the first locking attempt. Attempts are short because shards that are already locked block
 /// other sessions, and a transaction that uses the table on one shard may be waiting on another.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// The maximum timeout of a locking attempt.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// How long DDL probes for blocking transactions before it starts.
-const PROBE_MAX: Duration = Duration::from_secs(3);
 /// The pause between locking attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -118,42 +116,19 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Probes for a transaction that uses the table on some shard, where the DDL would block after other
-    /// shards have applied it. The lock is released at once, because ALTER TABLE can take long and usually
-    /// allows concurrent DML.
-    pub(crate) async fn probe_metadata_locks(
+    /// Returns true if no transaction uses the tables on these shards after at most `wait`. The locks that
+    /// show it are released at once.
+    pub(crate) async fn are_unused(
         &mut self,
-        job: &mut ActiveJob,
-        table: &TableName,
-        may_wait: bool,
-    ) -> Result<(), ExecError> {
-        let shards = job.pending();
-        if shards.len() < 2 || self.is_under_locks() {
-            return Ok(());
-        }
-        let limit = if may_wait {
-            self.lock_wait_timeout()
-        } else {
-            Duration::ZERO
-        };
-        let groups = [vec![table.clone()]];
-        let found = self.lock_with_retries(&groups, (&shards, false), limit.min(PROBE_MAX));
-        let found = found.await;
+        tables: &[TableName],
+        shards: &[ShardId],
+        wait: Duration,
+    ) -> Result<bool, ShardError> {
+        let blocked = self
+            .try_lock_all(&[tables.to_vec()], (shards, false), wait)
+            .await;
         self.table_locks.clear();
-        match found {
-            // Start on that shard: the DDL waits there for `lock_wait_timeout` with nothing applied.
-            Err(ShardError::Server { shard, err })
-                if err.code == ER_LOCK_WAIT_TIMEOUT && limit > PROBE_MAX =>
-            {
-                let catalog = self.worker.catalog();
-                if let Some(blocked) = catalog.shard_named(&shard) {
-                    job.put_first(blocked.id);
-                }
-                Ok(())
-            }
-            Err(why) => Err(self.abandon_after_lock_error(job, why).await),
-            Ok(()) => Ok(()),
-        }
+        Ok(blocked?.is_none())
     }
 
     async fn lock_with_retries(

@@ -184,7 +184,7 @@ impl DdlExecutor<'_> {
         // After the cutover, the key would still reference the retired table.
         let moves_parent = |r: &Reshard| {
             let mut tables = r.spec.tables.iter();
-            tables.any(|t| t.name == parent && t.before != t.after)
+            tables.any(|t| t.name == parent && t.is_copied())
         };
         if let Some((id, r)) = catalog.reshards.iter().find(|(_, r)| moves_parent(r)) {
             let (object, text) = (parent.to_string(), r.spec.text.clone());

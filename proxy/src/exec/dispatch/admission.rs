@@ -29,7 +29,7 @@ pub(crate) async fn run_admitted(
     s.branches.note_epoch(run.catalog.epoch);
     s.client.set_plan(run.plan);
     let replanned = match &run.plan.resharding {
-        Some(moving) if !cutover_buffer::may_proceed(s, moving, &run.plan.statement)? => {
+        Some(moving) if !cutover_buffer::may_proceed(s, moving, run.plan)? => {
             let replanned = cutover_buffer::wait_for_cutover(s, moving, (run.text, run.lexed));
             Box::pin(replanned).await?
         }

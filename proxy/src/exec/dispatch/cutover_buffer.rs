@@ -1,5 +1,5 @@
-//! Cutover buffering: statements on tables that are being cut over to other shards wait, and are then
-//! replanned.
+//! Cutover buffering: statements on tables that are being cut over to other shards, or briefly altered, wait
+//! and are then replanned.
 //!
 //! A transaction that used such a table before buffering began holds a table claim, and the cutover waits for
 //! it to end. Its statements therefore proceed, whatever locks it holds on the servers. A transaction that
@@ -8,7 +8,7 @@
 
 use crate::cached_plan::CachedPlan;
 use crate::exec;
-use crate::resharded_tables::{ReshardState, ReshardedTable};
+use crate::resharded_tables::{Buffering, ReshardState, ReshardedTable};
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
@@ -19,6 +19,9 @@ use sql::{Lexed, Statement};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// How often a buffered statement checks whether the buffering has expired.
+const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
 /// A statement replanned against a catalog in which none of its tables is buffered.
 pub(crate) struct Replanned {
@@ -31,11 +34,18 @@ pub(crate) struct Replanned {
 pub(crate) fn may_proceed(
     s: &mut Session,
     moving: &ReshardState,
-    statement: &Statement,
+    plan: &CachedPlan,
 ) -> Result<bool, ExecError> {
-    check_snapshot(s, moving)?;
-    let is_open =
-        |t: &ReshardedTable| !t.is_buffering || t.job.is_some_and(|job| s.branches.has_claim(job));
+    let statement = &plan.statement;
+    check_snapshot(s, moving, plan)?;
+    let is_open = |t: &ReshardedTable| {
+        // DDL waits for an ALTER TABLE through the DDL lock, or resumes it.
+        let is_ddl = matches!(
+            (t.buffering, statement),
+            (Buffering::Alter(_), Statement::Ddl(_))
+        );
+        is_ddl || !t.is_buffering() || t.job.is_some_and(|job| s.branches.has_claim(job))
+    };
     // A session with a claim never waits, because the cutover waits for it.
     let needs_undo_log = s.worker.pending_undo_log(moving).is_some()
         && !moving.is_buffering()
@@ -66,10 +76,15 @@ fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
             continue;
         }
         let (catalog, info) = (s.worker.catalog(), &s.client.info);
+        let is_ddl = matches!(statement, Statement::Ddl(_));
         if catalog
             .reshards
             .get(&job)
             .is_some_and(|r| !r.phase.is_buffering())
+            || catalog
+                .jobs
+                .get(&job)
+                .is_some_and(|j| !j.is_buffering() && !is_ddl)
         {
             let name = Rc::new(IdentifierSet::default().with(Some(&claims_on(job))));
             let using = s
@@ -81,8 +96,17 @@ fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
     }
 }
 
-fn check_snapshot(s: &Session, moving: &ReshardState) -> Result<(), ExecError> {
-    if s.branches.is_begun() && s.branches.began < moving.cutover_epoch {
+/// Returns true for a write to one table, which sees its latest rows whatever the transaction's snapshot.
+fn ignores_snapshot(plan: &CachedPlan) -> bool {
+    matches!(
+        plan.statement,
+        Statement::Insert(_) | Statement::Update | Statement::Delete
+    ) && plan.tables.len() == 1
+        && !plan.flags.stored_code
+}
+
+fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Result<(), ExecError> {
+    if s.branches.is_begun() && s.branches.began < moving.cutover_epoch && !ignores_snapshot(plan) {
         let table = moving.table();
         return Err(TransactionError::SnapshotBeforeCutover { table }.into());
     }
@@ -122,7 +146,8 @@ pub(crate) async fn wait_for_cutover(
                     lexed,
                 });
             }
-            if updates.changed().await.is_err() {
+            // The buffering for an ALTER TABLE can expire without a new catalog.
+            if let Ok(Err(_)) = tokio::time::timeout(EXPIRY_POLL, updates.changed()).await {
                 return Err(ExecError::Gone);
             }
         }
@@ -136,7 +161,7 @@ pub(crate) async fn wait_for_cutover(
     // A transaction that starts with this statement starts at the new epoch.
     s.branches.note_epoch(replanned.catalog.epoch);
     if let Some(moving) = &replanned.plan.resharding {
-        check_snapshot(s, moving)?;
+        check_snapshot(s, moving, &replanned.plan)?;
         claim_tables(s, moving, &replanned.plan.statement);
     }
     Ok(replanned)

@@ -2,6 +2,7 @@
 
 use crate::exec::Run;
 use crate::session::client_state::ConsistentRead;
+use crate::session::ddl_state::OnlineDdlMode;
 use crate::session::read_planning::PlanMode;
 use crate::session::{ExecError, Session};
 use catalog::ReadPreference;
@@ -13,6 +14,7 @@ use txn::TransactionMode;
 const PREFIX: &str = "shardwright_";
 const MODE: &str = "shardwright_transaction_mode";
 const CONSISTENT: &str = "shardwright_consistent_read";
+const ONLINE_DDL: &str = "shardwright_online_ddl";
 const PLAN: &str = "shardwright_query_plan";
 const READS: &str = "shardwright_reads";
 
@@ -58,6 +60,13 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
                 return Err(invalid_value(PLAN, value, "auto, gather or broadcast"));
             };
             s.client.planning.mode = mode;
+        }
+        ONLINE_DDL => {
+            s.client.online_ddl = match &*value.to_lowercase() {
+                "auto" | "default" => OnlineDdlMode::Auto,
+                "postpone" => OnlineDdlMode::Postpone,
+                _ => return Err(invalid_value(ONLINE_DDL, value, "auto or postpone")),
+            }
         }
         CONSISTENT if is_default => {
             s.client.transactions.consistent_read = ConsistentRead::default()

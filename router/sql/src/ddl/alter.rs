@@ -253,7 +253,7 @@ fn is_rule_comment(mut c: Cursor<'_>) -> bool {
 }
 
 /// Consumes a column name, which may be qualified with its table and database.
-fn column_name(c: &mut Cursor<'_>) -> Option<String> {
+pub(super) fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     c.eat_op(Op::Dot);
     let mut name = c.spelling()?;
     while c.eat_op(Op::Dot) {

@@ -9,8 +9,8 @@ use errors::{DdlError, RuleObstacle};
 use sql::Token;
 use sql::ddl::AlterAction;
 
-/// Refuses an ALTER TABLE that would leave rows on the wrong shard or make shards diverge. Foreign keys are
-/// checked at execution, because what they may reference depends on the session.
+/// Refuses an ALTER TABLE that would make shards diverge. Foreign keys are checked at execution, because what
+/// they may reference depends on the session. For the sharding key see [`replaces_key_column`].
 pub fn check_alter(
     catalog: &Catalog,
     table: &Table,
@@ -49,16 +49,25 @@ pub fn check_alter(
         };
         return Err(refused.into());
     }
-    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
+    Ok(())
+}
+
+/// Returns true if the statement drops, renames or converts a sharding key column, after which rows could be
+/// on the wrong shard. Only a server can judge a new type.
+pub fn replaces_key_column(table: &Table, actions: &[AlterAction]) -> bool {
     let is_converted = |column: &str| {
         actions.contains(&AlterAction::Converted)
             || actions.contains(&AlterAction::DefaultCollation) && is_redefined(column, actions)
     };
-    if key.any(|k| matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)) {
-        Err(DdlError::KeyCollation { table: name() }.into())
-    } else {
-        Ok(())
-    }
+    let is_named = |column: &str| {
+        let mut actions = actions.iter();
+        actions.any(|a| matches!(a, AlterAction::Column(c) if c.is_name(column)))
+    };
+    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
+    key.any(|k| {
+        is_named(&k.name) && !is_redefined(&k.name, actions)
+            || matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)
+    })
 }
 
 /// True if exactly one action names the column, and redefines it without renaming it. Only a server can
@@ -93,13 +102,12 @@ pub fn check_not_used_by_triggers(
     }
 }
 
-/// Checks a change of one column. A sharding key column cannot be dropped or renamed. A column that is unique
-/// because the proxies generate its ids must remain such a column, and a column used by triggers must not
-/// become one.
+/// Checks a change of one column. A column that is unique because the proxies generate its ids must remain
+/// such a column, and a column used by triggers must not become one.
 fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<(), Refusal> {
-    let Some(sharding) = table.sharding() else {
+    if table.sharding().is_none() {
         return Ok(());
-    };
+    }
     let as_ids = actions.iter().find_map(|a| match a {
         AlterAction::MakeAutoIncrement { column: c, name } if c.is_name(column) => Some(name),
         _ => None,
@@ -107,7 +115,6 @@ fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<
     let stays = as_ids.is_some_and(|name| name.is_name(column));
     let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
     let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
-    let is_key = sharding.key_index(column).is_some() && !is_redefined(column, actions);
     let (table, column) = (table.name.to_string(), column.to_string());
     let refused = match used {
         _ if is_id && !stays => DdlError::AlterIdColumn { table, column },
@@ -116,7 +123,6 @@ fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<
             let why = RuleObstacle::TriggerUsesId { trigger, column };
             DdlError::UnsupportedTrigger { table, why }
         }
-        _ if is_key => DdlError::AlterShardingKey { table, column },
         _ => return Ok(()),
     };
     Err(refused.into())

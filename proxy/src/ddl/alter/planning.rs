@@ -1,0 +1,269 @@
+//! Plans an ALTER TABLE: asks a server what the statement would do, and chooses how it runs
+//! (docs/decisions/schema-changes.md).
+
+use crate::ddl::DdlExecutor;
+use crate::ddl::lock::ddl_lock::DdlLock;
+use crate::exec::Run;
+use crate::session::ExecError;
+use crate::session::cancellation::cancellable;
+use crate::session::ddl_state::OnlineDdlMode;
+use catalog::reshard::NewReshard;
+use catalog::{JobId, JobKind, Rejected, ShardId, Table};
+use errors::DdlError;
+use futures_util::future::join_all;
+use meta_client::MetaError;
+use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
+use schema::alter_probe::{ProbeOutcome, ProbedAlter, probe};
+use schema::definition_change::{DefinitionChange, retained_columns};
+use schema::size::current_table_size;
+use shard::ShardError;
+use sql::ddl::{AlterAction, AlterClauses};
+use txn::undo::policy::is_set_up_ahead;
+
+/// A table with this many bytes on one shard is large, however few rows it has.
+const LARGE_BYTES: u64 = 64 << 20;
+
+/// An ALTER TABLE, CREATE INDEX or DROP INDEX that is being planned.
+#[derive(Clone, Copy)]
+pub(super) struct AlterRequest<'a> {
+    pub table: &'a Table,
+    pub actions: &'a [AlterAction],
+    pub clauses: &'a AlterClauses,
+    pub run: Run<'a>,
+    /// True if rows could be on the wrong shard after a change in place.
+    pub changes_key: bool,
+}
+
+/// How a statement runs.
+pub(super) enum AlterPlan {
+    /// The shards apply it to the table itself.
+    OnShards(ShardPlan),
+    /// A resharding job rebuilds the table, under the DDL lock.
+    Rebuild(Box<NewReshard>, DdlLock),
+}
+
+/// How the shards apply a statement.
+pub(super) struct ShardPlan {
+    pub method: AlterMethod,
+    /// True if the table's undo logs stay valid.
+    pub keeps_undo_logs: bool,
+    /// Why the table is not rebuilt online, if writers are blocked for that reason.
+    pub blocks_because: Option<String>,
+}
+
+impl ShardPlan {
+    /// The plan for a statement whose effect is unknown.
+    pub(super) fn unknown(method: AlterMethod) -> Self {
+        Self {
+            method,
+            keeps_undo_logs: false,
+            blocks_because: None,
+        }
+    }
+}
+
+impl AlterRequest<'_> {
+    /// Returns the old and the new name of each column that the statement retains.
+    pub(super) fn retained_columns(&self) -> Vec<(String, String)> {
+        retained_columns(
+            &self.table.definition,
+            self.actions,
+            &self.clauses.dropped_columns,
+        )
+    }
+
+    /// Falls back to `plan`, unless the statement needs the rebuild that is impossible for the reason `why`.
+    fn without_rebuild(&self, why: &str, plan: ShardPlan) -> Result<AlterPlan, ExecError> {
+        if self.changes_key {
+            let (table, why) = (self.table.name.to_string(), why.to_string());
+            return Err(DdlError::AlterShardingKey { table, why }.into());
+        }
+        Ok(AlterPlan::OnShards(plan))
+    }
+}
+
+impl DdlExecutor<'_> {
+    /// Chooses how the statement runs.
+    pub(super) async fn plan_alter(
+        &mut self,
+        request: AlterRequest<'_>,
+    ) -> Result<AlterPlan, ExecError> {
+        let (table, clauses, catalog) = (request.table, request.clauses, self.worker.catalog());
+        let direct = || ShardPlan::unknown(AlterMethod::Direct);
+        let resumed = catalog.jobs.values().find(|job| {
+            let is_same = |text: &str| text.as_bytes() == request.run.text;
+            job.works_on(&table.name)
+                && matches!(&job.kind, JobKind::Ddl(d) if is_same(&d.statement))
+        });
+        let shards = self.shards_of(table);
+        let first = shards
+            .first()
+            .filter(|s| self.management_login(**s).is_some());
+        let Some(&first) = first.filter(|_| !self.is_under_locks()) else {
+            let why = "the session holds table locks, or a shard has no management account";
+            return request.without_rebuild(why, direct());
+        };
+        // A shard that has applied the statement would not accept it again.
+        if resumed.is_some_and(|job| !job.changed_shards(true).is_empty()) {
+            return request.without_rebuild("a job has begun to apply it", direct());
+        }
+        let must_stay_online = request.changes_key
+            || clauses.lock == Some("NONE")
+            || self.client.online_ddl == OnlineDdlMode::Postpone
+            || self.is_large(table, &shards).await?;
+        let unknown = ShardPlan::unknown(if must_stay_online {
+            AlterMethod::Direct
+        } else {
+            AlterMethod::Small
+        });
+        let has_undo_logs = is_set_up_ahead(&catalog, self.worker.flavor.get());
+        if !(must_stay_online || has_undo_logs) || !self.client.ddl.changed.is_empty() {
+            return request.without_rebuild("it has already changed another table", unknown);
+        }
+        if !clauses.fits_empty_copy {
+            return self.plan_unprobed(request, unknown);
+        }
+        let lock = self
+            .lock_for_planning(table, first, resumed.is_some())
+            .await?;
+        let probed = match self.probe_on(first, request).await? {
+            Ok(probed) => probed,
+            Err(error) => {
+                lock.release().await;
+                return request.without_rebuild(&format!("a trial run failed: {error}"), unknown);
+            }
+        };
+        let facts = AlterFacts {
+            algorithm: probed.algorithm,
+            may_diverge: shards.len() > 1 && can_fail(request, &probed),
+            outdates_undo_logs: has_undo_logs && probed.definition != *table.definition,
+            must_stay_online,
+        };
+        let mut plan = ShardPlan {
+            method: facts.method(),
+            keeps_undo_logs: probed.definition == *table.definition,
+            blocks_because: None,
+        };
+        if plan.method == AlterMethod::Rebuild || request.changes_key {
+            match self.plan_online_rebuild(request, &probed).await? {
+                Ok(job) => return Ok(AlterPlan::Rebuild(Box::new(job), lock)),
+                Err(why) => plan = fall_back(request, facts, (plan, why))?,
+            }
+        }
+        lock.release().await;
+        Ok(AlterPlan::OnShards(plan))
+    }
+
+    /// Plans a statement that cannot be tried on an empty copy of its table.
+    fn plan_unprobed(
+        &self,
+        request: AlterRequest<'_>,
+        mut plan: ShardPlan,
+    ) -> Result<AlterPlan, ExecError> {
+        let why = "foreign key, partitioning, IGNORE and ORDER BY clauses need the table itself";
+        let checks = self.client.settings.all.get("foreign_key_checks");
+        let adds_key = request
+            .actions
+            .iter()
+            .any(|a| matches!(a, AlterAction::ForeignKey(_)));
+        if adds_key
+            && plan.method == AlterMethod::Direct
+            && checks.is_none_or(crate::session::settings::is_on)
+        {
+            plan.blocks_because = Some(why.to_string());
+        }
+        request.without_rebuild(why, plan)
+    }
+
+    /// Returns true if copying the table on some shard takes too long to buffer statements meanwhile.
+    async fn is_large(&self, table: &Table, shards: &[ShardId]) -> Result<bool, ExecError> {
+        let rows_min = self.worker.catalog().integer_setting("online_ddl_rows_min");
+        let size = async |shard: &ShardId| {
+            let mut conn = self.connect_privileged(*shard).await.ok()?;
+            current_table_size(&mut conn, &table.name).await.ok()?
+        };
+        let sizes = join_all(shards.iter().map(size));
+        let sizes = cancellable(&self.worker, self.io, &self.client.info, sizes).await?;
+        // The job reports a shard that does not respond.
+        Ok(sizes
+            .iter()
+            .flatten()
+            .any(|s| s.rows >= rows_min || s.bytes >= LARGE_BYTES))
+    }
+
+    /// Takes the DDL lock. Fails, and asks for a restart where that helps, if another job has the table.
+    async fn lock_for_planning(
+        &mut self,
+        table: &Table,
+        shard: ShardId,
+        has_own_job: bool,
+    ) -> Result<DdlLock, ExecError> {
+        let objects = [table.name.clone()];
+        let lock = self.acquire_ddl_lock(&objects, Some(&shard)).await?;
+        match self.worker.catalog().check_unlocked(&objects) {
+            Err(busy) if !has_own_job => {
+                if let Rejected::Busy(job, ..) = &busy {
+                    self.record_conflict(JobId(*job), (&objects, Some(&shard)))
+                        .await;
+                }
+                lock.release().await;
+                Err(MetaError::from(busy).into())
+            }
+            _ => Ok(lock),
+        }
+    }
+
+    /// Tries the statement on an empty copy. The outer error is the client's; the inner one only means that
+    /// the effect is unknown.
+    async fn probe_on(
+        &self,
+        shard: ShardId,
+        request: AlterRequest<'_>,
+    ) -> Result<Result<ProbedAlter, ShardError>, ExecError> {
+        let trial = async {
+            let mut manager = self.connect_for_definitions(shard).await?;
+            // SQL from the client runs only with the user's own privileges.
+            let mut user = self.connect_for_ddl(&self.ddl_login(shard)?).await?;
+            let statement = (request.run.text, request.clauses);
+            probe((&mut user, &mut manager), request.table, statement).await
+        };
+        match cancellable(&self.worker, self.io, &self.client.info, trial).await? {
+            Ok(ProbeOutcome::Altered(probed)) => Ok(Ok(probed)),
+            Ok(ProbeOutcome::Invalid(err)) => Err(ExecError::Server(err)),
+            Err(error @ ShardError::Server { .. }) => Ok(Err(error)),
+            // A change that may block for hours must not start just because a connection was lost.
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// Returns true if existing rows may not fit the new definition.
+fn can_fail(request: AlterRequest<'_>, probed: &ProbedAlter) -> bool {
+    let columns = request.retained_columns();
+    let names = columns.iter().map(|(old, new)| (old, new));
+    let change = DefinitionChange::new((&request.table.definition, &probed.definition), names);
+    request.clauses.has_check || change.can_fail()
+}
+
+/// Adapts the plan of a statement that cannot run as an online rebuild for the reason `why`.
+fn fall_back(
+    request: AlterRequest<'_>,
+    facts: AlterFacts,
+    (plan, why): (ShardPlan, String),
+) -> Result<ShardPlan, DdlError> {
+    let (table, lock) = (request.table.name.to_string(), request.clauses.lock);
+    let is_blocking = facts.algorithm == ServerAlgorithm::Blocking;
+    if request.changes_key {
+        return Err(DdlError::AlterShardingKey { table, why });
+    }
+    if is_blocking && lock == Some("NONE") {
+        return Err(DdlError::LockNoneUnsupported { table, why });
+    }
+    let was_asked_for = matches!(lock, Some("SHARED" | "EXCLUSIVE"));
+    Ok(ShardPlan {
+        method: AlterMethod::Direct,
+        blocks_because: ((is_blocking || facts.outdates_undo_logs) && !was_asked_for)
+            .then_some(why),
+        ..plan
+    })
+}

@@ -1,0 +1,107 @@
+//! Closes the rollback window of a resharding job that is in the way of DDL. Any DDL closes that of an online
+//! rebuild; for other jobs it takes `ALTER TABLE ..., FORCE` by an administrator. A job that has not cut over
+//! is never affected.
+
+use crate::ddl::DdlExecutor;
+use crate::exec::Run;
+use crate::session::cancellation::cancellable;
+use crate::session::ddl_state::DdlConflict;
+use crate::session::{ExecError, ExecResult, Session};
+use catalog::reshard::{Goal, ReshardStep};
+use catalog::{Catalog, Command, JobId, Reshard};
+use errors::{Cause, MetadataError};
+use meta_client::Precondition;
+use sql::cursor::Cursor;
+use sql::ddl::Ddl;
+use tokio::time::timeout;
+
+/// Closes the rollback window if it has blocked the statement, and requests a retry.
+pub(crate) async fn close_if_blocking(
+    s: &mut Session,
+    (ddl, run): (&Ddl, Run<'_>),
+    done: &ExecResult,
+) -> Result<(), ExecError> {
+    let Err(ExecError::Error(error)) = done else {
+        return Ok(());
+    };
+    let Cause::Metadata(MetadataError::TableMoving { job, .. }) = error.cause() else {
+        return Ok(());
+    };
+    let is_forced = matches!(ddl, Ddl::AlterTable { .. })
+        && has_force_option(s, run)
+        && s.client
+            .has_global(&s.worker.catalog(), catalog::Privilege::Super);
+    let executor = DdlExecutor::of(s);
+    if executor
+        .close_rollback_window(JobId(*job), is_forced)
+        .await?
+    {
+        s.client.ddl.conflict = Some(DdlConflict::Changed);
+    }
+    Ok(())
+}
+
+/// FORCE is a reserved word and has no other meaning in ALTER TABLE.
+fn has_force_option(s: &Session, run: Run<'_>) -> bool {
+    let c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    (0..run.lexed.tokens.len()).any(|n| c.is_word_at(n, "FORCE"))
+}
+
+impl DdlExecutor<'_> {
+    /// Finishes a job that has cut over, if it is a rebuild or `is_forced`. Returns true once the job is gone.
+    pub(crate) async fn close_rollback_window(
+        &self,
+        job: JobId,
+        is_forced: bool,
+    ) -> Result<bool, ExecError> {
+        let (meta, limit) = (&self.worker.shared.meta, self.lock_wait_timeout());
+        let catalog = self.worker.shared.catalog();
+        let Some(known) = catalog.reshards.get(&job) else {
+            return Ok(true);
+        };
+        let is_open = |r: &Reshard| r.phase.is_cut_over() && r.spec.goal == Goal::CutOver;
+        let may_close = is_forced || known.spec.conversion().is_some();
+        if !may_close || !(is_open(known) || known.spec.goal == Goal::Finished) {
+            return Ok(false);
+        }
+        if is_open(known) && !matches!(known.phase, catalog::ReshardPhase::Cleanup(_)) {
+            // In a later catalog the job may have been rolled back.
+            let precondition = Precondition {
+                epoch: catalog.epoch,
+                holds: |c: &Catalog| c.reshards.get(&job).is_some_and(|r| is_open(r)),
+                timeout: limit,
+            };
+            let (driver, step) = (0, ReshardStep::SetGoal(Goal::Finished));
+            let command = Command::Reshard { job, driver, step };
+            let proposed = precondition.propose(&**meta, &self.client.user.name, command);
+            // The window may just have closed by itself.
+            if cancellable(&self.worker, self.io, &self.client.info, proposed)
+                .await?
+                .is_err()
+                && self
+                    .worker
+                    .shared
+                    .catalog()
+                    .reshards
+                    .get(&job)
+                    .is_some_and(|r| r.phase == known.phase)
+            {
+                return Ok(false);
+            }
+        }
+        let mut catalogs = meta.watch();
+        let ended = async {
+            catalogs
+                .wait_for(|c| !c.reshards.contains_key(&job))
+                .await
+                .is_ok()
+        };
+        let ended = cancellable(
+            &self.worker,
+            self.io,
+            &self.client.info,
+            timeout(limit, ended),
+        );
+        Ok(ended.await? == Ok(true))
+    }
+}

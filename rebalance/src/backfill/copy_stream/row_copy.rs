@@ -1,0 +1,192 @@
+//! Copies the rows that match a condition from the serving table to the shadow tables.
+
+use super::{CHANGED_MAX, CopyStream, SharedState, StreamStates};
+use crate::ReshardError;
+use crate::backfill::batch_writer;
+use crate::backfill::conversion::SourceRows;
+use crate::backfill::row_diff::Mismatch;
+use crate::model::moving_table::MovingTable;
+use crate::server::connections::Role;
+use catalog::ShardId;
+use shard::{RowStream, ServerConn};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use wire::command::execute::ParamList;
+
+/// Limit on the attempts of one statement.
+const TRIES: u32 = 20;
+
+/// How rows are read from the serving table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Read {
+    /// As they are committed now.
+    Snapshot,
+    /// After the transactions that have changed them.
+    Locking,
+}
+
+impl CopyStream {
+    /// Copies differing rows again. Their sources are unknown, so all are read, and all streams pause.
+    pub(crate) async fn repair(
+        shared: &Rc<SharedState>,
+        streams: &StreamStates,
+        mismatches: &BTreeSet<Mismatch>,
+    ) -> Result<(), ReshardError> {
+        Self::copy_again(shared, streams, mismatches, "REPLACE").await
+    }
+
+    /// Like [`Self::repair`] for one row, but fails if the row collides with another.
+    pub(crate) async fn insert_again(
+        shared: &Rc<SharedState>,
+        streams: &StreamStates,
+        mismatch: &Mismatch,
+    ) -> Result<(), ReshardError> {
+        Self::copy_again(shared, streams, &[mismatch.clone()].into(), "INSERT").await
+    }
+
+    async fn copy_again(
+        shared: &Rc<SharedState>,
+        streams: &StreamStates,
+        mismatches: &BTreeSet<Mismatch>,
+        verb: &'static str,
+    ) -> Result<(), ReshardError> {
+        let (Some(source), false) = (streams.keys().next(), mismatches.is_empty()) else {
+            return Ok(());
+        };
+        let roles = (Role::RepairRead, Role::RepairWrite);
+        let (mut stream, mut guards) = (Self::new(*source, shared.clone(), roles), Vec::new());
+        stream.verb = verb;
+        for other in streams.values() {
+            guards.push(other.step_lock.lock().await);
+        }
+        for (n, table) in shared.tables.iter().enumerate() {
+            let rows = mismatches.iter().filter(|m| m.0 == n);
+            let rows: Vec<&str> = rows.map(|m| &*m.1).collect();
+            for some in rows.chunks(CHANGED_MAX) {
+                let rows = some.join(" OR ");
+                stream.replace_rows(table, &table.sources, &rows).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the shadow rows that match the condition `rows` with those of `sources`.
+    pub(super) async fn replace_rows(
+        &mut self,
+        table: &MovingTable,
+        sources: &[ShardId],
+        rows: &str,
+    ) -> Result<(), ReshardError> {
+        // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
+        for target in if table.is_local() {
+            sources
+        } else {
+            &table.targets
+        } {
+            let sql = format!("DELETE FROM {} WHERE {rows}", table.shadow_sql());
+            let conn = self.writers.on(*target).await?;
+            run_with_retries(conn, &sql).await?;
+        }
+        for source in sources {
+            self.copy_from(table, *source, (rows, Read::Locking))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Copies a source shard's rows that match a condition, and returns their number. Retries after a lock
+    /// conflict, or if a server had to be asked for the collation weights of some sharding keys.
+    pub(super) async fn copy_from(
+        &mut self,
+        table: &MovingTable,
+        source: ShardId,
+        rows: (&str, Read),
+    ) -> Result<u64, ReshardError> {
+        for _ in 0..TRIES {
+            match self.try_copy(table, source, rows).await {
+                Ok(Some(count)) => return Ok(count),
+                Ok(None) => {
+                    let conn = self.readers.on(source).await?;
+                    // An external server may lack the collation that the key has on the shards.
+                    let conn = match table.targets.first().filter(|_| conn.is_external) {
+                        Some(target) => self.writers.on(*target).await?,
+                        None => conn,
+                    };
+                    self.shared.placer.learn(conn).await?;
+                }
+                Err(e) if e.is_lock_conflict() => {
+                    if table.may_collide() {
+                        // The affected-row counts of some batches are lost.
+                        self.shared.needs_verification.set(true);
+                    }
+                    // The connections still have unread rows and responses.
+                    self.readers.clear();
+                    self.writers.clear();
+                }
+                Err(e) => return Err(e),
+            }
+        }
+        Err(ReshardError::new(format!(
+            "timed out waiting for row locks of {}",
+            table.name
+        )))
+    }
+
+    /// Returns `None` if some rows could not be placed yet.
+    async fn try_copy(
+        &mut self,
+        table: &MovingTable,
+        source: ShardId,
+        (condition, read): (&str, Read),
+    ) -> Result<Option<u64>, ReshardError> {
+        let (shared, serving) = (&self.shared, &self.shared.serving(table));
+        let conn = self.readers.on(source).await?;
+        let from = match (&table.conversion, read) {
+            (None, Read::Snapshot) => format!("{serving} WHERE {condition}"),
+            (None, Read::Locking) => format!("{serving} WHERE {condition} LOCK IN SHARE MODE"),
+            (Some(conversion), _) => {
+                let rows = SourceRows {
+                    table,
+                    conversion,
+                    serving,
+                    condition,
+                };
+                if read == Read::Locking {
+                    rows.wait_for_commits(conn).await?;
+                }
+                if conversion.is_local {
+                    let (count, has_replaced) = rows.write_locally(conn, self.verb).await?;
+                    if has_replaced && conversion.may_collide {
+                        shared.needs_verification.set(true);
+                    }
+                    return Ok(Some(count));
+                }
+                rows.converted(conn).await?
+            }
+        };
+        let sql = format!("SELECT {} FROM {from}", table.selected);
+        let none = (&ParamList::default(), &[][..]);
+        let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
+        let to = (table, &shared.placer, &shared.needs_verification);
+        let copied = batch_writer::copy(&mut self.writers, to, (conn, rows), self.verb).await;
+        copied.map_err(|e| match table.conversion {
+            Some(_) => e.for_unfit_row(&table.name, "a row"),
+            None => e,
+        })
+    }
+}
+
+/// Runs a statement, retrying on lock conflicts.
+async fn run_with_retries(conn: &mut ServerConn, sql: &str) -> Result<(), ReshardError> {
+    for _ in 0..TRIES {
+        match conn.run(sql).await.map_err(ReshardError::from) {
+            Ok(_) => return Ok(()),
+            Err(e) if e.is_lock_conflict() => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Err(ReshardError::new(format!(
+        "timed out waiting for row locks on {}",
+        conn.shard
+    )))
+}

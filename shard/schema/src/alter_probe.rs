@@ -1,0 +1,133 @@
+//! Asks a server what an ALTER TABLE would do, by running it on an empty copy of the table. The copy is
+//! permanent, because servers never alter temporary tables in place.
+
+use crate::{exact_definition, read};
+use catalog::global_index::INDEX_TABLE_PREFIX;
+use catalog::{Table, TableDefinition, TableName};
+use router::plan::ddl::method::ServerAlgorithm;
+use shard::{ServerConn, ShardError};
+use sql::ddl::AlterClauses;
+use sql::ident::quote_name;
+use wire::reply::ErrPacket;
+
+/// Codes with which a server refuses an ALGORITHM or LOCK.
+const UNSUPPORTED_CODES: [u16; 2] = [1845, 1846];
+/// Codes for an unknown or duplicate column or index, which the real table would give too.
+const MISTAKE_CODES: [u16; 4] = [1054, 1060, 1061, 1072];
+
+/// The effect of an ALTER TABLE.
+#[derive(Debug, Clone)]
+pub struct ProbedAlter {
+    /// The least intrusive algorithm that the server accepts.
+    pub algorithm: ServerAlgorithm,
+    /// The new definition, with the table's current foreign keys and triggers.
+    pub definition: TableDefinition,
+    /// The new CREATE TABLE after the table name, without foreign keys.
+    pub create: String,
+}
+
+/// The result of a probe.
+#[derive(Debug, Clone)]
+pub enum ProbeOutcome {
+    /// The copy was altered.
+    Altered(ProbedAlter),
+    /// The statement would fail on the real table with this error.
+    Invalid(ErrPacket),
+}
+
+/// Runs the statement `text` on an empty copy of `table`. `user` has the client's privileges and session
+/// settings, and `manager` the management account's. The caller holds the table's DDL lock. An error may be
+/// due to the copy, and says nothing about the statement.
+pub async fn probe(
+    (user, manager): (&mut ServerConn, &mut ServerConn),
+    table: &Table,
+    (text, clauses): (&[u8], &AlterClauses),
+) -> Result<ProbeOutcome, ShardError> {
+    // This prefix is reserved. The next probe of the table drops what a crash leaves behind.
+    let name = format!("{INDEX_TABLE_PREFIX}probe_{}", table.id.0);
+    let copy = TableName::new(&table.name.database, name);
+    let drop = format!("DROP TABLE IF EXISTS {}", copy.quoted());
+    manager.run(&drop).await?;
+    let like = format!(
+        "CREATE TABLE {} LIKE {}",
+        copy.quoted(),
+        table.name.quoted()
+    );
+    manager.run(&like).await?;
+    let outcome = match alter(user, &copy, (text, clauses)).await {
+        Ok(algorithm) => describe(manager, table, &copy, algorithm).await,
+        Err(ShardError::Server { err, .. })
+            if MISTAKE_CODES.contains(&err.code) || UNSUPPORTED_CODES.contains(&err.code) =>
+        {
+            let message = err.message.replace(&copy.table, &table.name.table);
+            let sqlstate = String::from_utf8_lossy(&err.sqlstate);
+            Ok(ProbeOutcome::Invalid(ErrPacket::new(
+                err.code, &sqlstate, message,
+            )))
+        }
+        Err(error) => Err(error),
+    };
+    manager.run(&drop).await?;
+    outcome
+}
+
+/// Tries the algorithms in turn, up to the one that the statement demands.
+async fn alter(
+    conn: &mut ServerConn,
+    copy: &TableName,
+    (text, clauses): (&[u8], &AlterClauses),
+) -> Result<ServerAlgorithm, ShardError> {
+    let mut attempts = vec![(ServerAlgorithm::Instant, ("INSTANT", "DEFAULT"))];
+    match clauses.algorithm {
+        Some("INSTANT") => {}
+        Some("COPY") => attempts = vec![(ServerAlgorithm::Blocking, ("COPY", "DEFAULT"))],
+        demanded => {
+            let lock = clauses.lock.filter(|_| demanded.is_some());
+            let last = (demanded.unwrap_or("DEFAULT"), lock.unwrap_or("DEFAULT"));
+            let online = (demanded.unwrap_or("INPLACE"), "NONE");
+            attempts.extend([
+                (ServerAlgorithm::InPlace, online),
+                (ServerAlgorithm::Blocking, last),
+            ]);
+        }
+    }
+    let mut done = Ok(ServerAlgorithm::Blocking);
+    for (algorithm, options) in attempts {
+        let sql = clauses.rewrite(text, &copy.quoted(), options);
+        done = conn
+            .run(&String::from_utf8_lossy(&sql))
+            .await
+            .map(|_| algorithm);
+        if !matches!(&done, Err(ShardError::Server { err, .. }) if UNSUPPORTED_CODES.contains(&err.code))
+        {
+            break;
+        }
+    }
+    done
+}
+
+async fn describe(
+    conn: &mut ServerConn,
+    table: &Table,
+    copy: &TableName,
+    algorithm: ServerAlgorithm,
+) -> Result<ProbeOutcome, ShardError> {
+    let found = read::table(conn, copy).await?;
+    let create = exact_definition::definition(conn, copy).await?;
+    let create = create.strip_prefix(&format!("CREATE TABLE {} ", quote_name(&copy.table)));
+    let Some((found, create)) = found.zip(create) else {
+        return Err(conn.broken(format!("the definition of {copy} could not be read")));
+    };
+    // MySQL names CHECK constraints after their table.
+    let [probed, own] =
+        [copy, &table.name].map(|t| format!("`{}_chk_", t.table.replace('`', "``")));
+    Ok(ProbeOutcome::Altered(ProbedAlter {
+        algorithm,
+        definition: TableDefinition {
+            foreign_keys: table.definition.foreign_keys.clone(),
+            triggers: table.definition.triggers.clone(),
+            ..found.definition
+        },
+        create: create.replace(&probed, &own),
+    }))
+}
