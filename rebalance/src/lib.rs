@@ -81,13 +81,23 @@ impl ReshardError {
     }
 
     /// Turns a server's refusal of a row into the permanent error that ends a rebuild. `row` identifies the
-    /// row. Other errors are returned unchanged.
-    pub(crate) fn for_unfit_row(self, table: &TableName, row: &str) -> Self {
+    /// row of `table`, which replaces its `shadow` table in the message. Other errors are returned unchanged.
+    pub(crate) fn for_unfit_row(
+        self,
+        (table, shadow): (&TableName, &TableName),
+        row: &str,
+    ) -> Self {
         if self.data_error.is_none() || self.is_permanent {
             return self;
         }
+        let converted = TableName::new(MOVE_DATABASE, "converted");
+        let text = self.text.replace(&shadow.quoted(), &table.quoted());
+        let text = text.replace(&converted.quoted(), &table.quoted());
         Self {
-            text: format!("{} in {row} of {table}", self.text),
+            text: format!(
+                "{}, for {row} of {table}",
+                text.replace(&shadow.table, &table.table)
+            ),
             is_permanent: true,
             ..self
         }

@@ -108,6 +108,7 @@ async fn work(
         Err(e) if e.is_permanent && is_rebuild => {
             let fail = cx.command(ReshardStep::Fail(e.to_failure()));
             cx.meta.propose(fail, None).await?;
+            return Ok(());
         }
         _ => {}
     }

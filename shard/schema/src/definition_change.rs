@@ -4,8 +4,9 @@
 use crate::collation_weights::charset_of;
 use catalog::SameName;
 use catalog::column_type::TypeParts;
-use catalog::definition::{Column, TableDefinition, UniqueKey};
+use catalog::definition::{Column, Generated, TableDefinition, UniqueKey};
 use sql::ddl::AlterAction;
+use sql::ident::quote_name;
 
 /// Two definitions of a table, and the columns that they share.
 #[derive(Debug, Clone)]
@@ -192,13 +193,17 @@ impl<'d> DefinitionChange<'d> {
     /// Returns true if new values may depend on the session's time zone.
     pub fn depends_on_time_zone(&self) -> bool {
         let is_timestamp = |c: &Column| c.base_type() == "timestamp";
-        let is_stored = |c: &Column| c.generated.as_ref().is_some_and(|g| g.stored);
-        let has_stored = self.to.columns.iter().any(is_stored);
+        let reads_timestamp = |g: &Generated| {
+            let mut timestamps = self.to.columns.iter().filter(|c| is_timestamp(c));
+            let is_read = |c: &Column| g.expression.contains(&quote_name(&c.name));
+            g.stored && (timestamps.any(is_read) || g.expression.contains("unix"))
+        };
+        let mut generated = self.to.columns.iter().filter_map(|c| c.generated.as_ref());
         self.copied
             .iter()
             .any(|(a, b)| is_timestamp(a) != is_timestamp(b))
             || self.computes_defaults()
-            || has_stored && self.to.columns.iter().any(is_timestamp)
+            || generated.any(reads_timestamp)
     }
 
     /// Returns true if every stored value survives the change, and new rows can be converted back.

@@ -77,6 +77,34 @@ async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ct
 }
 
 #[tokio::test]
+async fn online_rebuilds_agree_with_a_single_mysql_server() {
+    let dir = crate::harness::temp_dir::TestDir::new("mysql-rebuilds");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let shards: Vec<Server> = servers.iter().map(shard).collect();
+    let token = dir.join("token");
+    meta_client::token::read_or_create(&token).unwrap();
+    let token = token.to_str().unwrap();
+    let open = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", token)];
+    let proxy = ProxyProcess::start_with_env("mysql-rebuilds-proxy", &shards, &users(), &open);
+    for (name, value) in [
+        ("online_ddl_rows_min", "0"),
+        ("online_ddl_pause_ms_max", "5000"),
+    ] {
+        let set = ["settings", "set", name, value, "--token-file", token];
+        assert_eq!(crate::operation::shardctl::ctl_at(proxy.admin, &set).0, 0);
+    }
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let mut single = connect(servers[0].port).await;
+    c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
+    single
+        .query_drop("CREATE DATABASE single; USE single")
+        .await
+        .unwrap();
+    crate::schema_change::online::conversions::agree_with_a_single_server(&mut c, &mut single)
+        .await;
+}
+
+#[tokio::test]
 async fn resharding_on_mysql_disturbs_no_client_or_is_refused() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-moves");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];

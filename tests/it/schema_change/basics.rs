@@ -137,7 +137,7 @@ async fn alter_cannot_break_the_sharding_key() {
         .unwrap();
     for sql in [
         "ALTER TABLE t DROP COLUMN id",
-        "ALTER TABLE t MODIFY id TINYINT",
+        "ALTER TABLE t MODIFY id FLOAT",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }

@@ -2,7 +2,7 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::harness::configured::servers_of;
-use crate::harness::wait::{IN_TABLE_LOCK_WAIT, eventually, until_statements};
+use crate::harness::wait::eventually;
 use crate::operation::peers::{MultiProxy, signal};
 use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use crate::schema_change::stored_objects::run;
@@ -336,23 +336,26 @@ async fn ids_that_an_index_has_verified_can_become_auto_increment() {
     until_indexes(&mut c, &db, &[]).await;
 }
 
-/// Runs ADD UNIQUE on `port`, and returns once its backfill waits for row locks on the second shard.
+/// Runs ADD UNIQUE on `port`, and returns once its backfill waits for row locks on the first shard.
 async fn start_blocked_build(cluster: &Cluster, port: u16, shards: &mut [Conn]) {
-    let hold = ["BEGIN", "SELECT 1 FROM d.m FOR UPDATE"];
-    run(&mut shards[1], &hold).await;
+    // A prepared transaction without a session holds no metadata lock, so it stops the job only when the
+    // first shard has the key. The rows can be locked there meanwhile.
+    let mut stopper = connect(servers_of(cluster, 2)[1].port).await;
+    let change = "INSERT INTO d.m VALUES (-1, NULL, NULL)";
+    run(
+        &mut stopper,
+        &["XA START 'x'", change, "XA END 'x'", "XA PREPARE 'x'"],
+    )
+    .await;
+    stopper.disconnect().await.unwrap();
     let mut c = connect_as(port, "dev", "secret").await;
     tokio::spawn(async move { c.query_drop("USE d; ALTER TABLE m ADD UNIQUE (n)").await });
-    // The job starts on the blocked shard. Stop it on the other one, to lock the rows after the ALTER TABLE.
-    let altering = format!("{IN_TABLE_LOCK_WAIT} AND INFO LIKE 'ALTER%'");
-    until_statements(cluster, "d", &altering, 1).await;
-    run(&mut shards[0], &hold).await;
-    run(&mut shards[1], &["ROLLBACK"]).await;
-    eventually("the second shard has the key", async || {
-        definition(&mut shards[1], "d.m").await.contains("UNIQUE")
+    eventually("the first shard has the key", async || {
+        definition(&mut shards[0], "d.m").await.contains("UNIQUE")
     })
     .await;
-    run(&mut shards[1], &hold).await;
-    run(&mut shards[0], &["ROLLBACK"]).await;
+    run(&mut shards[0], &["BEGIN", "SELECT 1 FROM d.m FOR UPDATE"]).await;
+    run(&mut shards[1], &["XA ROLLBACK 'x'"]).await;
     let mut observer = connect(cluster.port).await;
     eventually("the index is being built", async || {
         indexes(&mut observer, "d").await == ["m.n(n) building"]
@@ -398,7 +401,7 @@ async fn build_can_be_cancelled_and_survives_its_proxy() {
         indexes(&mut c, "d").await.is_empty()
     })
     .await;
-    run(&mut shards[1], &["ROLLBACK"]).await;
+    run(&mut shards[0], &["ROLLBACK"]).await;
     assert_eq!(cancel.await.unwrap().0, 0);
     eventually("the job has ended", async || is_idle()).await;
     assert!(!definition(&mut c, "m").await.contains("UNIQUE"));
@@ -407,7 +410,7 @@ async fn build_can_be_cancelled_and_survives_its_proxy() {
     let second = proxies.add_with("second", "", true);
     start_blocked_build(cluster, second.port, &mut shards).await;
     signal("-KILL", second.pid());
-    run(&mut shards[1], &["ROLLBACK"]).await;
+    run(&mut shards[0], &["ROLLBACK"]).await;
     eventually("the index is public", async || {
         indexes(&mut c, "d").await == ["m.n(n) public"]
     })

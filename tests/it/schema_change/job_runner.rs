@@ -186,6 +186,9 @@ async fn takeover_repeats_nothing_that_discards_later_writes_and_reports_failure
         signal("-KILL", proxy.pid());
         if sql.contains("TRIGGER") {
             f.until_state("failed").await;
+        } else if sql.starts_with("ALTER") {
+            // ALTER TABLE reaches no shard while a transaction uses the table.
+            f.until_state("cancelled").await;
         } else {
             f.until_state("paused").await;
             let id = f.job()["job"].to_string();

@@ -349,7 +349,7 @@ async fn killed_statements_stop_running_on_the_shards() {
     .await;
 }
 
-/// DDL waits on the shard where a transaction holds the table before it starts on any other shard.
+/// DDL waits for a transaction that holds the table on one shard before it starts on any shard.
 #[tokio::test]
 async fn ddl_killed_while_waiting_has_changed_nothing() {
     let (mut c, db) = setup().await;
@@ -360,8 +360,7 @@ async fn ddl_killed_while_waiting_has_changed_nothing() {
         run(&mut reader, &["BEGIN", &read]).await;
         let kill = format!("KILL QUERY {}", c.id());
         let ended = async {
-            let blocked = format!("INFO LIKE '%ALTER TABLE%' AND {IN_TABLE_LOCK_WAIT}");
-            until_statements(shared(), &db, &blocked, 1).await;
+            until_statements(shared(), &db, IN_TABLE_LOCK_WAIT, 1).await;
             run(&mut other, &[&kill]).await;
         };
         let alter = error_of(&mut c, "ALTER TABLE t ADD COLUMN c INT DEFAULT 7");

@@ -32,7 +32,7 @@ impl AlterStage {
 pub struct TableAccess {
     /// The current stage.
     pub stage: AlterStage,
-    /// The tables whose undo triggers depend on the altered table.
+    /// The tables that foreign keys connect to the altered one.
     pub related: Vec<TableName>,
 }
 

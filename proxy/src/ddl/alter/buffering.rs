@@ -16,7 +16,6 @@ use router::plan::ddl::method::AlterMethod;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use txn::undo::policy::is_set_up_ahead;
 
 /// How long the first attempt waits for open transactions. Each further one waits twice as long.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
@@ -35,12 +34,9 @@ impl Drop for ReleaseTimer {
 }
 
 impl DdlExecutor<'_> {
-    /// Returns the other tables whose undo triggers must change with those of `table`.
+    /// Returns the parents and children of `table`. Servers lock them too, and their undo triggers depend on it.
     pub(super) fn related_tables(&self, table: &Table) -> Vec<TableName> {
         let catalog = self.worker.catalog();
-        if !is_set_up_ahead(&catalog, self.worker.flavor.get()) {
-            return Vec::new();
-        }
         let refers = |child: &Table, parent: &Table| {
             let mut keys = child.definition.foreign_keys.iter();
             keys.any(|key| key.table == parent.name)

@@ -1,0 +1,149 @@
+//! Schema changes under cross-shard transfers: no client gets an error, and no write or row is lost.
+
+use super::set_up;
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::tier::by_tier;
+use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+const CLIENTS: u64 = 3;
+const CHANGES: [&str; 6] = [
+    "CREATE INDEX by_name ON account (name)",
+    "ALTER TABLE account ADD COLUMN note VARCHAR(20)",
+    "ALTER TABLE payment MODIFY memo VARCHAR(40), ALGORITHM = INSTANT",
+    "ALTER TABLE payment MODIFY amount DECIMAL(12,2) NOT NULL",
+    // The child table is copied too.
+    "ALTER TABLE account MODIFY balance BIGINT NOT NULL",
+    "ALTER TABLE payment DROP COLUMN unused",
+];
+
+#[derive(Default)]
+struct Progress {
+    stop: AtomicBool,
+    transfers: AtomicU64,
+}
+
+/// Each client has its own accounts, so that clients cannot deadlock.
+async fn transfer(port: u16, (client, accounts): (u64, u64), progress: Arc<Progress>) {
+    let mut c = connect(port).await;
+    for n in (0..).take_while(|_| !progress.stop.load(Ordering::Relaxed)) {
+        let [from, to] = [n, n * 7 + 1].map(|n| n % (accounts / CLIENTS) * CLIENTS + client);
+        let id = n * CLIENTS + client;
+        run(
+            &mut c,
+            &[
+                "BEGIN",
+                &format!("UPDATE d.account SET balance = balance - 1 WHERE id = {from}"),
+                &format!("UPDATE d.account SET balance = balance + 1 WHERE id = {to}"),
+                &format!(
+                    "INSERT INTO d.payment (account, id, amount, memo) VALUES ({to}, {id}, 1, 'é')"
+                ),
+                "COMMIT",
+            ],
+        )
+        .await;
+        progress.transfers.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(Duration::from_millis(by_tier(100, 5))).await;
+    }
+}
+
+async fn read_all(port: u16, accounts: u64, progress: Arc<Progress>) {
+    let mut c = connect(port).await;
+    while !progress.stop.load(Ordering::Relaxed) {
+        let counts = c
+            .query_first("SELECT COUNT(*), SUM(id) FROM d.account")
+            .await;
+        assert_eq!(
+            counts.unwrap(),
+            Some((accounts, accounts * (accounts - 1) / 2))
+        );
+        run(&mut c, &["SELECT * FROM d.account WHERE id < 20"]).await;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn create_tables(c: &mut Conn, accounts: u64) {
+    let rows = Vec::from_iter((0..accounts).map(|id| format!("({id}, 100, 'n{id}')")));
+    run(
+        c,
+        &[
+            "CREATE TABLE account (id INT PRIMARY KEY, balance INT NOT NULL, name VARCHAR(20)) \
+             SHARD BY HASH (id)",
+            "CREATE TABLE payment (account INT, id INT, amount INT NOT NULL, memo VARCHAR(10), unused INT, \
+             PRIMARY KEY (account, id), FOREIGN KEY (account) REFERENCES account (id)) \
+             SHARD BY HASH (account)",
+        ],
+    )
+    .await;
+    for some in rows.chunks(5_000) {
+        run(
+            c,
+            &[&format!("INSERT INTO account VALUES {}", some.join(", "))],
+        )
+        .await;
+    }
+}
+
+async fn change_under_transfers(cluster: &Cluster, c: &mut Conn) {
+    let (accounts, progress) = (by_tier(600, 30_000), Arc::new(Progress::default()));
+    create_tables(c, accounts).await;
+    let transfers = || progress.transfers.load(Ordering::Relaxed);
+    let writer = |n| tokio::spawn(transfer(cluster.port, (n, accounts), progress.clone()));
+    let reader = tokio::spawn(read_all(cluster.port, accounts, progress.clone()));
+    let clients = Vec::from_iter((0..CLIENTS).map(writer).chain([reader]));
+    for change in CHANGES {
+        let before = transfers();
+        run(c, &[change]).await;
+        let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+        assert!(
+            warnings.iter().all(|w| w.0 == "Note"),
+            "{change}: {warnings:?}"
+        );
+        eventually("transfers go on", async || {
+            assert!(
+                clients.iter().all(|task| !task.is_finished()),
+                "a client failed in {change}"
+            );
+            transfers() > before + 2 * CLIENTS
+        })
+        .await;
+    }
+    progress.stop.store(true, Ordering::Relaxed);
+    for client in clients {
+        client.await.unwrap();
+    }
+    let totals = "SELECT (SELECT SUM(balance) FROM account), (SELECT COUNT(*) FROM payment WHERE amount = 1)";
+    assert_eq!(
+        c.query_first(totals).await.unwrap(),
+        Some((100 * accounts, transfers()))
+    );
+    let orphan = c
+        .query_drop("INSERT INTO payment (account, id, amount) VALUES (-1, 1, 1)")
+        .await;
+    assert!(orphan.is_err(), "the foreign key is lost");
+    run(c, &["DROP TABLE payment, account"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_see_no_error_in_either_transaction_mode() {
+    let cluster = Cluster::start(
+        "online-transfers",
+        2,
+        by_tier(&[][..], &["--replicas", "1"]),
+    );
+    let mut c = set_up(&cluster).await;
+    // XA is refused for MariaDB servers with replicas, unless the configuration allows it.
+    let allows_xa = std::env::var_os("SHARDWRIGHT_TRANSACTIONS__XA_WITH_REPLICAS").is_some();
+    for mode in ["compensating", "xa"] {
+        if mode != "xa" || by_tier(true, allows_xa) {
+            cluster.set("transaction_mode", mode);
+            change_under_transfers(&cluster, &mut c).await;
+        }
+    }
+    cluster.stop();
+}
