@@ -24,7 +24,9 @@ fn fill() -> String {
 async fn contents(c: &mut Conn) -> (String, Vec<String>) {
     let (_, create): (String, String) =
         c.query_first("SHOW CREATE TABLE t").await.unwrap().unwrap();
-    let create = create.split("/*!99999").next().unwrap().trim().to_string();
+    let create = create.split("/*!99999").next().unwrap().trim();
+    // MySQL shows this for a table that was created from its own SHOW CREATE TABLE.
+    let create = create.replace("CHARACTER SET latin1 ", "");
     let rows: Vec<Row> = c.query("SELECT * FROM t ORDER BY n").await.unwrap();
     (
         create,
