@@ -7,6 +7,7 @@ pub(crate) mod dispatch;
 mod global_index;
 pub(crate) mod job;
 pub(crate) mod lock;
+mod partitions;
 mod planned_keys;
 pub(crate) mod stored_object;
 pub(crate) mod table;
@@ -100,6 +101,9 @@ impl DdlExecutor<'_> {
                 table, if_exists, ..
             } if *if_exists && self.is_missing(table)? => Ok(()),
             Ddl::AlterTable { table, actions, .. } => {
+                if Box::pin(self.alter_partitions(table, run)).await? {
+                    return Ok(());
+                }
                 self.alter_with_foreign_keys(table, actions, run).await
             }
             Ddl::RenameTable { pairs, if_exists } => {

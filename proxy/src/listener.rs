@@ -98,6 +98,10 @@ async fn serve(
         supervisor::spawn_local("undo_log_setup", async move || {
             maintainer.maintain_undo_logs().await;
         });
+        let maintainer = worker.clone();
+        supervisor::spawn_local("partition_maintenance", async move || {
+            maintainer.maintain_partitions().await;
+        });
         let worker = worker.clone();
         supervisor::spawn_local("deadlock_detection", move || {
             deadlocks::watch(worker.clone())

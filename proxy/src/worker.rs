@@ -8,6 +8,7 @@ pub(crate) mod failover_buffer;
 mod gather_slots;
 pub(crate) mod lock_waits;
 mod managed_shards;
+pub(crate) mod partition_maintenance;
 mod pipeline_selection;
 mod pipelines;
 mod pools;

@@ -249,6 +249,15 @@ impl GlobalKeys {
                 values: shown.collect(),
             }
         })?;
+        if let Some(key) = self
+            .table
+            .options
+            .write_fence
+            .as_ref()
+            .and_then(|_| hint.key(&self.table))
+        {
+            crate::row_key::check_write_fence(&self.table, &key)?;
+        }
         Ok(KeyedRow {
             values: values.clone(),
             hint,

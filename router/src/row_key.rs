@@ -3,7 +3,8 @@
 use crate::args::text_keys::TextKeyCache;
 use crate::args::time_zone::SessionZone;
 use crate::args::{Args, ParamRef, StringEncoding, ValueContext, ValueSource};
-use catalog::{KeyUsage, KeyValue, Sharding, Unroutable};
+use catalog::{KeyUsage, KeyValue, Sharding, Table, Unroutable};
+use errors::{ClientError, PartitionError};
 use smallvec::SmallVec;
 use sql::LexMode;
 
@@ -16,6 +17,15 @@ pub struct UnroutableValue {
     pub value: String,
     /// Why the value cannot be routed.
     pub why: Unroutable,
+}
+
+/// Refuses a row whose partition is being changed. Every path that routes a row to write must call this.
+pub fn check_write_fence(table: &Table, key: &[KeyValue]) -> Result<(), ClientError> {
+    if table.is_fenced(key) {
+        let table = table.name.to_string();
+        return Err(PartitionError::PartitionFenced { table }.into());
+    }
+    Ok(())
 }
 
 /// Computes the sharding key of a row; `value` returns the value of the key column with a given index. String

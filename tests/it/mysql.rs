@@ -14,6 +14,7 @@ mod json;
 mod locks;
 mod name_case;
 mod parameters;
+mod partitions;
 mod recovery;
 mod resharding;
 mod server_options;

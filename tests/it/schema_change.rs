@@ -9,6 +9,7 @@ pub mod epoch_barrier;
 pub mod foreign_key_rules;
 pub mod global_indexes;
 pub mod job_runner;
+pub mod partitions;
 pub mod resumption;
 pub mod routed_routines;
 pub mod stored_functions;

@@ -1,6 +1,8 @@
 //! Response type of `GET /v1/tables`.
 
-use catalog::{Catalog, Placement, Table};
+use catalog::group::Bounds;
+use catalog::partition_interval::{PartitionInterval, Period};
+use catalog::{BoundLiteral, Catalog, Placement, Table};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -25,6 +27,65 @@ pub struct TableView {
     pub columns: Vec<String>,
     /// The AUTO_INCREMENT column, if its values come from the metadata service.
     pub auto_increment: Option<String>,
+    /// The partitions of a sharded table.
+    #[serde(default)]
+    pub partitions: Vec<PartitionView>,
+    /// How partitions are created and expire automatically.
+    #[serde(default)]
+    pub interval: Option<String>,
+}
+
+/// A partition of a sharded table.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PartitionView {
+    /// Partition name.
+    pub name: String,
+    /// The partition's keys, such as `less than ('2026-02-01')`, `in (1), (2)`, `default` or `slots 0-8191`.
+    pub keys: String,
+    /// Name of the shard that stores the partition.
+    pub shard: String,
+}
+
+fn keys_text(bounds: &Bounds) -> String {
+    let tuple = |values: &Vec<BoundLiteral>| {
+        let values = values.iter().map(|value| match value {
+            BoundLiteral::Null => "NULL".to_string(),
+            BoundLiteral::MaxValue => "MAXVALUE".to_string(),
+            BoundLiteral::Number(number) => number.clone(),
+            BoundLiteral::Text(text) => format!("'{}'", text.replace('\'', "''")),
+        });
+        format!("({})", Vec::from_iter(values).join(", "))
+    };
+    match bounds {
+        Bounds::Slots(ranges) => {
+            let ranges = ranges.iter().map(|(from, to)| format!("{from}-{}", to - 1));
+            format!("slots {}", Vec::from_iter(ranges).join(", "))
+        }
+        Bounds::Below(upper) => format!("less than {}", tuple(upper)),
+        Bounds::Values(keys) => format!("in {}", Vec::from_iter(keys.iter().map(tuple)).join(", ")),
+        Bounds::Default => "default".to_string(),
+    }
+}
+
+fn interval_text(interval: &PartitionInterval) -> String {
+    let period = |period| match period {
+        Period::Days(count) => format!("{count} day"),
+        Period::Months(count) => format!("{count} month"),
+    };
+    let mut text = format!(
+        "{}, precreate {}",
+        period(interval.every),
+        interval.precreate
+    );
+    text.extend(
+        interval
+            .expire_after
+            .map(|after| format!(", expire after {}", period(after))),
+    );
+    if !interval.shards.is_empty() {
+        text += &format!(", store in {}", interval.shards.join(", "));
+    }
+    text
 }
 
 impl TableView {
@@ -36,6 +97,7 @@ impl TableView {
             Placement::Sharded(s) => s.shards().to_vec(),
         };
         let sharding = t.sharding();
+        let partitions = sharding.map_or(&[][..], |s| s.group.partitions());
         TableView {
             database: t.name.database.clone(),
             table: t.name.table.clone(),
@@ -51,6 +113,12 @@ impl TableView {
             id: t.id.0,
             columns: t.definition.visible_names(),
             auto_increment: t.auto_increment.as_ref().map(|a| a.column.clone()),
+            partitions: Vec::from_iter(partitions.iter().map(|p| PartitionView {
+                name: p.name.clone(),
+                keys: keys_text(&p.bounds),
+                shard: catalog.shard_name(p.shard).to_string(),
+            })),
+            interval: t.options.interval.as_ref().map(interval_text),
         }
     }
 }

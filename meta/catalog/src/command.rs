@@ -9,6 +9,7 @@ use crate::foreign_key_rule::{ColumnRename, ForeignKeyRule};
 use crate::index_job::IndexCommand;
 use crate::job::{DdlPhase, Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
+use crate::partition_job::PartitionCommand;
 use crate::read_preference::ReadPreference;
 use crate::replication::{InstanceCommand, LeaderCommand};
 use crate::reshard::{NewReshard, ReshardStep};
@@ -149,6 +150,8 @@ pub enum Command {
     },
     /// Starts or advances an index job.
     Index(IndexCommand),
+    /// Starts or advances a partition job, or sets the INTERVAL option of a table.
+    Partition(PartitionCommand),
     /// Starts a backup job.
     StartBackupJob(BackupJob),
     /// Ends a backup job.
@@ -316,6 +319,7 @@ impl Command {
     pub(crate) fn finishes_job(&self) -> bool {
         match self {
             Command::FinishJob { .. } | Command::Index(IndexCommand::Finish(_)) => true,
+            Command::Partition(PartitionCommand::Finish(_)) => true,
             Command::EndBackupJob { completed, .. } => *completed,
             Command::AsJobOwner { command, .. } => command.finishes_job(),
             _ => false,
@@ -368,6 +372,7 @@ impl Command {
             Command::Index(IndexCommand::Rebuild(table)) => {
                 format!("rebuild the global indexes of {table}")
             }
+            Command::Partition(command) => command.audit_text()?,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {

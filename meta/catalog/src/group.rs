@@ -2,7 +2,7 @@
 
 mod compiled_function;
 
-pub use compiled_function::CompiledFunction;
+pub use compiled_function::{CompiledFunction, KeySet, MovedKeys};
 
 use crate::function::{
     BoundLiteral, Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition,
@@ -142,6 +142,12 @@ impl TableGroup {
     ) -> Result<TableGroup, InvalidSharding> {
         let key = key.iter().map(|k| k.kind.widest()).collect();
         TableGroup::new(id, function.kind(), key, partitions(function))
+    }
+
+    /// Builds a group of the same kind and key types with other partitions, and numbers them.
+    pub fn with_partitions(&self, mut all: Vec<Partition>) -> Result<TableGroup, InvalidSharding> {
+        (1..).zip(&mut all).for_each(|(n, p)| p.id = PartitionId(n));
+        TableGroup::new(GroupId(0), self.kind, self.key.clone(), all)
     }
 
     /// Returns the kind of the sharding function.

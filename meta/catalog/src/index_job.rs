@@ -92,6 +92,7 @@ impl Command {
             Command::Reshard { step, .. } => matches!(step, Cutover { .. } | StartCleanup | Remove),
             Command::Index(command) => !matches!(command, IndexCommand::Rebuild(_)),
             Command::FinishJob { .. }
+            | Command::Partition(_)
             | Command::AbandonJob { .. }
             | Command::SetDefinitions { .. } => true,
             _ => false,

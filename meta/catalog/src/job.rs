@@ -6,6 +6,7 @@ pub use ownership::{JobLease, JobState, JobTransition, JobType};
 
 use crate::index_job::IndexJob;
 use crate::model::{ShardId, Table, TableName};
+use crate::partition_job::{PartitionJob, PartitionStage};
 use crate::record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -97,7 +98,8 @@ pub struct DdlJob {
     pub phase: DdlPhase,
 }
 
-/// The phase of a DDL job. Only a job that builds global indexes leaves the first one.
+/// The phase of a DDL job. Only a job that builds global indexes or changes partitions has another than the
+/// first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DdlPhase {
     /// The shards apply the statement.
@@ -115,6 +117,8 @@ pub enum DdlPhase {
         /// The failure.
         why: String,
     },
+    /// The job changes the partitions of a sharding rule, and no definition on the shards.
+    Partitions(PartitionJob),
 }
 
 impl DdlPhase {
@@ -229,6 +233,7 @@ impl Job {
     /// Returns true for a DDL job that may still change definitions on the shards.
     pub fn changes_definitions(&self) -> bool {
         matches!(&self.kind, JobKind::Ddl(d) if !matches!(d.phase, DdlPhase::Indexing { .. }))
+            && self.partition_job().is_none()
     }
 
     /// Returns the unique keys that cancelling a DDL job drops, if that takes back all that is left of it.
@@ -237,7 +242,7 @@ impl Job {
             return None;
         };
         match &ddl.phase {
-            DdlPhase::Applying => None,
+            DdlPhase::Applying | DdlPhase::Partitions(_) => None,
             DdlPhase::Indexing { added_keys: keys } | DdlPhase::DroppingKeys { keys, .. } => {
                 Some(keys.as_slice()).filter(|keys| !keys.is_empty())
             }
@@ -294,6 +299,10 @@ impl Job {
                     DdlPhase::Applying => progress.to_string(),
                     DdlPhase::Indexing { .. } => "building global indexes".to_string(),
                     DdlPhase::DroppingKeys { why, .. } => format!("dropping unique keys: {why}"),
+                    DdlPhase::Partitions(task) => match task.stage {
+                        PartitionStage::Emptying => progress.to_string(),
+                        PartitionStage::Publishing => "waiting for all proxies".to_string(),
+                    },
                 };
                 d.shards.iter().map(|(s, p)| (*s, text(p))).collect()
             }

@@ -459,7 +459,8 @@ impl HashText {
     }
 }
 
-fn decimal_text(n: i128, scale: u8) -> String {
+/// Formats a DECIMAL key value, which is scaled to an integer.
+pub fn decimal_text(n: i128, scale: u8) -> String {
     if scale == 0 {
         return n.to_string();
     }

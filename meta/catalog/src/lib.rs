@@ -27,6 +27,8 @@ pub mod job_history;
 pub mod key;
 pub mod model;
 mod name_case;
+pub mod partition_interval;
+pub mod partition_job;
 pub mod read_preference;
 pub mod record;
 pub mod replication;

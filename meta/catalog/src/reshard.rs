@@ -81,6 +81,7 @@ impl TableMove {
         let options = Arc::new(TableOptions {
             global_indexes: Vec::new(),
             index_error: None,
+            expired_below: None,
             ..TableOptions::clone(&table.options)
         });
         TableMove {

@@ -3,7 +3,10 @@
 use crate::definition::ForeignKey;
 use crate::foreign_key_rule::ForeignKeyRule;
 use crate::global_index::GlobalIndex;
+use crate::partition_interval::PartitionInterval;
+use crate::partition_job::PartitionChange;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The options of a table's sharding rule, and the objects that the cluster maintains for the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +33,15 @@ pub struct TableOptions {
     /// The foreign keys that are declared NOT ENFORCED. The shards do not have them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unenforced_keys: Vec<ForeignKey>,
+    /// How partitions are created and expire automatically (INTERVAL).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<PartitionInterval>,
+    /// The bound below which the table's rows have been deleted by the expiry of their partitions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired_below: Option<String>,
+    /// The change of partitions that is in progress. No new row may have a key that it affects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub write_fence: Option<Arc<PartitionChange>>,
 }
 
 impl TableOptions {
@@ -39,6 +51,8 @@ impl TableOptions {
             global_indexes: Vec::new(),
             index_error: None,
             unenforced_keys: Vec::new(),
+            expired_below: None,
+            write_fence: None,
             ..self.clone()
         }
     }

@@ -22,6 +22,7 @@ mod insert;
 mod login;
 mod metadata;
 mod names;
+mod partition;
 mod prepare;
 mod privileges;
 mod protocol;
@@ -46,6 +47,7 @@ pub use metadata::MetadataError;
 pub use name_list::NameList;
 pub use names::NameError;
 pub use obstacle::{Obstacle, RuleObstacle};
+pub use partition::PartitionError;
 pub use prepare::PrepareError;
 pub use privileges::PrivilegeError;
 pub use protocol::ProtocolError;
@@ -67,6 +69,7 @@ areas! {
     Write(WriteError),
     Insert(InsertError),
     Ddl(DdlError),
+    Partition(PartitionError),
     Transaction(TransactionError),
     Prepare(PrepareError),
     Setting(SettingError),

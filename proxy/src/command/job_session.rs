@@ -6,6 +6,7 @@
 use super::query::run_statement;
 use crate::buffers::BufferShare;
 use crate::ddl::job::ownership::{self, CancelWatch, message};
+use crate::ddl::job::partitions;
 use crate::ddl::job::progress::is_transient;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
@@ -45,12 +46,17 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
     };
     worker.set_catalog(shared.catalog());
     let name = &job.origin.user;
-    if lease.state != JobState::Background {
-        // Cancelling needs no privileges of the job's user, who may have been dropped.
+    if lease.state != JobState::Background || job.partition_job().is_some() {
+        // Neither cancelling nor a partition job needs privileges of the job's user, who may be dropped.
         let mut user = LoginUser::default();
         user.name.clone_from(name);
         let mut s = open(worker, entry.info.clone(), Arc::new(user), None).await;
-        return ownership::cancel(&mut s, lease).await;
+        if lease.state != JobState::Background {
+            return ownership::cancel(&mut s, lease).await;
+        }
+        let done = Box::pin(partitions::resume(&mut s, job)).await;
+        let done = done.map_err(|error| job_error(&s, &error));
+        return end_attempt(&s, lease, done).await;
     }
     let Some(user) = shared.users.find(name, &worker.catalog()) else {
         let why = format!("user {name} does not exist; run the statement again as another user");
@@ -69,12 +75,22 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
     s.client.account_epoch = None;
     s.client.refresh_account(&s.worker).await;
     let done = resume(&mut s, job).await;
+    end_attempt(&s, lease, done).await
+}
+
+/// Ends a job that has failed for good and changed nothing, and records the error of a job that has ended.
+async fn end_attempt(
+    s: &Session,
+    lease: JobLease,
+    done: Result<(), JobError>,
+) -> Result<(), JobError> {
+    let shared = &s.worker.shared;
     if let Err(error) = &done {
         if matches!(error, JobError::Permanent(_)) && s.client.ddl.lease.is_some() {
-            ownership::abandon_if_unapplied(&s, lease).await;
+            ownership::abandon_if_unapplied(s, lease).await;
         }
         // The job runner no longer waits for a job that has ended.
-        if !shared.catalog().jobs.contains_key(&job.id) {
+        if !shared.catalog().jobs.contains_key(&lease.id) {
             jobs::record_failure(&*shared.meta, lease, error).await;
         }
     }
@@ -115,13 +131,17 @@ async fn resume(s: &mut Session, job: &Job) -> Result<(), JobError> {
     let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
     let mut lexed = lexed.map_err(|e| JobError::Permanent(e.to_string()))?;
     let done = run_statement(s, text, &mut lexed, 0).await;
-    let result = match &done {
-        Ok(_) => Ok(()),
-        Err(error) if may_succeed_later(s, error) => Err(JobError::Transient(message(error))),
-        Err(error) => Err(JobError::Permanent(message(error))),
-    };
+    let result = done.as_ref().map(drop).map_err(|error| job_error(s, error));
     let _ = s.end_statement(done).await;
     result
+}
+
+fn job_error(s: &Session, error: &ExecError) -> JobError {
+    if may_succeed_later(s, error) {
+        JobError::Transient(message(error))
+    } else {
+        JobError::Permanent(message(error))
+    }
 }
 
 fn may_succeed_later(s: &Session, error: &ExecError) -> bool {

@@ -20,6 +20,7 @@ use router::plan::Pin;
 use router::table_references::{CommonPlacement, referenced_tables};
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
+use sql::shard_by::PartitionAction;
 use sql::splice::Splices;
 use tokio::time::Instant;
 use wire::reply::OkPacket;
@@ -181,6 +182,12 @@ async fn check_syntax(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), Ex
     let Some(shard) = s.branches.iter().find(|b| b.open).map(|b| b.shard) else {
         return Ok(());
     };
+    let cursor = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    if PartitionAction::parse(cursor)
+        .is_some_and(|parsed| parsed.is_ok_and(|a| a.is_only_for_rules()))
+    {
+        return Ok(());
+    }
     let mut splices = Splices::default();
     match ddl {
         Ddl::CreateTable(t) => t.clause.iter().for_each(|c| splices.replace(c.clone(), "")),

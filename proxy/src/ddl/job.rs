@@ -4,6 +4,7 @@ pub(crate) mod catalog_refresh;
 pub(crate) mod epoch_barrier;
 pub(crate) mod execution;
 pub(crate) mod ownership;
+pub(crate) mod partitions;
 pub(crate) mod progress;
 pub(crate) mod shard_execution;
 pub(crate) mod undo_capture;

@@ -59,6 +59,7 @@ impl_from_errors! {
     LoginError,
     MetadataError,
     NameError,
+    PartitionError,
     PrepareError,
     ProtocolError,
     ReadError,

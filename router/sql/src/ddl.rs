@@ -536,7 +536,7 @@ pub fn has_nowait(mut c: Cursor<'_>) -> bool {
 }
 
 /// Consumes an optional `WAIT n` or `NOWAIT`; returns `None` if WAIT has no number.
-fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
+pub(crate) fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
     if c.eat("WAIT") {
         c.next().filter(|t| t.kind == TokenKind::Int)?;
     } else {

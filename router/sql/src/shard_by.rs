@@ -1,10 +1,14 @@
 //! Parser for the SHARD BY clause and for statements that manage sharding rules.
 
 mod display;
+mod interval;
 mod options;
+mod partition_action;
 
 pub use display::name as plain_name;
+pub use interval::{IntervalOption, RulePeriod};
 pub use options::{ForeignKeyMode, ForeignKeyOption, RuleOptions};
+pub use partition_action::{PartitionAction, PartitionDefinition, PartitionValues};
 
 use crate::cursor::Cursor;
 use crate::ddl::expect_end;
@@ -265,27 +269,32 @@ fn on_shard(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
 }
 
 fn range_part(c: &mut Cursor<'_>, name: String) -> Result<RangePart, ClauseError> {
+    let (upper, shard) = (range_bound(c)?, on_shard(c)?);
+    Ok(RangePart { name, upper, shard })
+}
+
+fn range_bound(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
     let matched = c.eat_all(&["VALUES", "LESS", "THAN"]);
     require(c, matched, "VALUES LESS THAN (bound)")?;
-    let upper = if c.eat("MAXVALUE") {
-        vec![RuleValue::MaxValue]
+    if c.eat("MAXVALUE") {
+        Ok(vec![RuleValue::MaxValue])
     } else {
-        tuple(c)?
-    };
-    Ok(RangePart {
+        tuple(c)
+    }
+}
+
+fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> {
+    Ok(ListPart {
         name,
-        upper,
+        values: list_values(c)?,
         shard: on_shard(c)?,
     })
 }
 
-fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> {
+/// Parses VALUES IN (values), or DEFAULT, for which it returns `None`.
+fn list_values(c: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, ClauseError> {
     if c.eat("DEFAULT") {
-        return Ok(ListPart {
-            name,
-            values: None,
-            shard: on_shard(c)?,
-        });
+        return Ok(None);
     }
     let matched = c.eat_all(&["VALUES", "IN"]);
     require(c, matched, "VALUES IN (values), or DEFAULT")?;
@@ -307,11 +316,7 @@ fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> 
     } else {
         values = tuple(c)?.into_iter().map(|v| vec![v]).collect();
     }
-    Ok(ListPart {
-        name,
-        values: Some(values),
-        shard: on_shard(c)?,
-    })
+    Ok(Some(values))
 }
 
 fn tuple(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
@@ -481,6 +486,8 @@ mod tests {
     fn formatted_rules_round_trip() {
         for text in [
             "HASH (user_id) WITH shop.users",
+            "RANGE (d) (PARTITION a VALUES LESS THAN ('2026-01-01') ON s1) \
+             INTERVAL (1 MONTH) STORE IN (s1, s2) PRECREATE 2 EXPIRE AFTER 90 DAY",
             "HASH (`a b`, `c``d`) ON (s1, `s-2`) WITH `my.db`.t",
             "RANGE (day) (PARTITION a VALUES LESS THAN ('it''s \\\\') ON s1, \
              PARTITION b VALUES LESS THAN (MAXVALUE) ON s2)",

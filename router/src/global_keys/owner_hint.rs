@@ -38,6 +38,11 @@ impl OwnerHint {
 
     /// The shard of `table` for this key; `None` if the hint does not fit the table's sharding key.
     pub fn shard(&self, table: &Table) -> Option<ShardId> {
+        table.sharding()?.shard(&self.key(table)?).ok()
+    }
+
+    /// Decodes the key; `None` if the hint does not fit the table's sharding key.
+    pub(super) fn key(&self, table: &Table) -> Option<Vec<KeyValue>> {
         let (sharding, mut reader) = (table.sharding()?, Reader::new(&self.0));
         let value = |_| {
             let (kind, bytes) = (reader.u8("type").ok()?, reader.lenenc_bytes("value").ok()?);
@@ -49,7 +54,6 @@ impl OwnerHint {
                 _ => KeyValue::Null,
             })
         };
-        let key: Vec<KeyValue> = sharding.key.iter().map(value).collect::<Option<_>>()?;
-        sharding.shard(&key).ok()
+        sharding.key.iter().map(value).collect()
     }
 }

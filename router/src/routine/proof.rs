@@ -326,6 +326,10 @@ impl RoutineRouting {
             return Err(RoutineObstacle::SecondKey(table.name.clone()));
         }
         key.inserts |= inserts;
+        if inserts && table.options.write_fence.is_some() {
+            // Calls check the fence of this table.
+            key.table = table.clone();
+        }
         for (argument, (_, types)) in key.arguments.iter_mut().zip(columns) {
             for kind in types {
                 if !argument.types.contains(&kind) {

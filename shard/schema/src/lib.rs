@@ -15,6 +15,7 @@ pub mod global_index;
 pub mod hypothetical;
 pub mod indexes;
 pub mod key;
+pub mod partition;
 mod quoting;
 pub mod read;
 pub mod reverse_alter;

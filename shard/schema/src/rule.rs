@@ -96,6 +96,7 @@ pub fn table_options(
             .map(|key| crate::foreign_key::declared_rule(&key.columns, key.mode))
             .collect(),
         unenforced_keys: Vec::new(),
+        interval: crate::partition::interval::interval_of(rule, definition)?,
         ..TableOptions::default()
     })
 }
@@ -124,7 +125,7 @@ fn function<'r>(
         }
         ShardBy::Range { columns, parts } => {
             let part = |p: &RangePart| {
-                let upper = p.upper.iter().map(upper).collect();
+                let upper = p.upper.iter().map(bound_literal).collect();
                 Ok(RangePartition {
                     name: p.name.clone(),
                     upper,
@@ -136,7 +137,7 @@ fn function<'r>(
         }
         ShardBy::List { columns, parts } => {
             let part = |p: &ListPart| {
-                let tuple = |t: &Vec<RuleValue>| t.iter().map(upper).collect();
+                let tuple = |t: &Vec<RuleValue>| t.iter().map(bound_literal).collect();
                 let values = p.values.as_ref().map(|v| v.iter().map(tuple).collect());
                 Ok(ListPartition {
                     name: p.name.clone(),
@@ -153,7 +154,7 @@ fn function<'r>(
     }
 }
 
-fn upper(v: &RuleValue) -> BoundLiteral {
+pub(crate) fn bound_literal(v: &RuleValue) -> BoundLiteral {
     match v {
         RuleValue::Number(n) => BoundLiteral::Number(n.clone()),
         RuleValue::Text(t) => BoundLiteral::Text(t.clone()),

@@ -1,5 +1,6 @@
 //! Formats a table's sharding rule as a SHARD BY clause for SHOW CREATE TABLE, so that dumps include it.
 
+use crate::partition::interval::option_of;
 use catalog::group::Bounds;
 use catalog::{BoundLiteral, Catalog, Placement, ShardId, Sharding, Table};
 use sql::shard_by::{ListPart, RangePart, Rule, RuleOptions, RuleValue, ShardBy};
@@ -47,6 +48,7 @@ fn rule_options(table: &Table) -> RuleOptions {
         trusted_unique: table.options.trusted_unique.clone(),
         per_proxy_ids: table.options.per_proxy_ids,
         foreign_keys: crate::foreign_key::rule_options(table),
+        interval: table.options.interval.as_ref().map(option_of),
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Show one table.
+    /// Show one table and its partitions.
     Show {
         /// Table name, as database.table.
         table: String,
@@ -86,8 +86,17 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         ("group", or_dash(&t.group)),
         ("columns", t.columns.join(", ")),
         ("auto_increment", or_dash(&t.auto_increment)),
+        ("interval", or_dash(&t.interval)),
     ];
     facts.iter().for_each(|(k, v)| println!("{k:<15} {v}"));
+    if !t.partitions.is_empty() {
+        println!();
+        let rows = t
+            .partitions
+            .into_iter()
+            .map(|p| vec![p.name, p.shard, p.keys]);
+        print_table(&["partition", "shard", "keys"], rows.collect());
+    }
     Ok(0)
 }
 

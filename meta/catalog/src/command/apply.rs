@@ -67,6 +67,7 @@ impl Catalog {
                 self.change(command)?;
             }
             Command::Index(command) => self.apply_index_command(command)?,
+            Command::Partition(command) => self.apply_partition_command(command)?,
             Command::StartBackupJob(job) => self.start_backup_job(job)?,
             Command::EndBackupJob { job, .. } => drop(self.backups.jobs.remove(job)),
             Command::StartReshard(new) => self.start_reshard(new)?,
@@ -188,7 +189,7 @@ impl Catalog {
         lists.into_iter().flat_map(|list| list.values())
     }
 
-    fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
+    pub(crate) fn start_job(&mut self, new: &NewJob) -> Result<(), Rejected> {
         self.check_no_external_server(new)?;
         self.check_name_case(&new.objects)?;
         // Index jobs yield to other jobs, and start again when those have ended.
@@ -317,6 +318,7 @@ impl Catalog {
     }
 
     fn abandon_job(&mut self, job: JobId) -> Result<(), Rejected> {
+        self.revert_partition_job(job)?;
         for name in self.job_mut(job)?.objects.clone() {
             // Allocate a new `Arc`, so that anyone who has read the table from a shard meanwhile can detect
             // that it may have changed.

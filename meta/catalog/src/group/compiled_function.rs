@@ -1,5 +1,9 @@
 //! Sharding functions with their bounds converted to comparable key values, once per table group.
 
+mod key_set;
+
+pub use key_set::{KeySet, MovedKeys};
+
 use super::InvalidSharding;
 use super::{Bounds, Partition};
 use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};

@@ -5,13 +5,11 @@ use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
 use crate::session::cancellation::cancellable_with_grace;
-use crate::session::diagnostics::Diagnostics;
-use crate::session::{ExecResult, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Command, JobId, PendingRule, TableName};
 use errors::MetadataError;
 use schema::foreign_key::declared_rule;
 use sql::shard_by::RuleStatement;
-use wire::reply::OkPacket;
 
 /// Executes CREATE and DROP SHARDING RULE, ALTER TABLE ... RESHARD, and CANCEL DDL JOB.
 pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>) -> ExecResult {
@@ -66,16 +64,28 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
 /// Starts a resharding job, which continues in the background after the statement returns.
 async fn reshard(s: &mut Session, table: TableName, clause: String, run: Run<'_>) -> ExecResult {
     control::commit_all(s).await?;
-    let starter = s.worker.shared.reshards.get().cloned();
-    // At startup, clients are accepted slightly before admin commands are available.
-    let starter = starter.ok_or_else(|| MetadataError::NotStored {
-        why: "this proxy is starting".to_string(),
-    })?;
-    let started = starter.start(s.client.user.name.clone(), table, clause);
-    let notes = cancellable_with_grace(&s.worker, &s.io, &s.client.info, started).await??;
-    let ok = OkPacket {
-        info: notes.join("; ").into_bytes(),
-        ..OkPacket::default()
-    };
-    Ok(send_ok(s, ok, Diagnostics::default(), run))
+    let mut executor = DdlExecutor::of(s);
+    executor.start_resharding(table, clause).await?;
+    let DdlExecutor { ok, notes, .. } = executor;
+    Ok(send_ok(s, ok, notes, run))
+}
+
+impl DdlExecutor<'_> {
+    /// Starts a job that gives a table the rule in `clause`, and describes it in the OK packet.
+    pub(crate) async fn start_resharding(
+        &mut self,
+        table: TableName,
+        clause: String,
+    ) -> Result<(), ExecError> {
+        let starter = self.worker.shared.reshards.get().cloned();
+        // At startup, clients are accepted slightly before admin commands are available.
+        let starter = starter.ok_or_else(|| MetadataError::NotStored {
+            why: "this proxy is starting".to_string(),
+        })?;
+        let started = starter.start(self.client.user.name.clone(), table, clause);
+        let notes =
+            cancellable_with_grace(&self.worker, self.io, &self.client.info, started).await??;
+        self.ok.info = notes.join("; ").into_bytes();
+        Ok(())
+    }
 }

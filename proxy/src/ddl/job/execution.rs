@@ -144,7 +144,7 @@ impl DdlExecutor<'_> {
     }
 
     /// Registers a job in the catalog, waiting for a conflicting job of another session where possible.
-    async fn propose_job(
+    pub(super) async fn propose_job(
         &mut self,
         command: Command,
         own: (&[TableName], Option<&ShardId>),

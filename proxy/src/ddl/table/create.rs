@@ -5,6 +5,7 @@ use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::cancellation::cancellable;
+use crate::worker::partition_maintenance::utc_now;
 use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
@@ -16,6 +17,7 @@ use router::plan::ddl::text::SchemaObject;
 use router::table_references::{CommonPlacement, referenced_tables};
 use schema::dependents::TableDistribution;
 use schema::global_index::check_indexed_keys;
+use schema::partition::interval;
 use schema::size::table_size;
 use schema::{key, read, rule, side_effects};
 use shard::{ServerConn, ShardError};
@@ -264,10 +266,20 @@ impl DdlExecutor<'_> {
         let before = t.clause.as_ref().and_then(|c| text.get(..c.start));
         let dumped = format!("/*!{CLAUSE_VERSION}");
         let is_dumped = before.is_some_and(|b| b.trim_ascii_end().ends_with(dumped.as_bytes()));
-        match &t.rule {
-            Some(rule) if !is_dumped => Ok(Some(rule.clone())),
-            own => Ok(self.pending_rule(name)?.or_else(|| own.clone())),
-        }
+        let rule = match &t.rule {
+            Some(rule) if !is_dumped => Some(rule.clone()),
+            own => self.pending_rule(name)?.or_else(|| own.clone()),
+        };
+        let (Some(rule), Some(now)) = (&rule, utc_now()) else {
+            return Ok(rule);
+        };
+        let catalog = self.worker.catalog();
+        interval::check_shards(&catalog, rule)?;
+        Ok(Some(interval::with_due_partitions(
+            &catalog,
+            rule.clone(),
+            now,
+        )))
     }
 
     fn pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {

@@ -84,6 +84,9 @@ impl Display for Rule {
         if let Some(table) = &self.with {
             write!(f, " WITH {}", object(table))?;
         }
+        if let Some(interval) = &self.options.interval {
+            write!(f, " {interval}")?;
+        }
         if self.options.per_proxy_ids {
             f.write_str(" AUTO_INCREMENT PER PROXY")?;
         }

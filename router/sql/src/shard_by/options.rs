@@ -1,6 +1,6 @@
 //! The options that may follow a sharding rule's method, in any order.
 
-use super::{ClauseError, expect_some};
+use super::{ClauseError, IntervalOption, expect_some};
 use crate::cursor::Cursor;
 
 /// What a rule declares for a foreign key that would cross shards.
@@ -66,6 +66,8 @@ pub struct RuleOptions {
     pub per_proxy_ids: bool,
     /// Declarations for foreign keys that would cross shards.
     pub foreign_keys: Vec<ForeignKeyOption>,
+    /// INTERVAL: partitions are created, and may expire, automatically.
+    pub interval: Option<IntervalOption>,
 }
 
 impl RuleOptions {
@@ -74,6 +76,10 @@ impl RuleOptions {
         loop {
             if c.eat_all(&["AUTO_INCREMENT", "PER", "PROXY"]) {
                 options.per_proxy_ids = true;
+                continue;
+            }
+            if c.eat("INTERVAL") {
+                options.interval = Some(IntervalOption::parse(c)?);
                 continue;
             }
             if c.eat_all(&["TRUST", "UNIQUE"]) {

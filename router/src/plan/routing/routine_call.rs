@@ -321,6 +321,9 @@ impl KeyedCall {
             });
             key.push(value.map_err(|why| argument_error(&self.id, argument, why))?);
         }
+        if self.key.inserts {
+            crate::row_key::check_write_fence(&self.key.table, &key)?;
+        }
         let sharding = self.key.table.sharding();
         // No row has a key without a partition, so any shard finds none.
         let any = sharding.and_then(|s| s.shards().first().copied());

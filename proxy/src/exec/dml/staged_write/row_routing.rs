@@ -8,7 +8,7 @@ use errors::{AvailabilityError, InsertError, NameList};
 use router::args::ParamRef;
 use router::args::text_keys::TextKeyCache;
 use router::args::time_zone::SessionZone;
-use router::row_key::key_in_zone;
+use router::row_key::{check_write_fence, key_in_zone};
 use shard::{Batch, RowStream};
 use smallvec::SmallVec;
 use wire::Malformed;
@@ -85,5 +85,6 @@ fn route_row<'r>(
         table: table.name.to_string(),
         values: key.iter().map(|k| format!("{k:?}")).collect::<NameList>(),
     })?;
+    check_write_fence(table, &key)?;
     Ok(SmallVec::from_slice(&[shard]))
 }

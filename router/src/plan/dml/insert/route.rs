@@ -234,6 +234,7 @@ impl InsertPlan {
                     values: values.collect(),
                 }
             })?;
+            crate::row_key::check_write_fence(&self.table, &key)?;
             match shards.iter_mut().find(|(s, _)| *s == shard) {
                 Some((_, rows)) => rows.push(row),
                 None => shards.push((shard, vec![row])),

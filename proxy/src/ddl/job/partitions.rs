@@ -1,0 +1,384 @@
+//! Runs a partition job (see [`catalog::partition_job`]). Every step can be repeated, so whoever resumes the
+//! job starts its stage again.
+
+use super::ownership::message;
+use super::progress::{ActiveJob, is_transient};
+use crate::ddl::DdlExecutor;
+use crate::ddl::lock::ddl_lock::DdlLock;
+use crate::session::cancellation::cancellable;
+use crate::session::{ExecError, Session};
+use catalog::partition_job::{PartitionChange, PartitionCommand, PartitionStage};
+use catalog::{Command, JobId, JobKind, JobOrigin, JobState, NewJob, NewJobKind};
+use catalog::{ShardId, ShardProgress, Table, TableName};
+use errors::{DdlError, ErrorClass, PartitionError};
+use schema::partition::plan::{PartitionPlan, affected_rows, child_tables};
+use schema::partition::rows::{self, ChunkedDelete};
+use shard::{ServerConn, ShardError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use txn::undo::provisional_deletes::{RowPresence, row_presence};
+
+/// The errors of a statement that has waited for a row lock or a global row lock.
+const LOCK_CODES: [u16; 3] = [1205, 1213, 1317];
+/// The pause before a statement is retried.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The longest pause between two chunks.
+const CHUNK_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How a partition job has ended.
+pub(crate) enum PartitionOutcome {
+    /// The change is complete.
+    Applied,
+    /// The rows are deleted, but the partitions remain because this table of the group uses them.
+    Emptied(TableName),
+    /// Nothing has changed, because this table has rows that would have to move.
+    InUse(TableName),
+}
+
+impl PartitionOutcome {
+    /// The error for [`Self::InUse`], where no resharding job can be started instead.
+    pub(crate) fn in_use_error(table: &TableName, other: &TableName) -> ExecError {
+        let why = format!("{other} has rows that would have to move; run the statement again");
+        let table = table.to_string();
+        PartitionError::UnsupportedPartitionChange { table, why }.into()
+    }
+}
+
+/// Continues a partition job in a session of the job runner.
+pub(crate) async fn resume(s: &mut Session, job: &catalog::Job) -> Result<(), ExecError> {
+    s.client.ddl.background_job = Some(job.id);
+    let outcome = DdlExecutor::of(s).resume_partition_job(job.id).await?;
+    match (outcome, job.objects.first()) {
+        (PartitionOutcome::InUse(other), Some(table)) => {
+            Err(PartitionOutcome::in_use_error(table, &other))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl DdlExecutor<'_> {
+    /// Starts a partition job and runs it to its end.
+    pub(crate) async fn start_partition_job(
+        &mut self,
+        plan: &PartitionPlan,
+        statement: &str,
+    ) -> Result<PartitionOutcome, ExecError> {
+        let (objects, shards) = (&plan.objects, plan.shards());
+        let lock = self.acquire_ddl_lock(objects, shards.first()).await?;
+        let origin = JobOrigin {
+            is_automatic: true,
+            ..JobOrigin::clone(&self.job_origin(statement))
+        };
+        let job = NewJob {
+            database: self.client.database.name().map(str::to_string),
+            objects: objects.clone(),
+            shards: shards.clone(),
+            kind: NewJobKind::Ddl(statement.to_string()),
+            owner: (self.worker.shared.incarnation)(),
+            origin: Arc::new(origin),
+        };
+        let (task, state) = (plan.task.clone(), JobState::Foreground);
+        let start = Command::Partition(PartitionCommand::Start { job, task, state });
+        let catalog = self.propose_job(start, (objects, shards.first())).await?;
+        let ours = catalog.jobs.values().find(|job| job.objects == *objects);
+        self.run_partition_job(ours.ok_or(DdlError::JobCancelled)?.id, lock)
+            .await
+    }
+
+    /// Continues an existing partition job.
+    pub(crate) async fn resume_partition_job(
+        &mut self,
+        id: JobId,
+    ) -> Result<PartitionOutcome, ExecError> {
+        let catalog = self.worker.catalog();
+        let job = catalog.jobs.get(&id).ok_or(DdlError::JobCancelled)?;
+        let first = job.progress().first().map(|(shard, _)| *shard);
+        let lock = self.acquire_ddl_lock(&job.objects, first.as_ref()).await?;
+        self.attach(id, (self.worker.shared.incarnation)()).await?;
+        self.run_partition_job(id, lock).await
+    }
+
+    async fn run_partition_job(
+        &mut self,
+        id: JobId,
+        lock: DdlLock,
+    ) -> Result<PartitionOutcome, ExecError> {
+        let (catalog, owner) = (self.worker.catalog(), (self.worker.shared.incarnation)());
+        let known = catalog.jobs.get(&id).ok_or(DdlError::JobCancelled)?;
+        let (JobKind::Ddl(ddl), Some(task)) = (&known.kind, known.partition_job()) else {
+            return Err(DdlError::JobCancelled.into());
+        };
+        let mut job = ActiveJob::new((id, owner), ddl.shards.clone(), known.objects.clone(), lock);
+        job.cancel_watch = Some(self.watch_job(id, owner));
+        match Box::pin(self.run_stages(&mut job, &task.change, task.stage)).await {
+            Ok(outcome) => Ok(outcome),
+            Err(error) => Err(self.partition_job_failed(&job, error).await),
+        }
+    }
+
+    async fn run_stages(
+        &mut self,
+        job: &mut ActiveJob,
+        change: &PartitionChange,
+        stage: PartitionStage,
+    ) -> Result<PartitionOutcome, ExecError> {
+        let mut outcome = PartitionOutcome::Applied;
+        if stage == PartitionStage::Emptying {
+            // From here on, no statement adds a row behind the fence.
+            self.await_epoch(self.worker.catalog().epoch, &job.objects)
+                .await?;
+            if !change.emptied.is_empty() {
+                self.empty_partitions(job, change).await?;
+            }
+            if change.changes_rule() {
+                outcome = self.publish_if_unused(job, change).await?;
+            }
+        }
+        if matches!(outcome, PartitionOutcome::InUse(_)) {
+            self.abandon_job(job).await?;
+            self.client.ddl.lease = None;
+            return Ok(outcome);
+        }
+        // A proxy with the old partitions would not read the rows that the fence still keeps out.
+        self.await_epoch(self.worker.catalog().epoch, &[]).await?;
+        let finish = Command::Partition(PartitionCommand::Finish(job.id));
+        let epoch = self.propose(job.as_owner(finish)).await?.epoch;
+        self.client.ddl.lease = None;
+        self.await_propagation(epoch).await;
+        job.ddl_lock.release().await;
+        Ok(outcome)
+    }
+
+    /// Abandons a job that has deleted nothing, and leaves any other to the job runner if a later attempt may
+    /// succeed. Returns the client's error.
+    async fn partition_job_failed(&mut self, job: &ActiveJob, error: ExecError) -> ExecError {
+        let state = self
+            .worker
+            .shared
+            .catalog()
+            .jobs
+            .get(&job.id)
+            .map(|job| job.state);
+        if state != Some(JobState::Foreground) {
+            return error;
+        }
+        if !job.may_have_begun() && self.abandon_job(job).await.is_ok() {
+            self.client.ddl.lease = None;
+            return error;
+        }
+        let continues = match &error {
+            ExecError::Error(e) => {
+                matches!(e.class(), ErrorClass::Unavailable | ErrorClass::Aborted)
+            }
+            ExecError::Server(err) => is_transient(err),
+            ExecError::Gone => true,
+        };
+        let (job, progress) = (job.id.0, message(&error));
+        if continues {
+            DdlError::JobInterrupted { job, progress }.into()
+        } else {
+            DdlError::JobPartiallyApplied { job, progress }.into()
+        }
+    }
+
+    /// Deletes the rows of the job's first table from the emptied partitions.
+    async fn empty_partitions(
+        &mut self,
+        job: &mut ActiveJob,
+        change: &PartitionChange,
+    ) -> Result<(), ExecError> {
+        let catalog = self.worker.catalog();
+        let table = job
+            .objects
+            .first()
+            .and_then(|name| catalog.tables.get(name));
+        let table = table.ok_or(DdlError::JobCancelled)?;
+        for child in child_tables(&catalog, table) {
+            if self.has_affected_rows(child, change).await? {
+                let (table, child) = (table.name.to_string(), child.name.to_string());
+                let remedy = "truncate the partition in that table first";
+                return Err(PartitionError::PartitionReferenced {
+                    table,
+                    child,
+                    remedy,
+                }
+                .into());
+            }
+        }
+        for (shard, condition) in affected_rows(table, change) {
+            let at = job.shards.iter().position(|(s, _)| *s == shard);
+            let at = at.ok_or(DdlError::JobCancelled)?;
+            let mut conn = self.connect_for_rows(shard).await?;
+            if rows::is_system_versioned(&mut conn, &table.name).await? {
+                let why = "it is system-versioned, and would keep the rows as history".to_string();
+                let table = table.name.to_string();
+                return Err(PartitionError::UnsupportedPartitionChange { table, why }.into());
+            }
+            // The lock waits for a former owner's connection, and the proposal then proves that this proxy
+            // owns the job. So nothing is deleted after a later owner has lifted the fence.
+            let name = format!("partition job {} {}", catalog.cluster, job.id.0);
+            self.retry_on_locks(async || Ok(conn.get_lock(&name, 1).await?.then_some(())))
+                .await?;
+            let deleting = job.sent(at, "deleting rows");
+            self.record_progress(job, at, deleting).await?;
+            self.delete_rows(job.id, &mut conn, table, &condition)
+                .await?;
+            self.record_progress(job, at, ShardProgress::Done).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_rows(
+        &self,
+        job: JobId,
+        conn: &mut ServerConn,
+        table: &Table,
+        condition: &str,
+    ) -> Result<(), ExecError> {
+        let mut delete = ChunkedDelete::new(conn, table, condition).await?;
+        loop {
+            let state = self
+                .worker
+                .shared
+                .catalog()
+                .jobs
+                .get(&job)
+                .map(|job| job.state);
+            if !matches!(state, Some(JobState::Foreground | JobState::Background)) {
+                return Err(DdlError::JobCancelled.into());
+            }
+            let started = Instant::now();
+            if self
+                .retry_on_locks(async || delete.next(conn).await.map(Some))
+                .await?
+            {
+                // Replicas and clients get half of the time.
+                tokio::time::sleep(started.elapsed().min(CHUNK_PAUSE_MAX)).await;
+            } else if !self.has_settled_rows(conn, &table.name, condition).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Publishes the new partitions, unless a table has rows that they would not find.
+    async fn publish_if_unused(
+        &mut self,
+        job: &ActiveJob,
+        change: &PartitionChange,
+    ) -> Result<PartitionOutcome, ExecError> {
+        let is_drop = !change.emptied.is_empty();
+        let mut user = None;
+        let tables = job.objects.iter().skip(usize::from(is_drop));
+        for table in Vec::from_iter(tables.filter_map(|name| self.find(name))) {
+            if !table.is_view() && self.has_affected_rows(&table, change).await? {
+                user = Some(table.name.clone());
+                break;
+            }
+        }
+        match user.or(self
+            .worker
+            .shared
+            .catalog()
+            .other_group_member(&job.objects))
+        {
+            Some(table) if is_drop => Ok(PartitionOutcome::Emptied(table)),
+            Some(table) => Ok(PartitionOutcome::InUse(table)),
+            None => {
+                let publish = Command::Partition(PartitionCommand::Publish(job.id));
+                self.propose(job.as_owner(publish)).await?;
+                Ok(PartitionOutcome::Applied)
+            }
+        }
+    }
+
+    /// Returns true if a fenced table has rows that the change affects, once their writers have ended.
+    async fn has_affected_rows(
+        &self,
+        table: &Table,
+        change: &PartitionChange,
+    ) -> Result<bool, ExecError> {
+        for (shard, condition) in affected_rows(table, change) {
+            let (mut conn, name) = (self.connect_for_rows(shard).await?, &table.name);
+            let locking = async || {
+                rows::has_rows(&mut conn, name, &condition, true)
+                    .await
+                    .map(Some)
+            };
+            if self.retry_on_locks(locking).await?
+                || self.has_settled_rows(&mut conn, name, &condition).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Searches a snapshot, once no undo can restore a row. A locking statement misses such rows, and those
+    /// whose primary key changes while it scans.
+    async fn has_settled_rows(
+        &self,
+        conn: &mut ServerConn,
+        table: &TableName,
+        condition: &str,
+    ) -> Result<bool, ExecError> {
+        let search = async || match row_presence(conn, table, condition, false).await? {
+            RowPresence::InDoubt => Ok(None),
+            _ => rows::has_rows(conn, table, condition, false)
+                .await
+                .map(Some),
+        };
+        self.retry_on_locks(search).await
+    }
+
+    /// Returns one of the plan's tables that has committed rows which `conditions` selects.
+    pub(crate) async fn any_table_with_rows(
+        &self,
+        plan: &PartitionPlan,
+        conditions: fn(&Table, &PartitionChange) -> BTreeMap<ShardId, String>,
+    ) -> Result<Option<TableName>, ExecError> {
+        let tables = plan.objects.iter().filter_map(|name| self.find(name));
+        for table in tables.filter(|table| !table.is_view()) {
+            for (shard, condition) in conditions(&table, &plan.task.change) {
+                let mut conn = self.connect_for_rows(shard).await?;
+                let search = async || {
+                    rows::has_rows(&mut conn, &table.name, &condition, false)
+                        .await
+                        .map(Some)
+                };
+                if self.retry_on_locks(search).await? {
+                    return Ok(Some(table.name.clone()));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Connects with the management account: DROP PARTITION does not need the DELETE privilege.
+    async fn connect_for_rows(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
+        let mut conn = self.connect_privileged(shard).await?;
+        rows::init_session(&mut conn).await?;
+        Ok(conn)
+    }
+
+    /// Calls `attempt` until it returns a value, for at most the session's `lock_wait_timeout`.
+    async fn retry_on_locks<T>(
+        &self,
+        mut attempt: impl AsyncFnMut() -> Result<Option<T>, ShardError>,
+    ) -> Result<T, ExecError> {
+        let deadline = Instant::now() + self.lock_wait_timeout();
+        loop {
+            match cancellable(&self.worker, self.io, &self.client.info, attempt()).await? {
+                Ok(Some(value)) => return Ok(value),
+                Ok(None) => {}
+                Err(ShardError::Server { err, .. }) if LOCK_CODES.contains(&err.code) => {}
+                Err(error) => return Err(error.into()),
+            }
+            if Instant::now() >= deadline {
+                return Err(PartitionError::PartitionLockTimeout.into());
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Converts sets of sharding keys to SQL conditions, which select exactly the rows that a proxy routes there.
+//! TIMESTAMP values are in UTC.
+
+use catalog::group::KeySet;
+use catalog::key::decimal_text;
+use catalog::{KeyColumn, KeyType, KeyValue, RangeBound, ShardId};
+use sql::ident::quote_name;
+use std::collections::BTreeMap;
+
+/// Returns, for each shard, the condition for the rows with any of its keys.
+pub(super) fn by_shard(
+    columns: &[KeyColumn],
+    sets: impl Iterator<Item = (ShardId, KeySet)>,
+) -> BTreeMap<ShardId, String> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (shard, keys) in sets {
+        all.entry(shard)
+            .or_default()
+            .push(condition(columns, &keys));
+    }
+    all.into_iter().map(|(s, each)| (s, any(each))).collect()
+}
+
+fn any(conditions: Vec<String>) -> String {
+    if conditions.is_empty() {
+        "FALSE".to_string()
+    } else {
+        format!("({})", conditions.join(" OR "))
+    }
+}
+
+fn condition(columns: &[KeyColumn], keys: &KeySet) -> String {
+    let equals = |key: &Vec<KeyValue>| {
+        let each = columns.iter().zip(key);
+        let each = each.map(|(c, v)| format!("{} <=> {}", quote_name(&c.name), literal(c, v)));
+        Vec::from_iter(each).join(" AND ")
+    };
+    match keys {
+        KeySet::Range { low: None, high } => below(columns, high),
+        KeySet::Range {
+            low: Some(low),
+            high,
+        } => format!("{} AND {}", at_least(columns, low), below(columns, high)),
+        KeySet::In(keys) => any(keys.iter().map(equals).collect()),
+        KeySet::NotIn(keys) => format!("(NOT {})", any(keys.iter().map(equals).collect())),
+    }
+}
+
+/// The condition that a key sorts before `bound`, with NULL first. Servers use no index for row comparisons.
+fn below(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
+    let ([column, columns @ ..], [RangeBound::Value(value), rest @ ..]) = (columns, bound) else {
+        return if bound.is_empty() { "FALSE" } else { "TRUE" }.to_string();
+    };
+    let (name, value, rest) = (
+        quote_name(&column.name),
+        literal(column, value),
+        below(columns, rest),
+    );
+    format!("({name} IS NULL OR {name} < {value} OR {name} = {value} AND {rest})")
+}
+
+fn at_least(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
+    let ([column, columns @ ..], [RangeBound::Value(value), rest @ ..]) = (columns, bound) else {
+        return if bound.is_empty() { "TRUE" } else { "FALSE" }.to_string();
+    };
+    let (name, value, rest) = (
+        quote_name(&column.name),
+        literal(column, value),
+        at_least(columns, rest),
+    );
+    format!("({name} > {value} OR {name} = {value} AND {rest})")
+}
+
+/// Formats a value so that it means the same in every `sql_mode`, and takes the column's collation.
+fn literal(column: &KeyColumn, value: &KeyValue) -> String {
+    let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|b| format!("{b:02x}")));
+    match (&column.kind, value) {
+        (_, KeyValue::Null) => "NULL".to_string(),
+        (KeyType::Decimal { scale, .. }, KeyValue::Number(n)) => decimal_text(*n, *scale),
+        (_, KeyValue::Number(n)) => n.to_string(),
+        (kind, KeyValue::Time(time)) => match kind.fractional_digits() {
+            Some(digits) => format!("'{}'", time.text(digits)),
+            None => format!("'{}'", time.date_text()),
+        },
+        (KeyType::Text { .. } | KeyType::Uuid, KeyValue::Bytes(text)) => {
+            format!("_utf8mb4 x'{}'", hex(text))
+        }
+        (_, KeyValue::Bytes(bytes)) => format!("x'{}'", hex(bytes)),
+    }
+}
