@@ -369,9 +369,7 @@ impl Command {
             | Command::Grant { .. }
             | Command::Accounts(_)
             | Command::Revoke { .. } => self.user_audit_text()?,
-            Command::Index(IndexCommand::Rebuild(table)) => {
-                format!("rebuild the global indexes of {table}")
-            }
+            Command::Index(command) => command.audit_text()?,
             Command::Partition(command) => command.audit_text()?,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
@@ -394,7 +392,7 @@ impl Command {
             Command::DropSilence { number } => format!("removed silence {number}"),
             Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
-            Command::FinishJob { .. } | Command::Index(_) => return None,
+            Command::FinishJob { .. } => return None,
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })
     }

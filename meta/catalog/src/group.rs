@@ -2,7 +2,7 @@
 
 mod compiled_function;
 
-pub use compiled_function::{CompiledFunction, KeySet, MovedKeys};
+pub use compiled_function::{CompiledFunction, MovedKeys, PartitionKeys};
 
 use crate::function::{
     BoundLiteral, Function, FunctionKind, HashPartition, ListPartition, NoPartition, RangePartition,

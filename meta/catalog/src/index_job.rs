@@ -69,6 +69,15 @@ pub enum IndexCommand {
     Fail(JobId, String),
 }
 
+impl IndexCommand {
+    pub(crate) fn audit_text(&self) -> Option<String> {
+        match self {
+            Self::Rebuild(table) => Some(format!("rebuild the global indexes of {table}")),
+            _ => None,
+        }
+    }
+}
+
 impl Table {
     fn uses_index(&self, index: &GlobalIndex) -> bool {
         let mut keys = self.definition.unique_keys.iter();

@@ -51,6 +51,11 @@ impl TableOptions {
             global_indexes: Vec::new(),
             index_error: None,
             unenforced_keys: Vec::new(),
+            // A copy is often an archive.
+            interval: self.interval.clone().map(|interval| PartitionInterval {
+                expire_after: None,
+                ..interval
+            }),
             expired_below: None,
             write_fence: None,
             ..self.clone()

@@ -28,7 +28,8 @@ area! {
         "VALUES LESS THAN value must be strictly increasing for each partition of {table}";
 
     /// Each value belongs to one partition of a list rule.
-    PartitionValueRepeated { table: String, why: String } = ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR, Mistake, No:
+    PartitionValueRepeated { table: String, why: String }
+        = ER_MULTIPLE_DEF_CONST_IN_LIST_PART_ERROR, Mistake, No:
         "Multiple definition of same constant in list partitioning of {table}: {why}";
 
     /// The limit is that of a single server.
@@ -65,7 +66,8 @@ area! {
     /// key to the table contains the sharding key, and the child table has no rows in the partition.
     PartitionReferenced { table: String, child: String, remedy: &'static str }
         = ER_TRUNCATE_ILLEGAL_FK, Mistake, No:
-        "Cannot remove the rows of a partition of {table}, which a foreign key of {child} references; {remedy}";
+        "Cannot remove the rows of a partition of {table}, which a foreign key of {child} references; \
+         {remedy}";
 
     /// `shardctl table show` and SHOW CREATE TABLE list the partitions.
     UnknownPartition { table: String, partition: String } = ER_UNKNOWN_PARTITION, Mistake, No:
@@ -73,7 +75,8 @@ area! {
 
     /// The DEFAULT partition already has the values of any new partition.
     PartitionBesideDefault { table: String, default: String } = ER_PARTITION_DEFAULT_ERROR, Mistake, No:
-        "{table} has a DEFAULT partition, and can have only one; split it with REORGANIZE PARTITION {default}";
+        "{table} has a DEFAULT partition, and can have only one; split it with REORGANIZE PARTITION \
+         {default}";
 
     /// The statement would not have the effect that it has on a single server. The message has the reason.
     UnsupportedPartitionChange { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:

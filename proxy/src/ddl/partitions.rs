@@ -118,7 +118,7 @@ impl DdlExecutor<'_> {
             .iter()
             .filter(|name| self.find(name).is_some_and(|t| !t.is_view()));
         let mut levels = tables.map(|name| GrantLevel::Table(name.clone()));
-        match levels.find(|level| !grants.at(level).has(privilege)) {
+        match levels.find(|level| !grants.on(level).has(privilege)) {
             None => Ok(()),
             Some(level) => {
                 let missing = RequiredPrivilege::On(privilege.into(), level);
@@ -162,8 +162,8 @@ impl DdlExecutor<'_> {
             PartitionOutcome::Applied => Ok(()),
             PartitionOutcome::Emptied(other) => {
                 let text = format!(
-                    "The rows of {table} were deleted, but the partitions remain, because {other} in the same \
-                     table group still uses them; run the statement for that table too"
+                    "The rows of {table} were deleted, but the partitions remain, because {other} in the \
+                     same table group still uses them; run the statement for that table too"
                 );
                 self.notes.warn(WARNING_CODE, text);
                 Ok(())

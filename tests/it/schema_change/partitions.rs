@@ -47,7 +47,8 @@ pub async fn partitions(c: &mut Conn, table: &str) -> Vec<String> {
 const CASES: [(&str, &str, &str, &[&str]); 6] = [
     (
         "k DATE",
-        "RANGE(k) (PARTITION p1 VALUES LESS THAN ('2026-02-01')@1, PARTITION p2 VALUES LESS THAN ('2026-03-01')@2)",
+        "RANGE(k) (PARTITION p1 VALUES LESS THAN ('2026-02-01')@1, \
+         PARTITION p2 VALUES LESS THAN ('2026-03-01')@2)",
         "(NULL), ('2026-01-31'), ('2026-02-01')",
         &[
             "INSERT INTO t VALUES ('2026-03-10')",
@@ -82,7 +83,8 @@ const CASES: [(&str, &str, &str, &[&str]); 6] = [
             "ADD PARTITION (PARTITION c VALUES IN ('EAST'))",
             "ADD PARTITION (PARTITION c VALUES IN ('west')@2)",
             "INSERT INTO t VALUES ('west')",
-            "REORGANIZE PARTITION b INTO (PARTITION b VALUES IN ('it''s'), PARTITION d VALUES IN ('east', 'x'))",
+            "REORGANIZE PARTITION b INTO (PARTITION b VALUES IN ('it''s'), \
+             PARTITION d VALUES IN ('east', 'x'))",
             "DROP PARTITION a",
             "INSERT INTO t VALUES ('north')",
             "TRUNCATE PARTITION b, c",
@@ -389,7 +391,8 @@ async fn interval_creates_and_expires_partitions() {
         &*table("t", "INTERVAL (1 DAY) PRECREATE 2"),
         &table("archive", "WITH t"),
         "SET time_zone = '+00:00'",
-        "INSERT INTO t VALUES (NOW() - INTERVAL 9 DAY, 1), (NOW() - INTERVAL 5 DAY, 2), (NOW() + INTERVAL 1 DAY, 3)",
+        "INSERT INTO t VALUES (NOW() - INTERVAL 9 DAY, 1), (NOW() - INTERVAL 5 DAY, 2), \
+         (NOW() + INTERVAL 1 DAY, 3)",
         "INSERT INTO archive VALUES (NOW() - INTERVAL 9 DAY, 1)",
         "ALTER TABLE t SET INTERVAL (1 DAY) STORE IN (s2) PRECREATE 4 EXPIRE AFTER 3 DAY",
         "INSERT INTO t VALUES (NOW() + INTERVAL 3 DAY, 4)",

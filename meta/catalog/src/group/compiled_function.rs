@@ -1,8 +1,8 @@
 //! Sharding functions with their bounds converted to comparable key values, once per table group.
 
-mod key_set;
+mod partition_keys;
 
-pub use key_set::{KeySet, MovedKeys};
+pub use partition_keys::{MovedKeys, PartitionKeys};
 
 use super::InvalidSharding;
 use super::{Bounds, Partition};

@@ -147,18 +147,16 @@ impl DdlExecutor<'_> {
         (objects, own): (&[TableName], Option<&ShardId>),
     ) {
         let catalog = self.worker.shared.meta.watch().borrow().clone();
-        // A running index job holds no DDL lock, nor a partition job that has just started. Both end by
-        // themselves.
-        let is_building = |job: &&Job| {
-            job.is_index_job() && job.state != JobState::Paused
-                || job.partition_job().is_some()
-                    && job.owner == 0
-                    && job.state == JobState::Background
-        };
+        // A running index job holds no DDL lock, and ends by itself.
+        let is_building = |job: &&Job| job.is_index_job() && job.state != JobState::Paused;
         let Some(job) = catalog.jobs.get(&job).filter(|job| !is_building(job)) else {
             self.client.ddl.conflict = Some(DdlConflict::Changed);
             return;
         };
+        if job.partition_job().is_some() && job.state == JobState::Background {
+            // The job runner is about to take the lock.
+            self.client.ddl.conflict = Some(DdlConflict::Changed);
+        }
         let Some((shard, _)) = job.progress().into_iter().next() else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Converts sets of sharding keys to SQL conditions, which select exactly the rows that a proxy routes there.
 //! TIMESTAMP values are in UTC.
 
-use catalog::group::KeySet;
+use catalog::group::PartitionKeys;
 use catalog::key::decimal_text;
 use catalog::{KeyColumn, KeyType, KeyValue, RangeBound, ShardId};
 use sql::ident::quote_name;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Returns, for each shard, the condition for the rows with any of its keys.
 pub(super) fn by_shard(
     columns: &[KeyColumn],
-    sets: impl Iterator<Item = (ShardId, KeySet)>,
+    sets: impl Iterator<Item = (ShardId, PartitionKeys)>,
 ) -> BTreeMap<ShardId, String> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for (shard, keys) in sets {
@@ -29,20 +29,20 @@ fn any(conditions: Vec<String>) -> String {
     }
 }
 
-fn condition(columns: &[KeyColumn], keys: &KeySet) -> String {
+fn condition(columns: &[KeyColumn], keys: &PartitionKeys) -> String {
     let equals = |key: &Vec<KeyValue>| {
         let each = columns.iter().zip(key);
         let each = each.map(|(c, v)| format!("{} <=> {}", quote_name(&c.name), literal(c, v)));
         Vec::from_iter(each).join(" AND ")
     };
     match keys {
-        KeySet::Range { low: None, high } => below(columns, high),
-        KeySet::Range {
+        PartitionKeys::Range { low: None, high } => below(columns, high),
+        PartitionKeys::Range {
             low: Some(low),
             high,
         } => format!("{} AND {}", at_least(columns, low), below(columns, high)),
-        KeySet::In(keys) => any(keys.iter().map(equals).collect()),
-        KeySet::NotIn(keys) => format!("(NOT {})", any(keys.iter().map(equals).collect())),
+        PartitionKeys::In(keys) => any(keys.iter().map(equals).collect()),
+        PartitionKeys::NotIn(keys) => format!("(NOT {})", any(keys.iter().map(equals).collect())),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Automatic partitions: validates the INTERVAL option, and finds the partitions that are due or have expired.
+//! Automatic partitions: validates the INTERVAL option, and finds the partitions that are due or expired.
 
 use super::plan::PARTITIONS_MAX;
 use crate::rule::unknown_shard;

@@ -3,7 +3,7 @@
 use super::condition;
 use crate::rule::{bound_literal, unknown_shard};
 use catalog::definition::ForeignKey;
-use catalog::group::{Bounds, KeySet, MovedKeys};
+use catalog::group::{Bounds, MovedKeys, PartitionKeys};
 use catalog::partition_job::{PartitionChange, PartitionJob, PartitionStage};
 use catalog::text::Repertoire;
 use catalog::{BoundLiteral, Catalog, FunctionKind, KeyType, Partition, PartitionId, RangeBound};
@@ -39,7 +39,7 @@ impl PartitionPlan {
 }
 
 /// Returns the keys that a change empties or, if there are none, takes away from a shard.
-fn affected_keys(change: &PartitionChange) -> Vec<(ShardId, KeySet)> {
+fn affected_keys(change: &PartitionChange) -> Vec<(ShardId, PartitionKeys)> {
     let (partitions, before) = (change.before.partitions(), change.before.compiled());
     if change.emptied.is_empty() {
         let moved = before.moved_keys(change.after.compiled());
@@ -77,6 +77,14 @@ pub fn child_tables<'c>(catalog: &'c Catalog, table: &Table) -> Vec<&'c Arc<Tabl
     };
     let others = catalog.tables.values().filter(|t| t.name != table.name);
     others.filter(refers).collect()
+}
+
+/// Returns the upper bound of a range partition; empty for a list partition.
+fn range_bound(partition: &Partition) -> &[BoundLiteral] {
+    match &partition.bounds {
+        Bounds::Below(upper) => upper,
+        _ => &[],
+    }
 }
 
 /// Plans changes of the partitions of one table.
@@ -444,7 +452,7 @@ impl<'c> PartitionPlanner<'c> {
         if let Some(second) = all.iter().filter(|p| p.bounds == Bounds::Default).nth(1) {
             return Err(self.beside_default(second));
         }
-        let is_open = |p: &&Partition| matches!(&p.bounds, Bounds::Below(b) if b.first() == Some(&BoundLiteral::MaxValue));
+        let is_open = |p: &&Partition| range_bound(p).first() == Some(&BoundLiteral::MaxValue);
         if let Some(open) = all.iter().rev().skip(1).find(is_open) {
             let last = open.name.clone();
             return Err(PartitionError::PartitionAfterMaxValue { table, last }.into());
@@ -476,9 +484,14 @@ impl<'c> PartitionPlanner<'c> {
             .partitions()
             .iter()
             .chain(change.after.partitions());
-        if all.any(|p| matches!(&p.bounds, Bounds::Below(b) if b.iter().zip(&self.sharding.key).any(is_ambiguous))) {
+        if all.any(|p| {
+            range_bound(p)
+                .iter()
+                .zip(&self.sharding.key)
+                .any(is_ambiguous)
+        }) {
             return Err(self.unsupported(
-                "a bound is not ASCII, and its column is not Unicode; use DELETE and ALTER TABLE ... RESHARD BY",
+                "a bound is not ASCII, and its column is not Unicode; use DELETE and RESHARD BY",
             ));
         }
         Ok(())

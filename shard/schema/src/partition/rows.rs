@@ -85,7 +85,7 @@ pub async fn utc_time(conn: &mut ServerConn) -> Result<Option<DateTime>, ShardEr
     Ok(found.first().and_then(|text| DateTime::parse(text)))
 }
 
-/// Returns true if a row satisfies `condition`. With `locks`, waits for the transactions that write such rows.
+/// Returns true if a row satisfies `condition`. With `locks`, waits for the writers of such rows.
 pub async fn has_rows(
     conn: &mut ServerConn,
     table: &TableName,
@@ -204,7 +204,7 @@ fn sorts_as_variable(column: &Column) -> bool {
     .any(|suffix| kind.ends_with(suffix) && !kind.ends_with("point"))
 }
 
-/// The condition that the key is equal to the variables `@{prefix}_*`, or sorts on the side `operator` of them.
+/// The condition that the key is equal to the variables `@{prefix}_*`, or compares to them by `operator`.
 fn compared(key: &[String], operator: &str, prefix: &str) -> String {
     let columns = key.iter().map(|name| quote_name(name)).enumerate();
     columns.rev().fold("TRUE".to_string(), |rest, (n, column)| {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A set of sharding key values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum KeySet {
+pub enum PartitionKeys {
     /// The keys from `low` up to, but excluding, `high`.
     Range {
         /// The inclusive lower bound; `None` starts at NULL.
@@ -26,7 +26,7 @@ pub enum KeySet {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MovedKeys {
     /// The keys.
-    pub keys: KeySet,
+    pub keys: PartitionKeys,
     /// Their shard under the old function.
     pub from: ShardId,
     /// Their shard under the new function; `None` if no partition accepts them.
@@ -43,19 +43,19 @@ impl CompiledFunction {
     }
 
     /// Returns the keys of the range or list partition at `index`.
-    pub fn keys_of(&self, index: usize) -> Option<KeySet> {
+    pub fn keys_of(&self, index: usize) -> Option<PartitionKeys> {
         Some(match &self.kind {
             CompiledKind::Hash { .. } => return None,
-            CompiledKind::Range { uppers } => KeySet::Range {
+            CompiledKind::Range { uppers } => PartitionKeys::Range {
                 high: uppers.get(index)?.clone(),
                 low: uppers[..index].last().cloned(),
             },
             CompiledKind::List { values, default } if *default == Some(index) => {
-                KeySet::NotIn(values.iter().map(|(key, _)| key.clone()).collect())
+                PartitionKeys::NotIn(values.iter().map(|(key, _)| key.clone()).collect())
             }
             CompiledKind::List { values, .. } => {
                 let own = values.iter().filter(|(_, of)| *of == index);
-                KeySet::In(own.map(|(key, _)| key.clone()).collect())
+                PartitionKeys::In(own.map(|(key, _)| key.clone()).collect())
             }
         })
     }
@@ -64,7 +64,7 @@ impl CompiledFunction {
     /// `after`, a function of the same kind.
     pub fn moved_keys(&self, after: &CompiledFunction) -> Vec<MovedKeys> {
         let mut out = Vec::new();
-        let mut add = |keys: KeySet, (from, to): (Option<ShardId>, Option<ShardId>)| {
+        let mut add = |keys: PartitionKeys, (from, to): (Option<ShardId>, Option<ShardId>)| {
             if let Some(from) = from.filter(|from| Some(*from) != to) {
                 out.push(MovedKeys { keys, from, to });
             }
@@ -76,7 +76,10 @@ impl CompiledFunction {
                     let from = self.shards.get(old.partition_point(|u| u < high));
                     let to = after.shards.get(new.partition_point(|u| u < high));
                     let (low, high) = (low.replace(high.clone()), high.clone());
-                    add(KeySet::Range { low, high }, (from.copied(), to.copied()));
+                    add(
+                        PartitionKeys::Range { low, high },
+                        (from.copied(), to.copied()),
+                    );
                 }
             }
             (CompiledKind::List { values: old, .. }, CompiledKind::List { values: new, .. }) => {
@@ -87,9 +90,9 @@ impl CompiledFunction {
                     by_shards.entry(shards).or_default().push(key.clone());
                 }
                 for (shards, keys) in by_shards {
-                    add(KeySet::In(keys), shards);
+                    add(PartitionKeys::In(keys), shards);
                 }
-                let others = KeySet::NotIn(Vec::from_iter(listed));
+                let others = PartitionKeys::NotIn(Vec::from_iter(listed));
                 add(others, (self.default_shard(), after.default_shard()));
             }
             _ => {}
