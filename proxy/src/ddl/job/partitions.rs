@@ -7,6 +7,7 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
+use catalog::definition::RowAccess;
 use catalog::partition_job::{PartitionChange, PartitionCommand, PartitionStage};
 use catalog::{Command, JobId, JobKind, JobOrigin, JobState, NewJob, NewJobKind};
 use catalog::{ShardId, ShardProgress, Table, TableName};
@@ -24,6 +25,8 @@ use txn::undo::provisional_deletes::{RowPresence, row_presence};
 const LOCK_CODES: [u16; 3] = [1205, 1213, 1317];
 /// The pause before a statement is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How often a partition is emptied while triggers keep adding rows. Later rows count as written afterwards.
+const PASSES_MAX: u32 = 3;
 /// The longest pause between two chunks.
 const CHUNK_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -238,6 +241,7 @@ impl DdlExecutor<'_> {
         condition: &str,
     ) -> Result<(), ExecError> {
         let mut delete = ChunkedDelete::new(conn, table, condition).await?;
+        let mut passes = 0;
         loop {
             let state = self
                 .worker
@@ -256,10 +260,24 @@ impl DdlExecutor<'_> {
             {
                 // Replicas and clients get half of the time.
                 tokio::time::sleep(started.elapsed().min(CHUNK_PAUSE_MAX)).await;
-            } else if !self.has_settled_rows(conn, &table.name, condition).await? {
+                continue;
+            }
+            passes += 1;
+            let is_refilled = passes >= PASSES_MAX && self.is_written_by_trigger(&table.name);
+            if is_refilled || !self.has_settled_rows(conn, &table.name, condition).await? {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns true if a trigger inserts into the table. The fence does not stop it while the trigger's own
+    /// table has rows in the partition.
+    fn is_written_by_trigger(&self, table: &TableName) -> bool {
+        let catalog = self.worker.catalog();
+        let mut statements = catalog
+            .triggers_using(table)
+            .flat_map(|(_, t)| t.statements());
+        statements.any(|s| s.table == table.table && s.access == RowAccess::Adds)
     }
 
     /// Publishes the new partitions, unless a table has rows that they would not find.
@@ -270,7 +288,9 @@ impl DdlExecutor<'_> {
     ) -> Result<PartitionOutcome, ExecError> {
         let is_drop = !change.emptied.is_empty();
         let mut user = None;
-        let tables = job.objects.iter().skip(usize::from(is_drop));
+        // A trigger may write a table after its search, but not once its own table was found empty.
+        let again = job.objects.iter().filter(|t| self.is_written_by_trigger(t));
+        let tables = job.objects.iter().skip(usize::from(is_drop)).chain(again);
         for table in Vec::from_iter(tables.filter_map(|name| self.find(name))) {
             if !table.is_view() && self.has_affected_rows(&table, change).await? {
                 user = Some(table.name.clone());
