@@ -55,7 +55,7 @@ use wire::caps::*;
 use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
-pub(crate) use exec_error::{ExecError, ExecResult, err_packet};
+pub(crate) use exec_error::{ExecError, ExecResult, err_packet, packet_of};
 pub(crate) use outcome::Outcome;
 
 /// The result of a successful login.

@@ -10,6 +10,7 @@ pub mod foreign_key_rules;
 pub mod global_indexes;
 pub mod job_runner;
 pub mod online;
+pub mod partitions;
 pub mod resumption;
 pub mod routed_routines;
 pub mod stored_functions;

@@ -9,6 +9,7 @@ use crate::foreign_key_rule::{ColumnRename, ForeignKeyRule};
 use crate::index_job::IndexCommand;
 use crate::job::{DdlPhase, Effect, Job, JobId, JobTransition, NewJob, ShardProgress};
 use crate::model::*;
+use crate::partition_job::PartitionCommand;
 use crate::read_preference::ReadPreference;
 use crate::replication::{InstanceCommand, LeaderCommand};
 use crate::reshard::{NewReshard, ReshardStep};
@@ -151,6 +152,8 @@ pub enum Command {
     },
     /// Starts or advances an index job.
     Index(IndexCommand),
+    /// Starts or advances a partition job, or sets the INTERVAL option of a table.
+    Partition(PartitionCommand),
     /// Starts a backup job.
     StartBackupJob(BackupJob),
     /// Ends a backup job.
@@ -318,6 +321,7 @@ impl Command {
     pub(crate) fn finishes_job(&self) -> bool {
         match self {
             Command::FinishJob { .. } | Command::Index(IndexCommand::Finish(_)) => true,
+            Command::Partition(PartitionCommand::Finish(_)) => true,
             Command::EndBackupJob { completed, .. } => *completed,
             Command::AsJobOwner { command, .. } => command.finishes_job(),
             _ => false,
@@ -367,9 +371,8 @@ impl Command {
             | Command::Grant { .. }
             | Command::Accounts(_)
             | Command::Revoke { .. } => self.user_audit_text()?,
-            Command::Index(IndexCommand::Rebuild(table)) => {
-                format!("rebuild the global indexes of {table}")
-            }
+            Command::Index(command) => command.audit_text()?,
+            Command::Partition(command) => command.audit_text()?,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {
@@ -391,9 +394,7 @@ impl Command {
             Command::DropSilence { number } => format!("removed silence {number}"),
             Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
-            Command::FinishJob { .. } | Command::Index(_) | Command::SetAlterStage(..) => {
-                return None;
-            }
+            Command::FinishJob { .. } | Command::SetAlterStage(..) => return None,
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })
     }

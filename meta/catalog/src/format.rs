@@ -9,7 +9,7 @@ use crate::{Catalog, Change, Command, NewJobKind};
 /// The format that every version supports.
 pub const FIRST_FORMAT: u32 = 1;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 2;
+pub const LATEST_FORMAT: u32 = 3;
 /// The format of the oldest version that this version can run beside.
 pub const OLDEST_FORMAT: u32 = 1;
 
@@ -43,13 +43,14 @@ impl Command {
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
+            _ if self.manages_partitions() => 3,
             Command::Accounts(_) => 2,
             Command::Set { name, .. } if crate::settings::is_override(name) => 2,
             Command::Set { name, .. } if name.starts_with("audit_dml_") => 2,
             Command::Administrator(_) => 2,
-            Command::StartJob(job) if matches!(job.kind, NewJobKind::Alter(..)) => 2,
-            Command::StartReshard(job) if job.conversion().is_some() => 2,
-            Command::Set { name, .. } if name.starts_with("online_ddl_") => 2,
+            Command::StartJob(job) if matches!(job.kind, NewJobKind::Alter(..)) => 3,
+            Command::StartReshard(job) if job.conversion().is_some() => 3,
+            Command::Set { name, .. } if name.starts_with("online_ddl_") => 3,
             _ => FIRST_FORMAT,
         }
     }

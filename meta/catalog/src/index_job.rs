@@ -69,6 +69,15 @@ pub enum IndexCommand {
     Fail(JobId, String),
 }
 
+impl IndexCommand {
+    pub(crate) fn audit_text(&self) -> Option<String> {
+        match self {
+            Self::Rebuild(table) => Some(format!("rebuild the global indexes of {table}")),
+            _ => None,
+        }
+    }
+}
+
 impl Table {
     fn uses_index(&self, index: &GlobalIndex) -> bool {
         let mut keys = self.definition.unique_keys.iter();
@@ -92,6 +101,7 @@ impl Command {
             Command::Reshard { step, .. } => matches!(step, Cutover { .. } | StartCleanup | Remove),
             Command::Index(command) => !matches!(command, IndexCommand::Rebuild(_)),
             Command::FinishJob { .. }
+            | Command::Partition(_)
             | Command::AbandonJob { .. }
             | Command::SetDefinitions { .. } => true,
             _ => false,

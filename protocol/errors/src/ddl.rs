@@ -102,7 +102,8 @@ area! {
          statement, or reshard the table by another key first";
 
     /// The server would block writes during the change, and the table cannot be rebuilt online either.
-    LockNoneUnsupported { table: String, why: String } = ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, Unsupported, No:
+    LockNoneUnsupported { table: String, why: String }
+        = ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, Unsupported, No:
         "LOCK=NONE is not supported for this change of {table}: {why}. Try LOCK=SHARED";
 
     /// The checks before an online rebuild could not reach a shard. The table is unchanged.

@@ -25,7 +25,13 @@ pub(crate) type ExecResult = Result<Outcome, ExecError>;
 /// Builds the ERR packet for an error from the error catalogue.
 pub(crate) fn err_packet(error: &ClientError) -> ErrPacket {
     let code = error.code();
-    ErrPacket::new(code.number, code.sqlstate, error.to_string())
+    packet_of((code.number, code.sqlstate), error.to_string())
+}
+
+/// Builds an ERR packet from its parts. Outside the catalogue, this is only for a server's error that a job
+/// has stored.
+pub(crate) fn packet_of((code, sqlstate): (u16, &str), message: String) -> ErrPacket {
+    ErrPacket::new(code, sqlstate, message)
 }
 
 /// Logs a shard's login error and removes its text, which reveals the proxy's account and address.
@@ -59,6 +65,7 @@ impl_from_errors! {
     LoginError,
     MetadataError,
     NameError,
+    PartitionError,
     PrepareError,
     ProtocolError,
     ReadError,

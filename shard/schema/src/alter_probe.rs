@@ -56,14 +56,11 @@ pub async fn probe(
     manager.run(&like).await?;
     let outcome = match alter(user, &copy, (text, clauses)).await {
         Ok(algorithm) => describe(manager, table, &copy, algorithm).await,
-        Err(ShardError::Server { err, .. })
+        Err(ShardError::Server { mut err, .. })
             if MISTAKE_CODES.contains(&err.code) || UNSUPPORTED_CODES.contains(&err.code) =>
         {
-            let message = err.message.replace(&copy.table, &table.name.table);
-            let sqlstate = String::from_utf8_lossy(&err.sqlstate);
-            Ok(ProbeOutcome::Invalid(ErrPacket::new(
-                err.code, &sqlstate, message,
-            )))
+            err.message = err.message.replace(&copy.table, &table.name.table);
+            Ok(ProbeOutcome::Invalid(err))
         }
         Err(error) => Err(error),
     };

@@ -1,5 +1,9 @@
 //! Sharding functions with their bounds converted to comparable key values, once per table group.
 
+mod partition_keys;
+
+pub use partition_keys::{MovedKeys, PartitionKeys};
+
 use super::InvalidSharding;
 use super::{Bounds, Partition};
 use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};

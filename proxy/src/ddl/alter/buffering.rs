@@ -34,7 +34,7 @@ impl Drop for ReleaseTimer {
 }
 
 impl DdlExecutor<'_> {
-    /// Returns the parents and children of `table`. Servers lock them too, and their undo triggers depend on it.
+    /// Returns the parents and children of `table`. Servers lock them too, and their undo triggers use it.
     pub(super) fn related_tables(&self, table: &Table) -> Vec<TableName> {
         let catalog = self.worker.catalog();
         let refers = |child: &Table, parent: &Table| {

@@ -5,7 +5,7 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::exec::Run;
 use crate::registry::Kill;
-use crate::session::ExecError;
+use crate::session::{ExecError, packet_of};
 use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::OnlineDdlMode;
 use catalog::job_history::JobOutcome;
@@ -17,7 +17,6 @@ use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
 use rebalance::{MOVE_DATABASE, STAGE_NO_ROLLBACK};
 use schema::alter_probe::ProbedAlter;
 use std::time::Duration;
-use wire::reply::ErrPacket;
 
 /// A rebuild copies at most this many rows of other tables for each row of the altered table.
 const OTHER_ROWS_MAX: u64 = 100;
@@ -223,11 +222,7 @@ impl DdlExecutor<'_> {
         let state = meta.state().await?;
         let record = state.job_history.iter().rev().find(|r| r.job == id);
         match record.map(|r| (r.ended, &r.error_code, &r.error)) {
-            Some((_, Some((code, sqlstate)), message)) => Err(ExecError::Server(ErrPacket::new(
-                *code,
-                sqlstate,
-                message.clone(),
-            ))),
+            Some((_, Some((code, sqlstate)), message)) => Err(ExecError::Server(packet_of((*code, sqlstate), message.clone()))),
             Some((Some((_, JobOutcome::Completed)), ..)) => Ok(()),
             _ => Err(DdlError::JobCancelled.into()),
         }

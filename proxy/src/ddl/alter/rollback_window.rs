@@ -48,7 +48,7 @@ fn has_force_option(s: &Session, run: Run<'_>) -> bool {
 }
 
 impl DdlExecutor<'_> {
-    /// Finishes a job that has cut over, if it is a rebuild or `is_forced`. Returns true once the job is gone.
+    /// Finishes a job that has cut over, if it is a rebuild or `is_forced`. Returns true once it is gone.
     pub(crate) async fn close_rollback_window(
         &self,
         job: JobId,

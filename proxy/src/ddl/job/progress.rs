@@ -17,6 +17,9 @@ const ALREADY_APPLIED_CODES: [u16; 12] = [
     1007, 1008, 1050, 1051, 1060, 1061, 1091, 1146, 1017, 1359, 1360, 1826,
 ];
 
+/// The code of a timeout while waiting for a metadata lock or a row lock.
+pub(crate) const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
+
 /// A DDL job that this session has started or resumed.
 pub(crate) struct ActiveJob {
     pub id: JobId,

@@ -3,9 +3,14 @@
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use catalog::{Catalog, Command, JobId, NewJob, NewJobKind, Rejected, ShardId, TableName};
-use errors::DdlError;
+use errors::{Cause, DdlError, MetadataError};
 use meta_client::MetaError;
 use std::sync::Arc;
+
+/// Returns true if the metadata service has rejected a command as invalid.
+fn is_invalid(error: &ExecError) -> bool {
+    matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Metadata(MetadataError::InvalidChange { .. })))
+}
 
 impl DdlExecutor<'_> {
     /// Registers a job, with stages if it has `related` tables, and returns its id.
@@ -27,18 +32,25 @@ impl DdlExecutor<'_> {
             kind: NewJobKind::Alter(statement.to_string(), related),
             ..plain.clone()
         });
-        let catalog = self
-            .propose_job((staged, plain), (objects, shards.first()))
-            .await?;
+        let own = (objects, shards.first());
+        let proposed = match staged {
+            Some(staged) => Some(self.propose_job(Command::StartJob(staged), own).await),
+            None => None,
+        };
+        let catalog = match proposed {
+            Some(done) if !done.as_ref().is_err_and(is_invalid) => done?,
+            // During an upgrade, some processes may not know stages yet.
+            _ => self.propose_job(Command::StartJob(plain), own).await?,
+        };
         // The catalog may have advanced since, so identify the job by its objects, not by its id.
         let ours = catalog.jobs.values().find(|j| j.objects == objects);
         Ok(ours.ok_or(DdlError::JobCancelled)?.id)
     }
 
     /// Proposes the job, waiting for a conflicting job of another session where possible.
-    async fn propose_job(
+    pub(super) async fn propose_job(
         &mut self,
-        (mut staged, plain): (Option<NewJob>, NewJob),
+        command: Command,
         own: (&[TableName], Option<&ShardId>),
     ) -> Result<Arc<Catalog>, ExecError> {
         loop {
@@ -51,10 +63,9 @@ impl DdlExecutor<'_> {
                     .get(&JobId(id))
                     .is_some_and(|j| j.is_index_job())
             };
-            let command = Command::StartJob(staged.as_ref().unwrap_or(&plain).clone());
             let proposed = match planned.check_unlocked(own.0) {
                 Err(busy @ Rejected::Busy(job, ..)) if is_index_job(job) => Err(busy.into()),
-                _ => meta.propose_as(user, command, None).await,
+                _ => meta.propose_as(user, command.clone(), None).await,
             };
             let tries_again = match &proposed {
                 Err(MetaError::Rejected(Rejected::Busy(job, ..))) => {
@@ -66,8 +77,6 @@ impl DdlExecutor<'_> {
                     !self.client.ddl.changed.is_empty()
                         && self.close_rollback_window(JobId(*job), false).await?
                 }
-                // During an upgrade, some processes may not know stages yet.
-                Err(MetaError::Rejected(Rejected::Invalid(_))) => staged.take().is_some(),
                 _ => false,
             };
             if !tries_again {

@@ -1,6 +1,6 @@
 //! Executes a DDL statement on one shard: chooses the account and the connection.
 
-use crate::ddl::lock::metadata_locks::ER_LOCK_WAIT_TIMEOUT;
+use super::progress::ER_LOCK_WAIT_TIMEOUT;
 use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::registry::Kill;

@@ -153,6 +153,10 @@ impl DdlExecutor<'_> {
             self.client.ddl.conflict = Some(DdlConflict::Changed);
             return;
         };
+        if job.partition_job().is_some() && job.state == JobState::Background {
+            // The job runner is about to take the lock.
+            self.client.ddl.conflict = Some(DdlConflict::Changed);
+        }
         let Some((shard, _)) = job.progress().into_iter().next() else {
             return;
         };
