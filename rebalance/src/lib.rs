@@ -7,6 +7,9 @@
 //! tables in, and commits the new placement to the catalog. During the rollback window the roles are
 //! reversed: the old tables are the shadow tables, and are dropped when the window ends.
 //!
+//! In a *row move*, the shadow tables hold only the rows that change shards, and cutover inserts and deletes
+//! these rows instead of renaming tables.
+//!
 //! [`planning::balancing`] and [`model::affected_shards`] are pure functions: what to move, and which shards
 //! that affects. [`state_machine`], also pure, decides a job's next step. [`job::handler`] runs the jobs.
 

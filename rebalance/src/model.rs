@@ -7,5 +7,7 @@ pub(crate) mod fingerprint;
 pub(crate) mod foreign_key_rules;
 pub(crate) mod moving_table;
 pub(crate) mod primary_key;
+pub(crate) mod row_filter;
+pub(crate) mod row_move;
 pub(crate) mod row_placement;
 pub(crate) mod table_names;

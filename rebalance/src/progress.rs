@@ -198,7 +198,8 @@ impl ProgressReporter {
                 continue;
             };
             for (n, table) in shared.tables.iter().enumerate() {
-                if !table.sources.contains(source) {
+                // The size of a table says nothing about the rows of a row move.
+                if !table.sources.contains(source) || table.filter.is_some() {
                     continue;
                 }
                 let size = table_size(&mut conn, &table.name).await.ok().flatten();

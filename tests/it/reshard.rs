@@ -20,6 +20,7 @@ mod prerequisites;
 mod primary_keys;
 mod replica_lag;
 mod row_differences;
+pub mod row_move;
 mod rules_file;
 mod scale_out;
 mod server_import;

@@ -30,6 +30,7 @@ mod name;
 pub mod policy;
 pub mod provisional_deletes;
 pub mod purge_queue;
+pub mod quiescence;
 pub mod recovery;
 mod restrictions;
 pub mod retention;

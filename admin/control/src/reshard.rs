@@ -27,7 +27,8 @@ use partition_weights::{WeightedGroup, plan_spread, size_notes, weigh_groups};
 use rebalance::planning::balancing::{PartitionWeights, spread};
 use rebalance::planning::key_isolation::{with_key_on, with_slots_on};
 use rebalance::preflight::cutover_dry_run::{DryRunReport, dry_run_cutover};
-use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
+use rebalance::preflight::job_checks::PreflightReport;
+use rebalance::preflight::method_choice::choose_method_and_check;
 use referenced_tables::with_referred;
 use schema::{key, rule};
 use sql::Flavor;
@@ -112,16 +113,13 @@ async fn examine(
         (request, &weighted),
         &mut planning,
     );
-    let jobs = cross_engine.attach_to(jobs).map_err(refused)?;
-    let mut found = Vec::new();
-    for job in &jobs {
-        let examined = run_preflight(cluster.meta.clone(), cluster.shards.clone(), job).await;
-        found.push(examined.map_err(|e| refused(e.to_string()))?);
-    }
+    let mut jobs = cross_engine.attach_to(jobs).map_err(refused)?;
+    let (found, methods) = check_jobs(cluster, &request.operation, &mut jobs).await?;
     let (space_notes, too_full) = forecast::disk_space(&found);
     let mut notes: Vec<_> = found
         .iter()
         .flat_map(estimate_notes)
+        .chain(methods.into_iter().flatten())
         .chain(space_notes)
         .collect();
     let history = state.job_history.of_type(catalog::JobType::Reshard);
@@ -142,6 +140,23 @@ async fn examine(
         notes,
         obstacles: Vec::from_iter(obstacles),
     })
+}
+
+/// Chooses each job's method and runs its preflight checks. Returns the reports, and notes on the methods.
+async fn check_jobs(
+    cluster: &Cluster,
+    operation: &ReshardOperation,
+    jobs: &mut [NewReshard],
+) -> Result<(Vec<PreflightReport>, Vec<Option<String>>), MetaError> {
+    use ReshardOperation::{Key, Move, Slots};
+    let is_partial = matches!(operation, Key { .. } | Slots { .. } | Move { .. });
+    let mut found = Vec::new();
+    for job in jobs {
+        let (meta, shards) = (cluster.meta.clone(), cluster.shards.clone());
+        let examined = choose_method_and_check(meta, shards, job, is_partial).await;
+        found.push(examined.map_err(|e| refused(e.to_string()))?);
+    }
+    Ok(found.into_iter().unzip())
 }
 
 /// Carries out the plan unless this is a dry run. Returns its notes, with the ids of the jobs.
@@ -303,6 +318,7 @@ fn plan_jobs(
                 Goal::Ready
             },
             limits: request.limits.clone(),
+            method: Default::default(),
         })
     };
     jobs.map(job).collect()

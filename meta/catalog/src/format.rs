@@ -47,6 +47,9 @@ impl Command {
             Command::Set { name, .. } if crate::settings::is_override(name) => 2,
             Command::Set { name, .. } if name.starts_with("audit_dml_") => 2,
             Command::Administrator(_) => 2,
+            // Only such a job has the step `StopBufferingAfterRevert`.
+            Command::StartReshard(job) if !job.method.is_table_swap() => 2,
+            Command::Set { name, .. } if name == crate::reshard::ROW_MOVE_ROWS_MAX => 2,
             _ => FIRST_FORMAT,
         }
     }

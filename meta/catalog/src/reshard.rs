@@ -5,9 +5,11 @@
 //! must survive the process running the job. Checkpoints are stored on the shards, and [`ReshardProgress`] is
 //! only for display.
 
+mod method;
 mod shard_removal;
 mod transitions;
 
+pub use method::{ROW_MOVE_ROWS_MAX, ReshardMethod};
 pub use shard_removal::{claims_on, named_locks};
 
 use crate::command::Rejected;
@@ -132,6 +134,9 @@ pub struct NewReshard {
     pub goal: Goal,
     /// Throttling and timeouts.
     pub limits: ReshardLimits,
+    /// Whether whole tables are copied, or only the rows that change shards.
+    #[serde(default, skip_serializing_if = "ReshardMethod::is_table_swap")]
+    pub method: ReshardMethod,
 }
 
 impl NewReshard {
@@ -280,6 +285,8 @@ pub enum ReshardStep {
     StartBuffering,
     /// Stops buffering without a cutover.
     StopBuffering,
+    /// Stops buffering after a row move was reverted. Older snapshots may show it half done.
+    StopBufferingAfterRevert,
     /// Swaps the live and shadow tables, for a cutover or a rollback.
     Cutover {
         /// Unix time in milliseconds.
@@ -302,7 +309,9 @@ impl ReshardStep {
     pub(crate) fn audit_text(&self, job: JobId) -> Option<String> {
         let what = match self {
             ReshardStep::StartBuffering | ReshardStep::Remove => return None,
-            ReshardStep::StopBuffering => "aborted a cutover attempt".to_string(),
+            ReshardStep::StopBuffering | ReshardStep::StopBufferingAfterRevert => {
+                "aborted a cutover attempt".to_string()
+            }
             ReshardStep::TakeOver { by, .. } => format!("is now run by incarnation {by}"),
             ReshardStep::Cutover { .. } => "cut over its tables".to_string(),
             ReshardStep::StartCleanup => "started dropping its shadow tables".to_string(),
@@ -497,6 +506,7 @@ impl Catalog {
             leaves: Vec::new(),
             goal: Goal::CutOver,
             limits: ReshardLimits::default(),
+            method: ReshardMethod::TableSwap,
         })?;
         Ok(true)
     }

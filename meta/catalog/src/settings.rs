@@ -120,6 +120,14 @@ const SETTINGS: &[Setting] = &[
         "2000",
         "A replica serves reads only while it has every commit that is older than this.",
     ),
+    integer(
+        crate::reshard::ROW_MOVE_ROWS_MAX,
+        0,
+        100_000,
+        "5000",
+        "Moving a key, hash slots or a partition with at most this many rows copies only those rows. 0 always \
+         copies the whole tables of the affected shards.",
+    ),
     choice(
         "transaction_mode",
         &["auto", "xa", "compensating"],

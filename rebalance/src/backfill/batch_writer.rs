@@ -31,6 +31,7 @@ pub(crate) async fn copy(
     };
     while rows.next(source).await? {
         let shards = match placer.of(table, &rows)? {
+            Destination::To(shards) if shards.iter().any(|s| table.stays_on(*s)) => continue,
             Destination::To(shards) => shards,
             Destination::Unknown => {
                 all_known = false;

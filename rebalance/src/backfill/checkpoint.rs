@@ -14,6 +14,8 @@ use sql::ident::quote_string;
 
 /// The pseudo table id under which the binlog position is stored.
 const LOG: TableId = TableId(0);
+/// The pseudo table id of the marker that a shard commits with its part of a row move.
+const ROWS_MOVED: TableId = TableId(u64::MAX);
 /// Separates the literals of a key, and the parts of a binlog checkpoint.
 const SEPARATOR: &str = "\n";
 
@@ -156,6 +158,30 @@ impl Checkpoint {
         let stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
         self.write(conn, LOG, (&stored, has_mismatches.into()))
             .await
+    }
+
+    /// Marks the shard as having done its part of a row move in this direction, and no longer in the other.
+    pub(crate) async fn mark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        self.unmark_rows_moved(conn).await?;
+        self.write(conn, ROWS_MOVED, ("", 0)).await
+    }
+
+    /// Deletes the job's row move marker.
+    pub(crate) async fn unmark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        let (job, id) = (self.job.0, ROWS_MOVED.0);
+        let sql =
+            format!("DELETE FROM shardwright_sys.reshard WHERE job = {job} AND table_id = {id}");
+        Ok(conn.run(&sql).await.map(drop)?)
+    }
+
+    /// True if the shard has the marker of this direction. Waits for a transaction that is writing it.
+    pub(crate) async fn has_moved_rows(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
+        let (job, direction, id) = (self.job.0, self.direction(), ROWS_MOVED.0);
+        let sql = format!(
+            "SELECT 1 FROM shardwright_sys.reshard \
+             WHERE job = {job} AND direction = '{direction}' AND table_id = {id} FOR UPDATE"
+        );
+        Ok(conn.run(&sql).await?.number().is_some())
     }
 
     /// Deletes the checkpoint, so that the shadow tables count as empty.

@@ -423,6 +423,7 @@ impl CopyStream {
             run_with_retries(conn, &sql).await?;
         }
         let serving = self.shared.serving(table);
+        let rows = table.copied_rows(rows);
         let sql = format!(
             "SELECT {} FROM {serving} WHERE {rows} LOCK IN SHARE MODE",
             table.selected
@@ -504,7 +505,7 @@ impl CopyStream {
         let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
         let serving = shared.serving(table);
         let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
-        let chunk = table.key.between(low.as_deref(), high.as_deref());
+        let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
         // MariaDB's snapshots are consistent with its binlog; see `start_point`.
         if !conn.version.contains("MariaDB") {
             commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
@@ -552,7 +553,7 @@ pub(crate) async fn chunk_end(
     let sql = format!(
         "SELECT {} FROM {copy} WHERE {} ORDER BY {} LIMIT {}, 1",
         key.select_list(),
-        key.between(low, None),
+        table.copied_rows(&key.between(low, None)),
         key.order(),
         rows - 1
     );

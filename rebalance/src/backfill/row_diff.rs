@@ -80,12 +80,13 @@ pub(crate) async fn find_mismatches(
         Placement::Reference => 1,
         _ => table.targets.len().max(1),
     };
+    let expected = table.verified_rows(rows);
     for targets in table.targets.chunks(together) {
-        let old = checksum(conns, table, serving, rows).await?;
+        let old = checksum(conns, table, serving, &expected).await?;
         if old == checksum(conns, table, (targets, &next), rows).await? {
             continue;
         }
-        let old = fingerprints(conns, table, serving, rows).await?;
+        let old = fingerprints(conns, table, serving, &expected).await?;
         let new = fingerprints(conns, table, (targets, &next), rows).await?;
         let keys = old.keys().chain(new.keys());
         let differing = keys.filter(|key| old.get(*key) != new.get(*key));

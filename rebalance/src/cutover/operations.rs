@@ -5,6 +5,8 @@
 //! A table that is in use cannot be renamed, so no open transaction loses its writes, and a statement that
 //! bypasses the proxies finds no table to write to.
 
+pub(crate) mod row_move;
+
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, mismatches_of};
@@ -215,6 +217,10 @@ impl<'r> Cutover<'r> {
         wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
         self.wait_until_unused(unused_by).await?;
         let plan = self.plan;
+        if !plan.method.is_table_swap() {
+            // The serving tables stay, and keep their undo triggers.
+            return Ok(());
+        }
         let ended = run_on_all(&mut self.conns, |_, conn| {
             undo_capture::stop_capture(conn, plan, until)
         });
@@ -341,9 +347,17 @@ impl<'r> Cutover<'r> {
         self.run_hook(RenameHook::AfterAway).await
     }
 
+    /// Does all that is possible before statements are buffered. Fails if the rest cannot fit into `pause`.
+    pub(crate) async fn prepare(&mut self, pause: Duration) -> Result<(), ReshardError> {
+        if !self.plan.method.is_table_swap() {
+            self.prepare_row_move(pause).await?;
+        }
+        self.reduce_lag(pause).await
+    }
+
     /// Copies changes until the remaining backlog needs only a small part of `pause`. No statements are
     /// buffered yet. Prepared transactions are ignored, because under load there are always some.
-    pub(crate) async fn reduce_lag(&mut self, pause: Duration) -> Result<(), ReshardError> {
+    async fn reduce_lag(&mut self, pause: Duration) -> Result<(), ReshardError> {
         let until = Instant::now() + REDUCE_LAG_TIMEOUT;
         loop {
             let began = Instant::now();
@@ -429,8 +443,12 @@ impl<'r> Cutover<'r> {
         self.run_hook(RenameHook::BeforeIn).await?;
         self.rename(until, here).await?;
         self.run_hook(RenameHook::AfterIn).await?;
+        self.start_reverse_catch_up().await
+    }
+
+    async fn start_reverse_catch_up(&mut self) -> Result<(), ReshardError> {
         let back = Checkpoint {
-            serving: plan.serving.other(),
+            serving: self.plan.serving.other(),
             ..self.shared.checkpoint
         };
         let primaries = Some(&self.shared.primaries);

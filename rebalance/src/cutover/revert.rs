@@ -2,7 +2,7 @@
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
-use crate::cutover::operations::has_foreign_keys;
+use crate::cutover::operations::{has_foreign_keys, row_move};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
@@ -22,6 +22,9 @@ pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result
 }
 
 async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result<(), ReshardError> {
+    if !plan.method.is_table_swap() {
+        return row_move::revert_on(servers, plan, shard).await;
+    }
     let mut conn = servers.open(shard, Role::Cutover).await?;
     if has_foreign_keys(plan) {
         conn.run(foreign_keys::SETTINGS).await?;

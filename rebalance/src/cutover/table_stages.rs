@@ -40,6 +40,8 @@ impl BufferedTables for TableCutover<'_> {
         match stage {
             Stage::Drain(epoch) => cutover.drain(epoch, (until, self.transactions_wait)).await,
             Stage::Fence => cutover.fence().await,
+            Stage::Settle => cutover.settle(until).await,
+            Stage::MoveRows => cutover.move_rows(self.tasks).await,
             Stage::RenameAway => cutover.rename_away(until).await,
             Stage::CatchUp => {
                 cutover

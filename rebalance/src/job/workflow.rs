@@ -344,7 +344,7 @@ impl<'c> Workflow<'c> {
         let mut cutover = ready.await?;
         cutover.check_servers().await?;
         let pause = Duration::from_millis(reshard.spec.limits.pause_ms_max.into());
-        if let Err(error) = cutover.reduce_lag(pause).await {
+        if let Err(error) = cutover.prepare(pause).await {
             cx.report.record_abort(&error);
             return Ok(false);
         }

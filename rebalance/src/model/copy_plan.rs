@@ -5,8 +5,9 @@ use crate::model::foreign_key_rules::{
     StayingChild, check_foreign_keys, register_cascades, staying_children,
 };
 use crate::model::moving_table::{MovingTable, moving_table};
+use crate::model::row_move;
 use crate::model::table_names::{Layout, quoted};
-use catalog::reshard::TableMove;
+use catalog::reshard::{ReshardMethod, TableMove};
 use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
 use router::views::Views;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct CopyPlan {
     /// The layout that currently serves.
     pub serving: Layout,
+    pub method: ReshardMethod,
     pub tables: Vec<MovingTable>,
     /// The tables that only lose or regain foreign keys.
     pub staying: Vec<StayingChild>,
@@ -36,6 +38,7 @@ impl CopyPlan {
             // Removing a shard moves no rows.
             return Ok(CopyPlan {
                 serving,
+                method: reshard.spec.method,
                 tables: Vec::new(),
                 staying: Vec::new(),
                 buffered: BTreeMap::new(),
@@ -55,12 +58,16 @@ impl CopyPlan {
                 .views
                 .extend(views.over(std::slice::from_ref(&table.name)));
         }
+        if reshard.spec.method == ReshardMethod::RowMove {
+            row_move::restrict(catalog, &mut tables)?;
+        }
         register_cascades(catalog, &mut tables)?;
         check_foreign_keys(catalog, &tables)?;
         let all = (&reshard.spec.tables[..], &tables[..]);
         let staying = staying_children(catalog, all, serving == Layout::New);
         Ok(CopyPlan {
             serving,
+            method: reshard.spec.method,
             staying,
             tables,
             buffered,

@@ -4,6 +4,7 @@ use crate::model::affected_shards::affected_shards;
 use crate::model::cascade::Cascade;
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
+use crate::model::row_filter::RowFilter;
 use crate::model::table_names::{Layout, quoted};
 use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
@@ -61,6 +62,8 @@ pub(crate) struct MovingTable {
     pub away: TableName,
     /// The name of the shadow table until it is renamed in.
     pub shadow: TableName,
+    /// Set in a row move, which copies only these rows.
+    pub filter: Option<RowFilter>,
 }
 
 /// Returns the affected shards that have the table under this placement.
@@ -175,6 +178,7 @@ pub(crate) fn moving_table(
         to,
         away: serving.name(job, table.id),
         shadow: serving.other().name(job, table.id),
+        filter: None,
     })
 }
 
@@ -211,7 +215,12 @@ impl MovingTable {
             "the serving and shadow tables of {} differ in the row {row}",
             self.name
         );
-        if self.stored_generated.is_empty() && self.needs_serial_steps() {
+        if self.filter.as_ref().is_some_and(|f| f.undecided.is_some()) {
+            format!(
+                "{text}; a row move cannot move a sharding key with non-ASCII characters: if the row has \
+                 one, end the job and start another"
+            )
+        } else if self.stored_generated.is_empty() && self.needs_serial_steps() {
             format!(
                 "{text}; if two shards have the same value of a unique key, `shardctl index verify {}` \
                  lists it: change one of the rows",

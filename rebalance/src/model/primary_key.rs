@@ -295,6 +295,12 @@ impl PrimaryKey {
         names.join(", ")
     }
 
+    /// Builds the condition that joins two tables with this key, given their aliases.
+    pub(crate) fn join_condition(&self, left: &str, right: &str) -> String {
+        let equal = |p: &KeyPart| format!("{left}.{0} = {right}.{0}", p.name);
+        Vec::from_iter(self.0.iter().map(equal)).join(" AND ")
+    }
+
     /// Builds the condition for keys above `low`, up to and including `high`.
     pub(crate) fn between(&self, low: Option<&[Literal]>, high: Option<&[Literal]>) -> String {
         let low = low.map(|l| self.compared(l, ">", ""));

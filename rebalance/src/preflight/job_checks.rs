@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Approximate time, in milliseconds, to move one table's foreign keys to its shadow table.
-const FOREIGN_KEYS_MS: u32 = 100;
+pub(super) const FOREIGN_KEYS_MS: u32 = 100;
 
 /// The estimated amount of data to copy for one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,7 +142,10 @@ async fn check_without_plan(
 
 /// Checks that the pause suffices: foreign keys are moved table by table while statements are buffered.
 fn too_many_foreign_keys(plan: &CopyPlan, asked: &NewReshard) -> Option<String> {
-    let with_keys = plan.tables.iter().filter(|t| t.has_foreign_keys());
+    let with_keys = plan
+        .tables
+        .iter()
+        .filter(|t| t.has_foreign_keys() && t.filter.is_none());
     let needed_ms = FOREIGN_KEYS_MS * with_keys.count() as u32;
     (needed_ms > asked.limits.pause_ms_max / 2).then(|| {
         let enough_ms = 2 * needed_ms;

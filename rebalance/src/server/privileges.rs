@@ -123,6 +123,17 @@ pub(crate) async fn missing_privileges(
     Ok(to_grant(&lines, tables).into_iter().map(text).collect())
 }
 
+/// Returns true if the connection's account has a privilege on a table.
+pub(crate) async fn has_table_privilege(
+    conn: &mut ServerConn,
+    privilege: &str,
+    table: &TableName,
+) -> Result<bool, ReshardError> {
+    let lines = conn.run("SHOW GRANTS").await?.text_rows()?.concat();
+    let mut grants = lines.iter().filter_map(|l| Grant::read(l));
+    Ok(grants.any(|g| g.gives(privilege) && g.covers(&table.database, Some(&table.table))))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

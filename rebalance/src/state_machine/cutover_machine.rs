@@ -1,10 +1,11 @@
-//! The state machine of one cutover attempt: buffer statements, rename the tables, and commit to the catalog.
-//! A failure before the commit is reverted; nothing is reverted after it.
+//! The state machine of one cutover attempt: buffer statements, rename the tables or move the rows, and commit
+//! to the catalog. A failure before the commit is reverted; nothing is reverted after it.
 //!
 //! A proposal without a reply may still arrive at any time. So the proposals that end buffering are bound to
 //! an epoch: a late one must not end the buffering of a later attempt that has already swapped the tables.
 
 use crate::ReshardError;
+use catalog::reshard::ReshardMethod;
 use catalog::{Catalog, JobId, Rejected, Reshard, ReshardStep};
 use meta_client::MetaError;
 
@@ -24,6 +25,10 @@ pub enum Stage {
     CatchUp,
     /// Rename the shadow tables into place.
     RenameIn,
+    /// Row move: wait until no committed change to the tables can still be undone.
+    Settle,
+    /// Row move: insert the rows on their new shards and delete them from the old ones.
+    MoveRows,
 }
 
 /// An instruction to the driver; all except `End` expect a [`Reply`].
@@ -40,7 +45,8 @@ pub enum Task {
     Run(Stage),
     /// Stop all of the attempt's work on the shards.
     Abort {
-        /// True if tables may have been renamed and need [`revert_renames`](super::revert_renames).
+        /// True if tables may have been renamed and need [`revert_renames`](super::revert_renames), or if
+        /// rows may have been moved.
         needs_revert: bool,
     },
     /// The attempt is over.
@@ -106,6 +112,9 @@ pub struct CutoverMachine {
     is_rollback: bool,
     /// False for a shard removal, which renames no tables.
     has_shadow_tables: bool,
+    method: ReshardMethod,
+    /// The step that ends buffering if the attempt is aborted.
+    release_step: ReshardStep,
     state: State,
 }
 
@@ -120,8 +129,9 @@ impl CutoverMachine {
     /// Aborts the attempt that left the job's statements buffered.
     pub fn recover(id: JobId, job: &Reshard) -> (CutoverMachine, Task) {
         let why = ReshardError::new("a cutover attempt was interrupted");
-        let task = Task::Abort { needs_revert: true };
-        (Self::of(id, job, State::Aborting(why)), task)
+        let mut machine = Self::of(id, job, State::Buffering);
+        let task = machine.abort(why, true);
+        (machine, task)
     }
 
     fn of(id: JobId, job: &Reshard, state: State) -> CutoverMachine {
@@ -130,6 +140,8 @@ impl CutoverMachine {
             driver: job.driver,
             is_rollback: job.phase.is_cut_over(),
             has_shadow_tables: job.spec.leaves.is_empty(),
+            method: job.spec.method,
+            release_step: ReshardStep::StopBuffering,
             state,
         }
     }
@@ -156,7 +168,9 @@ impl CutoverMachine {
                 Some(next) => self.run(next),
                 None => self.commit(at, now_ms, 0),
             },
-            (State::Running(Stage::Drain(_) | Stage::Fence), Failed(why)) => self.abort(why, false),
+            (State::Running(stage), Failed(why)) if self.precedes_changes(stage) => {
+                self.abort(why, false)
+            }
             (State::Running(_) | State::Committing { .. }, Failed(why)) => self.abort(why, true),
             (State::Committing { tries }, Stale) if tries < TRIES_MAX => {
                 self.commit(at, now_ms, tries)
@@ -177,12 +191,24 @@ impl CutoverMachine {
     }
 
     fn stage_after(&self, stage: Stage) -> Option<Stage> {
+        use ReshardMethod::{RowMove, TableSwap};
+        match (stage, self.method) {
+            (Stage::Drain(_), _) => self.has_shadow_tables.then_some(Stage::Fence),
+            (Stage::Fence, TableSwap) => Some(Stage::RenameAway),
+            (Stage::Fence, RowMove) => Some(Stage::Settle),
+            (Stage::RenameAway | Stage::Settle, _) => Some(Stage::CatchUp),
+            (Stage::CatchUp, TableSwap) => Some(Stage::RenameIn),
+            (Stage::CatchUp, RowMove) => Some(Stage::MoveRows),
+            (Stage::RenameIn | Stage::MoveRows, _) => None,
+        }
+    }
+
+    /// True if the serving tables are unchanged until the end of this stage.
+    fn precedes_changes(&self, stage: Stage) -> bool {
         match stage {
-            Stage::Drain(_) => self.has_shadow_tables.then_some(Stage::Fence),
-            Stage::Fence => Some(Stage::RenameAway),
-            Stage::RenameAway => Some(Stage::CatchUp),
-            Stage::CatchUp => Some(Stage::RenameIn),
-            Stage::RenameIn => None,
+            Stage::Drain(_) | Stage::Fence | Stage::Settle => true,
+            Stage::CatchUp => self.method == ReshardMethod::RowMove,
+            Stage::RenameAway | Stage::RenameIn | Stage::MoveRows => false,
         }
     }
 
@@ -212,9 +238,12 @@ impl CutoverMachine {
         Task::Propose { step, epoch }
     }
 
-    fn abort(&mut self, why: ReshardError, has_renamed: bool) -> Task {
+    fn abort(&mut self, why: ReshardError, has_changed_tables: bool) -> Task {
         self.state = State::Aborting(why);
-        let needs_revert = has_renamed && self.has_shadow_tables;
+        let needs_revert = has_changed_tables && self.has_shadow_tables;
+        if needs_revert && self.method == ReshardMethod::RowMove {
+            self.release_step = ReshardStep::StopBufferingAfterRevert;
+        }
         Task::Abort { needs_revert }
     }
 
@@ -224,7 +253,7 @@ impl CutoverMachine {
         }
         let tries = tries + 1;
         self.state = State::Releasing { why, tries };
-        let (step, epoch) = (ReshardStep::StopBuffering, Some(epoch));
+        let (step, epoch) = (self.release_step.clone(), Some(epoch));
         Task::Propose { step, epoch }
     }
 }

@@ -57,6 +57,7 @@ impl Service {
             leaves: Vec::new(),
             goal: Goal::CutOver,
             limits,
+            method: Default::default(),
         });
         let catalog = catalog.apply(&start).unwrap();
         Self {

@@ -51,9 +51,14 @@ impl ShardProcess {
     }
 
     /// Kills and restarts the server. The quickstart stops it at the end of the test.
-    #[allow(clippy::zombie_processes)]
     pub fn kill_and_start(&self) {
         self.kill();
+        self.restart();
+    }
+
+    /// Restarts a server that has died, and waits until it accepts connections.
+    #[allow(clippy::zombie_processes)]
+    pub fn restart(&self) {
         let port = self.command.iter().find_map(|w| w.strip_prefix("--port="));
         let address = format!("127.0.0.1:{}", port.unwrap());
         let mut child = self.spawn();

@@ -6,6 +6,7 @@ use crate::harness::configured::{ProxyProcess, Server};
 use crate::reshard::backfill_locks;
 use crate::reshard::constraint_names;
 use crate::reshard::constraint_names::{Ctl, job_when};
+use crate::reshard::row_move::key_types;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -99,5 +100,6 @@ async fn resharding_on_mysql_disturbs_no_client_or_is_refused() {
     backfill_locks::check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
     constraint_names::check_constraint_names_survive(&mut a, &ctl).await;
     duplicate_check_names_are_refused(&mut b, &ctl).await;
+    key_types::check_placement(&mut a, &mut s2, &ctl).await;
     binlog_must_be_readable(&mut b, [&mut s1, &mut s2], &ctl).await;
 }

@@ -116,6 +116,7 @@ async fn command_waiting_for_a_cancelled_job_fails() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slot_ranges_move_as_specified_and_a_stale_epoch_is_refused() {
     let (cluster, mut c) = with_table("reshard-slots").await;
+    cluster.set("row_move_rows_max", "0");
     let epoch = || {
         let plan = json(&cluster, &["reshard", "plan", "--drain", "s1"]);
         let result = plan["result"].to_string();

@@ -60,10 +60,9 @@ pub async fn check_constraint_names_survive(c: &mut Conn, ctl: Ctl<'_>) {
             "--auto",
             "--pause-ms-max",
             "5000",
-            "--slots",
+            "--rule",
             "e1.t",
-            "0-8000",
-            "s2",
+            "HASH (k) ON (s1, s2)",
         ];
         let (code, output) = ctl(&start);
         assert_eq!(code, 0, "{output}");

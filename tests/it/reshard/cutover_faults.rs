@@ -5,7 +5,9 @@ use super::ledger_workload::Ledger;
 use super::{JOB_TIMEOUT, counts, finish, jobs, wait};
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultInjector, FaultRule};
 use crate::distributed_txn::atomic::testbed::Testbed;
+use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect, try_connect};
+use crate::harness::wait::eventually;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -15,6 +17,18 @@ use std::time::{Duration, Instant};
 const LOCK: &str = "LOCK TABLES `ledger`";
 const RENAME_AWAY: &str = "RENAME TABLE `ledger`";
 const RENAME_IN: &str = "RENAME TABLE `shardwright_move`";
+/// A row move sends this to the source, and then one COMMIT to each shard.
+const DELETE_MOVED: &str = "DELETE serving FROM";
+const COMMIT: &str = "\x03COMMIT";
+const STAGE: &str = "REPLACE INTO `shardwright_move`";
+const INSERT_MOVED: &str = "INSERT INTO `ledger`.`row`";
+/// Moves rows from each shard to the other.
+const TABLE_SWAP: &[&str] = &[
+    "--rule",
+    "ledger.row",
+    "LIST (k) (PARTITION a VALUES IN (0, 1) ON s1, PARTITION b DEFAULT ON s2)",
+];
+const ROW_MOVE: &[&str] = &["--slots", "ledger.row", "0-8000", "s2", super::LONG_PAUSE];
 const FIRST: u32 = 0;
 const SECOND: u32 = 1;
 
@@ -32,6 +46,9 @@ struct FaultyCluster {
     ledger: Ledger,
     /// The output of `shard list` while the catalog points to the fault-injecting relays.
     relayed_shards: Value,
+    /// The arguments of `reshard start`.
+    operation: &'static [&'static str],
+    servers: Vec<ShardProcess>,
 }
 
 impl FaultyCluster {
@@ -39,7 +56,10 @@ impl FaultyCluster {
         let bed = Testbed::new(name, "xa").await;
         bed.set_up(&Ledger::SCHEMA.map(String::from)).await;
         let Testbed {
-            cluster, faults, ..
+            cluster,
+            faults,
+            servers,
+            ..
         } = bed;
         ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
         let ledger = Ledger::start(cluster.port);
@@ -48,6 +68,8 @@ impl FaultyCluster {
             cluster,
             faults,
             ledger,
+            operation: TABLE_SWAP,
+            servers,
         }
     }
 
@@ -70,6 +92,15 @@ impl FaultyCluster {
             self.wait_until_killed().await;
             self.cluster = self.cluster.kill_and_start(2);
             self.ledger.set_port(self.cluster.port);
+        }
+        if faults.iter().any(|t| t.action.kills_server()) {
+            let is_dead = |server: &ShardProcess| !server.is_alive();
+            eventually("a server has died", async || {
+                self.servers.iter().any(is_dead)
+            })
+            .await;
+            let n = self.servers.iter().position(is_dead).unwrap();
+            self.servers[n].restart();
         }
         self
     }
@@ -111,10 +142,9 @@ impl FaultyCluster {
         }
     }
 
-    /// Moves rows from each shard to the other and rolls back, injecting the given faults in each direction.
+    /// Moves rows and rolls back, injecting the given faults in each direction.
     async fn cut_over_and_roll_back(mut self, faults: impl Fn(i32) -> [Vec<FaultRule>; 2]) -> Self {
-        let rule = "LIST (k) (PARTITION a VALUES IN (0, 1) ON s1, PARTITION b DEFAULT ON s2)";
-        let start = ["reshard", "start", "--auto", "--rule", "ledger.row", rule];
+        let start = [&["reshard", "start", "--auto"], self.operation].concat();
         let [cutover, _] = faults(self.cluster.pid());
         self = self.command(&start, &cutover).await;
         wait(&self.cluster, "cutover", |jobs| {
@@ -190,4 +220,42 @@ async fn proxy_is_killed_at_each_cutover_step() {
     };
     let faults = |pid| [vec![kill(RENAME_IN, SECOND, pid)], while_reverting(pid)];
     t.cut_over_and_roll_back(faults).await.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn row_move_is_completed_or_reverted_on_both_shards() {
+    let mut t = FaultyCluster::start("row-move-faults").await;
+    t.operation = ROW_MOVE;
+    let has_rows = async || counts(&t.cluster, 2, "ledger.row").await[0] > 10;
+    eventually("the source has rows", has_rows).await;
+    let at_commit = |after, action| {
+        let passes = fault(DELETE_MOVED, FIRST, FaultAction::Cut(Duration::ZERO));
+        vec![passes, fault(COMMIT, after, action)]
+    };
+    let kill = |text, pid| vec![fault(text, FIRST, FaultAction::KillAfter(pid))];
+    // In each direction, only one shard commits.
+    let one_shard = |pid| {
+        [
+            at_commit(SECOND, FaultAction::KillServerBefore),
+            [
+                at_commit(SECOND, FaultAction::LoseRequest),
+                kill(COMMIT, pid),
+            ]
+            .concat(),
+        ]
+    };
+    t = t.cut_over_and_roll_back(one_shard).await;
+    let both_shards = |pid| {
+        [
+            kill(STAGE, pid),
+            at_commit(SECOND, FaultAction::KillAfter(pid)),
+        ]
+    };
+    t = t.cut_over_and_roll_back(both_shards).await;
+    if crate::harness::tier::by_tier(false, true) {
+        t = t
+            .cut_over_and_roll_back(|pid| [kill(INSERT_MOVED, pid), kill(DELETE_MOVED, pid)])
+            .await;
+    }
+    t.end().await;
 }

@@ -101,6 +101,8 @@ async fn every_row_arrives_exactly_once_despite_faults() {
     let mut cluster = Cluster::start("reshard-faults", 3, &["--meta", "1"]);
     // The job of a killed proxy is taken over after this time.
     ctl_ok(&cluster, &["settings", "set", "fence_after_ms", "5000"]);
+    // Row moves are in `cutover_faults`.
+    cluster.set("row_move_rows_max", "0");
     run(&mut connect(cluster.port).await, &Ledger::SCHEMA).await;
     let ledger = Ledger::start(cluster.port);
     let mut aborted = 0;

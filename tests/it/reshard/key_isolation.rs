@@ -17,6 +17,7 @@ async fn shard_of(c: &mut Conn, table: &str, id: u32) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_customer_moves_to_a_dedicated_shard() {
     let cluster = Cluster::start("reshard-key", 3, &[]);
+    cluster.set("row_move_rows_max", "0");
     let mut c = connect(cluster.port).await;
     let ids: Vec<String> = (1..=200).map(|n| format!("({n}, {n})")).collect();
     let ids = ids.join(", ");

@@ -55,6 +55,7 @@ impl Catalog {
             leaves: vec![shard.id],
             goal: Goal::CutOver,
             limits: ReshardLimits::default(),
+            method: Default::default(),
         })
     }
 

@@ -51,6 +51,7 @@ fn spread_spec(c: &Catalog) -> NewReshard {
         }
     });
     NewReshard {
+        method: Default::default(),
         text: "spread".into(),
         tables: tables.collect(),
         joins: Vec::new(),

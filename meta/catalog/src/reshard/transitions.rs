@@ -1,6 +1,7 @@
 //! Validates and applies the steps of a resharding job.
 
 use super::ReshardPhase::{Buffering, Cleanup, Copying, CutOver, RollbackBuffering};
+use super::ReshardStep::{StopBuffering, StopBufferingAfterRevert};
 use super::{Goal, Reshard, ReshardPhase, ReshardStep, TableMove};
 use crate::command::Rejected;
 use crate::job::JobId;
@@ -33,8 +34,8 @@ impl Catalog {
             }
             (ReshardStep::StartBuffering, Copying) => Buffering,
             (ReshardStep::StartBuffering, CutOver(at)) => RollbackBuffering(at),
-            (ReshardStep::StopBuffering, Buffering) => Copying,
-            (ReshardStep::StopBuffering, RollbackBuffering(at)) => CutOver(at),
+            (StopBuffering | StopBufferingAfterRevert, Buffering) => Copying,
+            (StopBuffering | StopBufferingAfterRevert, RollbackBuffering(at)) => CutOver(at),
             (ReshardStep::Cutover { .. }, Buffering) if known.spec.changes_shards() => {
                 Cleanup(true)
             }
@@ -59,6 +60,9 @@ impl Catalog {
         if let ReshardStep::SetLimits(limits) = step {
             next.spec.limits = limits.clone();
         }
+        if *step == StopBufferingAfterRevert {
+            self.invalidate_snapshots(&known.spec.tables);
+        }
         if matches!(step, ReshardStep::Cutover { .. }) && known.spec.changes_shards() {
             for id in &known.spec.joins {
                 let joined = self.joining.remove(id);
@@ -74,6 +78,14 @@ impl Catalog {
         }
         self.reshards.insert(id, Arc::new(next));
         Ok(())
+    }
+
+    /// Keeps transactions that began before this epoch away from the moving tables.
+    fn invalidate_snapshots(&mut self, tables: &[TableMove]) {
+        let moving = tables.iter().filter(|t| t.before != t.after);
+        for table in moving.filter_map(|t| self.tables.get(&t.name)) {
+            Arc::make_mut(&mut self.moved).insert(table.id, self.epoch);
+        }
     }
 
     fn apply_cutover(&mut self, tables: &[TableMove], after: bool) -> Result<(), Rejected> {

@@ -1,0 +1,300 @@
+//! The cutover of a row move. Each target inserts the rows of its shadow tables into the serving tables. Each
+//! source moves these rows out of the serving tables, into the shadow tables of the rollback window.
+//!
+//! A shard does its part in one local transaction, which also writes a marker. The shards commit one by one,
+//! but statements stay buffered until the catalog has the new placement, or until every marked shard is
+//! reverted.
+
+use super::{Cutover, collect_results, run_on_all};
+use crate::ReshardError;
+use crate::backfill::checkpoint::{Checkpoint, commit_probe};
+use crate::model::copy_plan::CopyPlan;
+use crate::model::moving_table::MovingTable;
+use crate::model::row_move::MoveSize;
+use crate::model::table_names::quoted;
+use crate::preflight::method_choice::measure;
+use crate::server::connections::{Role, Servers};
+use catalog::{Catalog, ShardId};
+use shard::ServerConn;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use txn::undo::quiescence::{has_provisional_changes, skip_lock_checks};
+
+/// Rows per statement.
+const NAMED_MAX: usize = 500;
+/// Pause before checking again whether a provisional commit has been decided.
+const IN_DOUBT_PAUSE: Duration = Duration::from_millis(5);
+/// ER_DUP_ENTRY.
+const DUPLICATE: u16 = 1062;
+
+/// A row count and the XOR of the row fingerprints.
+type Checksum = (u64, u64);
+
+impl Cutover<'_> {
+    /// Does what need not wait until statements are buffered. Fails if the rows have become too many to move
+    /// within `pause`.
+    pub(crate) async fn prepare_row_move(&mut self, pause: Duration) -> Result<(), ReshardError> {
+        let (plan, checkpoint) = (self.plan, self.shared.checkpoint);
+        let catalog = self.servers.meta.watch().borrow().clone();
+        let prepared = run_on_all(&mut self.conns, |shard, conn| {
+            prepare_on(conn, (&catalog, plan, checkpoint), shard)
+        });
+        let mut size = MoveSize::default();
+        collect_results(prepared.await)?
+            .into_values()
+            .for_each(|more| size += more);
+        let (rows, needed_ms) = (size.rows, size.pause_ms());
+        if u128::from(needed_ms) <= pause.as_millis() {
+            return Ok(());
+        }
+        Err(ReshardError::new(format!(
+            "moving {rows} rows would buffer statements for about {needed_ms} ms: allow it with `shardctl \
+             reshard set {} --pause-ms-max {}`, or end the job and start another",
+            checkpoint.job.0,
+            2 * needed_ms
+        )))
+    }
+
+    /// Waits until no provisional commit on the tables can be undone: the undo would look for its rows on
+    /// their old shard. Prepared XA branches hold up the final catch-up instead.
+    pub(crate) async fn settle(&mut self, until: Instant) -> Result<(), ReshardError> {
+        let plan = self.plan;
+        let settled = run_on_all(&mut self.conns, |shard, conn| async move {
+            for table in plan.buffered.get(&shard).into_iter().flatten() {
+                while has_provisional_changes(conn, table).await? {
+                    if Instant::now() + 2 * IN_DOUBT_PAUSE > until {
+                        return Err(ReshardError::new(format!(
+                            "a transaction that changed {table} on {} is in doubt",
+                            conn.shard
+                        )));
+                    }
+                    tokio::time::sleep(IN_DOUBT_PAUSE).await;
+                }
+            }
+            Ok(())
+        });
+        collect_results(settled.await).map(drop)
+    }
+
+    /// Moves the rows, and checkpoints the binlog positions at which the reverse catch-up starts. `tasks` are
+    /// the copy streams, which would take the deletes for changes to copy.
+    pub(crate) async fn move_rows(&mut self, tasks: &mut JoinSet<()>) -> Result<(), ReshardError> {
+        let (plan, streams, checkpoint) = (self.plan, self.streams, self.shared.checkpoint);
+        let mut guards = Vec::new();
+        for stream in streams.values() {
+            guards.push(stream.step_lock.lock().await);
+        }
+        tasks.shutdown().await;
+        // A stream that failed may have left a change half copied.
+        if let Some(error) = streams.values().find_map(|s| s.failed.borrow().clone()) {
+            return Err(error);
+        }
+        let begun = run_on_all(&mut self.conns, |_, conn| async move {
+            conn.run("BEGIN").await?;
+            checkpoint.mark_rows_moved(conn).await
+        });
+        collect_results(begun.await)?;
+        for table in &plan.tables {
+            self.move_table(table).await?;
+        }
+        let committed = run_on_all(&mut self.conns, |_, conn| async move {
+            Ok(conn.run("COMMIT").await?)
+        });
+        collect_results(committed.await)?;
+        self.start_reverse_catch_up().await
+    }
+
+    /// Moves one table's rows in the open transactions. Fails unless the sources have given up exactly the
+    /// rows that the targets have received.
+    async fn move_table(&mut self, table: &MovingTable) -> Result<(), ReshardError> {
+        let keys = run_on_all(&mut self.conns, |shard, conn| {
+            staged_keys(conn, table, shard)
+        });
+        let keys = Vec::from_iter(collect_results(keys.await)?.into_values().flatten());
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let keys = &keys;
+        let moved = run_on_all(&mut self.conns, |shard, conn| async move {
+            if table.sources.contains(&shard) {
+                move_out(conn, table, keys).await
+            } else if table.targets.contains(&shard) {
+                move_in(conn, table).await
+            } else {
+                Ok((0, 0))
+            }
+        });
+        let moved = collect_results(moved.await)?;
+        let sum = |shards: &[ShardId]| {
+            let each = shards.iter().filter_map(|shard| moved.get(shard));
+            each.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 ^ one.1))
+        };
+        if sum(&table.sources) == sum(&table.targets) {
+            return Ok(());
+        }
+        self.shared.needs_verification.set(true);
+        Err(ReshardError::new(format!(
+            "rows of {} changed while statements were buffered: write only through the proxies",
+            table.name
+        )))
+    }
+}
+
+/// Gives a source empty tables for the rows that leave. Returns the size of a target's shadow tables.
+async fn prepare_on(
+    conn: &mut ServerConn,
+    (catalog, plan, checkpoint): (&Catalog, &CopyPlan, Checkpoint),
+    shard: ShardId,
+) -> Result<MoveSize, ReshardError> {
+    if checkpoint.has_moved_rows(conn).await? {
+        // The shadow tables may have the only copy of some rows.
+        return Err(ReshardError::new(format!(
+            "{} has lost the revert of an earlier cutover attempt: compare the tables with their copies in \
+             shardwright_move, then end the job",
+            conn.shard
+        )));
+    }
+    skip_lock_checks(conn).await?;
+    let mut size = MoveSize::default();
+    for table in &plan.tables {
+        if table.sources.contains(&shard) {
+            let (away, serving) = (quoted(&table.away), quoted(&table.name));
+            conn.run(&format!("CREATE TABLE IF NOT EXISTS {away} LIKE {serving}"))
+                .await?;
+            conn.run(&format!("DELETE FROM {away}")).await?;
+        } else if table.targets.contains(&shard) {
+            size += measure(
+                conn,
+                (catalog, table),
+                (&table.shadow_sql(), "TRUE"),
+                u64::MAX,
+            )
+            .await?;
+        }
+    }
+    Ok(size)
+}
+
+/// Returns a condition for each row of a shard's shadow table.
+async fn staged_keys(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    shard: ShardId,
+) -> Result<Vec<String>, ReshardError> {
+    if !table.targets.contains(&shard) {
+        return Ok(Vec::new());
+    }
+    let key = &table.key;
+    let sql = format!("SELECT {} FROM {}", key.select_list(), table.shadow_sql());
+    let rows = conn.run(&sql).await?.text_rows()?;
+    Ok(rows
+        .iter()
+        .map(|row| key.condition_of(&key.literals(row)))
+        .collect())
+}
+
+/// Moves the rows with these keys out of the serving table. They are found by primary key, because selecting
+/// them by hash slot would scan the table.
+async fn move_out(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    keys: &[String],
+) -> Result<Checksum, ReshardError> {
+    let (columns, serving, away) = (&table.columns, quoted(&table.name), quoted(&table.away));
+    for some in keys.chunks(NAMED_MAX) {
+        let rows = table.verified_rows(&some.join(" OR "));
+        let sql = format!(
+            "INSERT INTO {away} ({columns}) SELECT {columns} FROM {serving} FORCE INDEX (PRIMARY) \
+             WHERE {rows} FOR UPDATE"
+        );
+        conn.run(&sql).await?;
+    }
+    delete_serving_rows(conn, table, &away).await?;
+    checksum(conn, table, &away).await
+}
+
+async fn move_in(conn: &mut ServerConn, table: &MovingTable) -> Result<Checksum, ReshardError> {
+    let shadow = table.shadow_sql();
+    match insert_serving_rows(conn, table, &shadow).await {
+        Err(e) if e.code == Some(DUPLICATE) => Err(e.with_context(&format!(
+            "a moving row of {} has the same unique value as a row on its new shard; change one of them",
+            table.name
+        ))),
+        inserted => inserted,
+    }?;
+    checksum(conn, table, &shadow).await
+}
+
+/// Inserts the rows of `copy`, a quoted table name, into the serving table.
+async fn insert_serving_rows(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    copy: &str,
+) -> Result<(), ReshardError> {
+    let (columns, serving) = (&table.columns, quoted(&table.name));
+    let sql = format!("INSERT INTO {serving} ({columns}) SELECT {columns} FROM {copy}");
+    Ok(conn.run(&sql).await.map(drop)?)
+}
+
+/// Deletes the rows of `copy`, a quoted table name, from the serving table.
+async fn delete_serving_rows(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    copy: &str,
+) -> Result<(), ReshardError> {
+    let sql = format!(
+        "DELETE serving FROM {copy} AS moved STRAIGHT_JOIN {} AS serving FORCE INDEX (PRIMARY) ON {}",
+        quoted(&table.name),
+        table.key.join_condition("moved", "serving")
+    );
+    Ok(conn.run(&sql).await.map(drop)?)
+}
+
+async fn checksum(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    copy: &str,
+) -> Result<Checksum, ReshardError> {
+    let sql = format!(
+        "SELECT COUNT(*), BIT_XOR({}) FROM {copy}",
+        table.fingerprint
+    );
+    let result = conn.run(&sql).await?.text_rows()?;
+    let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
+    Ok(number(0)
+        .zip(number(1))
+        .ok_or(wire::Malformed("a checksum"))?)
+}
+
+/// Undoes a shard's part of an aborted row move, if the shard has committed it.
+pub(crate) async fn revert_on(
+    servers: &Servers,
+    plan: &CopyPlan,
+    shard: ShardId,
+) -> Result<(), ReshardError> {
+    // This kills the attempt's connection, so its transaction has ended.
+    let mut conn = servers.open(shard, Role::Cutover).await?;
+    let checkpoint = Checkpoint {
+        job: servers.job,
+        serving: plan.serving,
+    };
+    conn.run("BEGIN").await?;
+    if checkpoint.has_moved_rows(&mut conn).await? {
+        skip_lock_checks(&mut conn).await?;
+        for table in &plan.tables {
+            if table.sources.contains(&shard) {
+                insert_serving_rows(&mut conn, table, &quoted(&table.away)).await?;
+            } else if table.targets.contains(&shard) {
+                delete_serving_rows(&mut conn, table, &table.shadow_sql()).await?;
+            }
+        }
+        checkpoint.unmark_rows_moved(&mut conn).await?;
+    }
+    conn.run("COMMIT").await?;
+    if !servers.replicas(shard).is_empty() {
+        // An interrupted revert may have committed without a replica's acknowledgement.
+        commit_probe(&mut conn).await?;
+    }
+    Ok(())
+}

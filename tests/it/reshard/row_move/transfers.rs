@@ -1,0 +1,213 @@
+//! A tenant moves under transfers, on shards with replicas.
+
+use super::{assert_plan, direct};
+use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::wait::eventually;
+use crate::operation::shardctl::ctl_ok;
+use crate::reshard::{finish, jobs, run, start, wait};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+
+const ACCOUNTS: u64 = 300;
+const WRITERS: u64 = 2;
+/// Tenant 0 moves from s1 to s2. Tenant 1 stays on s1, and tenant 2 on s2.
+const MOVE: [&str; 4] = ["--key", "bank.account", "0", "s2"];
+const RULE: &str =
+    "SHARD BY LIST (tenant) (PARTITION a VALUES IN (0, 1) ON s1, PARTITION b DEFAULT ON s2)";
+
+#[derive(Default)]
+struct Progress {
+    stop: AtomicBool,
+    transfers: AtomicU64,
+}
+
+/// Clients that panic at any error.
+struct Load {
+    progress: Arc<Progress>,
+    clients: Vec<JoinHandle<()>>,
+}
+
+/// Pays from an account of tenant 0 to one of another tenant. Each writer has its own accounts.
+async fn transfer(port: u16, writer: u64, progress: Arc<Progress>) {
+    let mut c = connect(port).await;
+    for n in (0..).take_while(|_| !progress.stop.load(Ordering::Relaxed)) {
+        let from = 3 * ((n * WRITERS + writer) % (ACCOUNTS / 3));
+        let change = |id: u64, by: i32| {
+            format!(
+                "UPDATE bank.account SET balance = balance + {by} WHERE tenant = {} AND id = {id}",
+                id % 3
+            )
+        };
+        let entry = format!("INSERT INTO bank.entry (tenant, account) VALUES (0, {from})");
+        run(
+            &mut c,
+            &[
+                "BEGIN",
+                &change(from, -1),
+                &change(from + 1 + n % 2, 1),
+                &entry,
+                "COMMIT",
+            ],
+        )
+        .await;
+        progress.transfers.fetch_add(1, Ordering::Relaxed);
+        tokio::time::sleep(Duration::from_millis(25)).await;
+    }
+}
+
+async fn assert_each_account_once(c: &mut Conn) {
+    let mut ids: Vec<u64> = c.query("SELECT id FROM bank.account").await.unwrap();
+    ids.sort_unstable();
+    assert_eq!(ids, Vec::from_iter(0..ACCOUNTS));
+}
+
+async fn scatter_read(port: u16, reads: &str, progress: Arc<Progress>) {
+    let mut c = connect(port).await;
+    run(&mut c, &[&format!("SET shardwright_reads = '{reads}'")]).await;
+    while !progress.stop.load(Ordering::Relaxed) {
+        assert_each_account_once(&mut c).await;
+        tokio::time::sleep(Duration::from_millis(25)).await;
+    }
+}
+
+impl Load {
+    fn start(port: u16) -> Load {
+        let progress = Arc::new(Progress::default());
+        let writers = (0..WRITERS).map(|n| tokio::spawn(transfer(port, n, progress.clone())));
+        let readers =
+            ["primary", "replica"].map(|on| tokio::spawn(scatter_read(port, on, progress.clone())));
+        let clients = writers.chain(readers).collect();
+        Load { progress, clients }
+    }
+
+    async fn wait_for_more(&self) {
+        let count = || self.progress.transfers.load(Ordering::Relaxed);
+        let wanted = count() + 20;
+        let has_failed = || self.clients.iter().any(JoinHandle::is_finished);
+        eventually("more transfers commit", async || {
+            has_failed() || count() >= wanted
+        })
+        .await;
+    }
+
+    /// Returns the number of acknowledged transfers.
+    async fn stop(self) -> u64 {
+        self.progress.stop.store(true, Ordering::Relaxed);
+        for client in self.clients {
+            client.await.unwrap();
+        }
+        self.progress.transfers.load(Ordering::Relaxed)
+    }
+}
+
+async fn number(c: &mut Conn, sql: &str) -> i64 {
+    c.query_first(sql).await.unwrap().unwrap()
+}
+
+async fn assert_ledger(c: &mut Conn, transfers: u64) {
+    assert_each_account_once(c).await;
+    for sql in [
+        "SELECT -SUM(balance) FROM bank.account WHERE tenant = 0",
+        "SELECT SUM(balance) FROM bank.account WHERE tenant IN (1, 2)",
+        "SELECT COUNT(*) FROM bank.entry WHERE tenant = 0",
+    ] {
+        assert_eq!(number(c, sql).await, transfers as i64, "{sql}");
+    }
+}
+
+async fn create_bank(c: &mut Conn) {
+    let rows = Vec::from_iter((0..ACCOUNTS).map(|id| format!("({}, {id}, 0, {id})", id % 3)));
+    let statements = [
+        "CREATE DATABASE bank",
+        &format!(
+            "CREATE TABLE bank.account (tenant INT, id INT, balance INT, iban INT, PRIMARY KEY (tenant, id), \
+             UNIQUE (iban)) {RULE}"
+        ),
+        &format!(
+            "CREATE TABLE bank.entry (id BIGINT AUTO_INCREMENT PRIMARY KEY, tenant INT, account INT, \
+             FOREIGN KEY (tenant, account) REFERENCES bank.account (tenant, id)) {RULE}"
+        ),
+        "CREATE TABLE bank.other (id INT PRIMARY KEY) SHARD BY SINGLE ON s2",
+        &format!("INSERT INTO bank.account VALUES {}", rows.join(", ")),
+    ];
+    run(c, &statements).await;
+}
+
+/// Kills the source's primary after both shards have committed, and before the catalog has.
+async fn fail_over_during_cutover(cluster: &Cluster) {
+    let [mut s1, mut s2] = direct(cluster).await;
+    let hold = "CREATE TRIGGER shardwright_sys.hold BEFORE INSERT ON shardwright_sys.reshard FOR EACH ROW \
+                IF NEW.direction = 'back' AND NEW.table_id = 0 THEN DO GET_LOCK('hold', 600); END IF";
+    run(
+        &mut s1,
+        &["SET sql_log_bin = 0", "DO GET_LOCK('hold', 0)", hold],
+    )
+    .await;
+    let begin = ["reshard", "start", "--auto", "--pause-ms-max=600000"];
+    ctl_ok(cluster, &[&begin[..], &MOVE].concat());
+    let moved = "SELECT COUNT(*) FROM bank.account WHERE tenant = 0";
+    let has_moved = async || number(&mut s1, moved).await == 0 && number(&mut s2, moved).await > 0;
+    eventually("both shards have committed", has_moved).await;
+    let mut old = connect(cluster.port).await;
+    run(&mut old, &["BEGIN", "SELECT * FROM bank.other"]).await;
+    let job = jobs(cluster)[0]["job"].to_string();
+    ctl_ok(cluster, &["reshard", "pause", &job]);
+    cluster.kill_shard("s1");
+    wait(cluster, "revert", |jobs| jobs[0]["phase"] == "copying");
+    assert_eq!(number(&mut s2, moved).await, 0);
+    let mut c = connect(cluster.port).await;
+    assert_each_account_once(&mut c).await;
+    // This snapshot has the tenant's rows on s2.
+    assert_eq!(
+        error_of(&mut old, "SELECT id FROM bank.account").await.0,
+        1412
+    );
+    ctl_ok(cluster, &["reshard", "resume", &job]);
+    wait(cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
+    assert_eq!(number(&mut s2, moved).await, ACCOUNTS as i64 / 3);
+    finish(cluster);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenant_moves_without_client_errors_and_survives_a_failover() {
+    let cluster = Cluster::start("row-move-transfers", 2, &["--replicas", "1"]);
+    cluster.set("proxy.cutover_wait_ms", "120000");
+    cluster.set("undo_log_setup", "ahead");
+    let mut c = connect(cluster.port).await;
+    create_bank(&mut c).await;
+    assert_plan(&cluster, &MOVE, "method: row move of 100 rows");
+    let mut transfers = 0;
+    for mode in ["compensating", "xa"] {
+        cluster.set("transaction_mode", mode);
+        let load = Load::start(cluster.port);
+        load.wait_for_more().await;
+        start(&cluster, &MOVE);
+        load.wait_for_more().await;
+        let job = jobs(&cluster).remove(0);
+        println!(
+            "{mode}: statements were buffered for {} ms",
+            job["pause_ms"]
+        );
+        ctl_ok(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
+        wait(&cluster, "rollback", |jobs| jobs.is_empty());
+        load.wait_for_more().await;
+        transfers += load.stop().await;
+        assert_ledger(&mut c, transfers).await;
+    }
+    cluster.set("transaction_mode", "compensating");
+    fail_over_during_cutover(&cluster).await;
+    let mut c = connect(cluster.port).await;
+    assert_ledger(&mut c, transfers).await;
+    // The global index finds the moved row.
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO bank.account VALUES (1, -1, 0, 3)")
+            .await
+            .0,
+        1062
+    );
+    cluster.stop();
+}

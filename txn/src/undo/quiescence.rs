@@ -1,0 +1,32 @@
+//! Lets maintenance write to undo-logged tables that no transaction uses, without dropping their triggers.
+
+use super::name::{PROVISIONAL, UNDOING, undo_table};
+use catalog::TableName;
+use shard::{ServerConn, ShardError};
+
+/// ER_NO_SUCH_TABLE.
+const NO_SUCH_TABLE: u16 = 1146;
+
+/// Returns true if a provisional commit on this shard has changed the table, and may still be undone.
+pub async fn has_provisional_changes(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<bool, ShardError> {
+    let sql = format!(
+        "SELECT 1 FROM {PROVISIONAL} AS p JOIN {} AS k ON k.undo_gid = p.gid LIMIT 1",
+        undo_table(table)
+    );
+    match conn.run(&sql).await {
+        Ok(found) => Ok(found.number().is_some()),
+        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(false),
+        Err(e) => Err(e),
+    }
+}
+
+/// Makes the undo triggers skip the global row lock check on this connection. That is safe only on tables
+/// without user triggers, and while they have no provisional changes and no other writer.
+pub async fn skip_lock_checks(conn: &mut ServerConn) -> Result<(), ShardError> {
+    // The triggers reject inserts if both unique_checks and foreign_key_checks are off.
+    let sql = format!("SET {UNDOING} = 1, SESSION unique_checks = 1");
+    conn.run(&sql).await.map(drop)
+}
