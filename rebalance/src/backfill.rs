@@ -5,6 +5,7 @@ pub(crate) mod checkpoint;
 pub(crate) mod commit_wait;
 pub(crate) mod copy_stream;
 pub(crate) mod rate_limit;
+pub(crate) mod row_count;
 pub(crate) mod row_diff;
 pub(crate) mod setup;
 pub(crate) mod throttle;

@@ -198,12 +198,12 @@ impl ProgressReporter {
                 continue;
             };
             for (n, table) in shared.tables.iter().enumerate() {
-                // The size of a table says nothing about the rows of a row move.
-                if !table.sources.contains(source) || table.filter.is_some() {
+                if !table.sources.contains(source) {
                     continue;
                 }
                 let size = table_size(&mut conn, &table.name).await.ok().flatten();
-                let rows = size.map(|s| s.rows);
+                // The size of a table says nothing about the rows of a row move.
+                let rows = size.map(|s| s.rows).filter(|_| table.filter.is_none());
                 *totals.entry(n).or_default() += rows.unwrap_or(0);
             }
         }

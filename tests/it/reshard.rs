@@ -380,10 +380,19 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
     cluster.stop();
 }
 
-/// A proxy that is frozen during a cutover resumes with statements routed to the old shards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_source() {
-    let many = MultiProxy::with_shards("reshard-sleeper", 2);
+    freeze_proxy_during("reshard-sleeper", &["--rule", "m.t", "HASH (id) ON (s2)"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn row_move_waits_until_a_frozen_proxy_is_fenced() {
+    freeze_proxy_during("row-move-sleeper", &["--slots", "m.t", "0-16383", "s2"]).await;
+}
+
+/// A proxy that is frozen during a cutover resumes with statements routed to the old shards.
+async fn freeze_proxy_during(name: &str, operation: &[&str]) {
+    let many = MultiProxy::with_shards(name, 2);
     let (first, shared) = (&many.first, many.add("shared", ""));
     ctl_ok(first, &["settings", "set", "fence_after_ms", "5000"]);
     let mut c = connect(first.port).await;
@@ -396,7 +405,7 @@ async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_s
         ],
     )
     .await;
-    let rule = ["reshard", "start", "--rule", "m.t", "HASH (id) ON (s2)"];
+    let rule = [&["reshard", "start"], operation].concat();
     // Without a shard account of its own, the proxy cannot be fenced: nothing could kill its statements after
     // its lease expires.
     refused(first, &rule, "proxy shared has no account of its own");
@@ -434,12 +443,12 @@ async fn proxy_frozen_during_cutover_loses_no_writes_and_does_not_write_to_the_s
     };
     more_updates().await;
     signal("-STOP", second.pid());
-    start(first, &["--rule", "m.t", "HASH (id) ON (s2)"]);
-    let jobs = jobs(first);
-    let waited = jobs[0]["aborted_cutovers"].as_u64();
+    start(first, operation);
+    let proxies = json(first, &["proxy", "list"]);
+    let is_fenced = proxies.as_array().unwrap().len() == 1;
     assert!(
-        waited > Some(0),
-        "the cutover did not wait for the frozen proxy: {jobs:?}"
+        is_fenced,
+        "the cutover did not wait for the frozen proxy: {proxies}"
     );
     signal("-CONT", second.pid());
     more_updates().await;

@@ -53,6 +53,16 @@ pub(crate) struct ReshardParams {
     pub expected_epoch: Option<u64>,
 }
 
+impl ReshardParams {
+    fn goal(&self) -> Goal {
+        if self.auto {
+            Goal::CutOver
+        } else {
+            Goal::Ready
+        }
+    }
+}
+
 /// What a resharding request would do, and what prevents it.
 pub(crate) struct ReshardPlan {
     /// Changes to the catalog that precede the jobs.
@@ -305,6 +315,7 @@ fn plan_jobs(
     }
     let jobs = tables.into_iter().filter(|(_, moved)| !moved.is_empty());
     let jobs = with_referred(catalog, jobs.collect()).into_iter();
+    let goal = request.goal();
     let job = |(text, moved): (String, Vec<TableMove>)| {
         obstacles.extend(unindexable_keys(catalog, &moved)?);
         Ok(NewReshard {
@@ -312,11 +323,7 @@ fn plan_jobs(
             tables: with_views(catalog, flavor, moved, obstacles)?,
             joins: Vec::new(),
             leaves: Vec::new(),
-            goal: if request.auto {
-                Goal::CutOver
-            } else {
-                Goal::Ready
-            },
+            goal,
             limits: request.limits.clone(),
             method: Default::default(),
         })

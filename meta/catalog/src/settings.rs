@@ -125,8 +125,8 @@ const SETTINGS: &[Setting] = &[
         0,
         100_000,
         "5000",
-        "Moving a key, hash slots or a partition with at most this many rows copies only those rows. 0 always \
-         copies the whole tables of the affected shards.",
+        "Moving a key, hash slots or a partition with at most this many rows copies only those rows. 0 \
+         always copies the whole tables of the affected shards.",
     ),
     choice(
         "transaction_mode",

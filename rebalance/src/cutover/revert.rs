@@ -1,4 +1,4 @@
-//! Reverts an aborted cutover on the shards: table names, foreign keys and triggers.
+//! Reverts an aborted cutover on the shards: table names, foreign keys and triggers, or moved rows.
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
@@ -9,22 +9,23 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
+use catalog::reshard::ReshardMethod;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use schema::size::table_size;
 use shard::ServerConn;
 
-/// Restores the table names that match the catalog, after an attempt that this or an earlier driver aborted.
+/// Restores the tables that match the catalog, after an attempt that this or an earlier driver aborted.
 pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result<(), ReshardError> {
     let shards = plan.affected_shards();
-    let each = shards.iter().map(|shard| revert_on(servers, plan, *shard));
+    let each = shards.iter().map(async |shard| match plan.method {
+        ReshardMethod::TableSwap => revert_on(servers, plan, *shard).await,
+        ReshardMethod::RowMove => row_move::revert_on(servers, plan, *shard).await,
+    });
     join_all(each).await.into_iter().collect()
 }
 
 async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result<(), ReshardError> {
-    if !plan.method.is_table_swap() {
-        return row_move::revert_on(servers, plan, shard).await;
-    }
     let mut conn = servers.open(shard, Role::Cutover).await?;
     if has_foreign_keys(plan) {
         conn.run(foreign_keys::SETTINGS).await?;

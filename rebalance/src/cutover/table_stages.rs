@@ -42,6 +42,7 @@ impl BufferedTables for TableCutover<'_> {
             Stage::Fence => cutover.fence().await,
             Stage::Settle => cutover.settle(until).await,
             Stage::MoveRows => cutover.move_rows(self.tasks).await,
+            Stage::CommitRows => cutover.commit_rows().await,
             Stage::RenameAway => cutover.rename_away(until).await,
             Stage::CatchUp => {
                 cutover

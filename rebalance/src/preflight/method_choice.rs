@@ -1,9 +1,10 @@
 //! Chooses between a row move and a table swap for a job that moves a key, hash slots or a partition.
 
 use crate::ReshardError;
+use crate::backfill::row_count::measure;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::row_move::{MoveSize, row_bytes};
+use crate::model::row_move::MoveSize;
 use crate::model::row_placement::RowPlacer;
 use crate::model::table_names::quoted;
 use crate::preflight::job_checks::{
@@ -166,26 +167,6 @@ fn estimate(
         shares: targets.chain(sources).collect(),
         shards,
     }
-}
-
-/// Measures at most `limit` rows of `copy`, a quoted table name, that match the condition `rows`.
-pub(crate) async fn measure(
-    conn: &mut ServerConn,
-    (catalog, table): (&Catalog, &MovingTable),
-    (copy, rows): (&str, &str),
-    limit: u64,
-) -> Result<MoveSize, ReshardError> {
-    let sql = format!(
-        "SELECT COUNT(*), IFNULL(SUM(bytes), 0) \
-         FROM (SELECT {} AS bytes FROM {copy} WHERE {rows} LIMIT {limit}) AS moving",
-        row_bytes(catalog, table)
-    );
-    let result = conn.run(&sql).await?.text_rows()?;
-    let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
-    let (rows, bytes) = number(0)
-        .zip(number(1))
-        .ok_or(wire::Malformed("a row count"))?;
-    Ok(MoveSize { rows, bytes })
 }
 
 /// Returns why a shard cannot take part in a row move of the table.

@@ -1,5 +1,5 @@
-//! The state machine of one cutover attempt: buffer statements, rename the tables or move the rows, and commit
-//! to the catalog. A failure before the commit is reverted; nothing is reverted after it.
+//! The state machine of one cutover attempt: buffer statements, rename the tables or move the rows, and
+//! commit to the catalog. A failure before the commit is reverted; nothing is reverted after it.
 //!
 //! A proposal without a reply may still arrive at any time. So the proposals that end buffering are bound to
 //! an epoch: a late one must not end the buffering of a later attempt that has already swapped the tables.
@@ -27,8 +27,10 @@ pub enum Stage {
     RenameIn,
     /// Row move: wait until no committed change to the tables can still be undone.
     Settle,
-    /// Row move: insert the rows on their new shards and delete them from the old ones.
+    /// Row move: insert the rows on their new shards and delete them from the old ones, without committing.
     MoveRows,
+    /// Row move: commit on every shard.
+    CommitRows,
 }
 
 /// An instruction to the driver; all except `End` expect a [`Reply`].
@@ -199,16 +201,17 @@ impl CutoverMachine {
             (Stage::RenameAway | Stage::Settle, _) => Some(Stage::CatchUp),
             (Stage::CatchUp, TableSwap) => Some(Stage::RenameIn),
             (Stage::CatchUp, RowMove) => Some(Stage::MoveRows),
-            (Stage::RenameIn | Stage::MoveRows, _) => None,
+            (Stage::MoveRows, _) => Some(Stage::CommitRows),
+            (Stage::RenameIn | Stage::CommitRows, _) => None,
         }
     }
 
     /// True if the serving tables are unchanged until the end of this stage.
     fn precedes_changes(&self, stage: Stage) -> bool {
         match stage {
-            Stage::Drain(_) | Stage::Fence | Stage::Settle => true,
+            Stage::Drain(_) | Stage::Fence | Stage::Settle | Stage::MoveRows => true,
             Stage::CatchUp => self.method == ReshardMethod::RowMove,
-            Stage::RenameAway | Stage::RenameIn | Stage::MoveRows => false,
+            Stage::RenameAway | Stage::RenameIn | Stage::CommitRows => false,
         }
     }
 

@@ -8,11 +8,11 @@
 use super::{Cutover, collect_results, run_on_all};
 use crate::ReshardError;
 use crate::backfill::checkpoint::{Checkpoint, commit_probe};
+use crate::backfill::row_count::measure;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::row_move::MoveSize;
 use crate::model::table_names::quoted;
-use crate::preflight::method_choice::measure;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, ShardId};
 use shard::ServerConn;
@@ -77,8 +77,8 @@ impl Cutover<'_> {
         collect_results(settled.await).map(drop)
     }
 
-    /// Moves the rows, and checkpoints the binlog positions at which the reverse catch-up starts. `tasks` are
-    /// the copy streams, which would take the deletes for changes to copy.
+    /// Moves the rows in one open transaction per shard. `tasks` are the copy streams, which would take the
+    /// deletes for changes to copy.
     pub(crate) async fn move_rows(&mut self, tasks: &mut JoinSet<()>) -> Result<(), ReshardError> {
         let (plan, streams, checkpoint) = (self.plan, self.streams, self.shared.checkpoint);
         let mut guards = Vec::new();
@@ -98,6 +98,11 @@ impl Cutover<'_> {
         for table in &plan.tables {
             self.move_table(table).await?;
         }
+        Ok(())
+    }
+
+    /// Commits the moved rows, and checkpoints the binlog positions at which the reverse catch-up starts.
+    pub(crate) async fn commit_rows(&mut self) -> Result<(), ReshardError> {
         let committed = run_on_all(&mut self.conns, |_, conn| async move {
             Ok(conn.run("COMMIT").await?)
         });

@@ -80,7 +80,8 @@ pub async fn check_placement(c: &mut Conn, s2: &mut Conn, ctl: Ctl<'_>) {
     for (n, (kind, _, rule, what)) in CASES.into_iter().enumerate() {
         let table = format!("kinds.t{n}");
         let create = format!(
-            "CREATE TABLE {table} (id INT PRIMARY KEY CHECK (id > 0), k {kind}) SHARD BY {rule} TRUST UNIQUE (id)"
+            "CREATE TABLE {table} (id INT PRIMARY KEY CHECK (id > 0), k {kind}) SHARD BY {rule} \
+             TRUST UNIQUE (id)"
         );
         run(c, &[&create]).await;
         fill(c, n).await;

@@ -1,7 +1,8 @@
 //! A tenant moves under transfers, on shards with replicas.
 
 use super::{assert_plan, direct};
-use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::distributed_txn::atomic::testbed::Testbed;
+use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::ctl_ok;
 use crate::reshard::{finish, jobs, run, start, wait};
@@ -32,8 +33,13 @@ struct Load {
 }
 
 /// Pays from an account of tenant 0 to one of another tenant. Each writer has its own accounts.
-async fn transfer(port: u16, writer: u64, progress: Arc<Progress>) {
-    let mut c = connect(port).await;
+async fn transfer(port: u16, (writer, mode): (u64, &str), progress: Arc<Progress>) {
+    let mut c = connect_as(port, "app", "pw").await;
+    run(
+        &mut c,
+        &[&format!("SET shardwright_transaction_mode = {mode}")],
+    )
+    .await;
     for n in (0..).take_while(|_| !progress.stop.load(Ordering::Relaxed)) {
         let from = 3 * ((n * WRITERS + writer) % (ACCOUNTS / 3));
         let change = |id: u64, by: i32| {
@@ -66,7 +72,7 @@ async fn assert_each_account_once(c: &mut Conn) {
 }
 
 async fn scatter_read(port: u16, reads: &str, progress: Arc<Progress>) {
-    let mut c = connect(port).await;
+    let mut c = connect_as(port, "app", "pw").await;
     run(&mut c, &[&format!("SET shardwright_reads = '{reads}'")]).await;
     while !progress.stop.load(Ordering::Relaxed) {
         assert_each_account_once(&mut c).await;
@@ -75,9 +81,10 @@ async fn scatter_read(port: u16, reads: &str, progress: Arc<Progress>) {
 }
 
 impl Load {
-    fn start(port: u16) -> Load {
+    fn start(port: u16, mode: &'static str) -> Load {
         let progress = Arc::new(Progress::default());
-        let writers = (0..WRITERS).map(|n| tokio::spawn(transfer(port, n, progress.clone())));
+        let writers =
+            (0..WRITERS).map(|n| tokio::spawn(transfer(port, (n, mode), progress.clone())));
         let readers =
             ["primary", "replica"].map(|on| tokio::spawn(scatter_read(port, on, progress.clone())));
         let clients = writers.chain(readers).collect();
@@ -121,8 +128,7 @@ async fn assert_ledger(c: &mut Conn, transfers: u64) {
 
 async fn create_bank(c: &mut Conn) {
     let rows = Vec::from_iter((0..ACCOUNTS).map(|id| format!("({}, {id}, 0, {id})", id % 3)));
-    let statements = [
-        "CREATE DATABASE bank",
+    let statements: [&str; 4] = [
         &format!(
             "CREATE TABLE bank.account (tenant INT, id INT, balance INT, iban INT, PRIMARY KEY (tenant, id), \
              UNIQUE (iban)) {RULE}"
@@ -174,16 +180,17 @@ async fn fail_over_during_cutover(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_moves_without_client_errors_and_survives_a_failover() {
-    let cluster = Cluster::start("row-move-transfers", 2, &["--replicas", "1"]);
+    let replicas = ["--replicas", "1"];
+    let mut bed = Testbed::without_relays("row-move-transfers", "auto", 2, &replicas).await;
+    let proxy = bed.proxy_with("xa_with_replicas = true\n");
+    let cluster = bed.cluster;
     cluster.set("proxy.cutover_wait_ms", "120000");
-    cluster.set("undo_log_setup", "ahead");
     let mut c = connect(cluster.port).await;
     create_bank(&mut c).await;
     assert_plan(&cluster, &MOVE, "method: row move of 100 rows");
     let mut transfers = 0;
     for mode in ["compensating", "xa"] {
-        cluster.set("transaction_mode", mode);
-        let load = Load::start(cluster.port);
+        let load = Load::start(proxy.port, mode);
         load.wait_for_more().await;
         start(&cluster, &MOVE);
         load.wait_for_more().await;
@@ -198,7 +205,6 @@ async fn tenant_moves_without_client_errors_and_survives_a_failover() {
         transfers += load.stop().await;
         assert_ledger(&mut c, transfers).await;
     }
-    cluster.set("transaction_mode", "compensating");
     fail_over_during_cutover(&cluster).await;
     let mut c = connect(cluster.port).await;
     assert_ledger(&mut c, transfers).await;
@@ -209,5 +215,6 @@ async fn tenant_moves_without_client_errors_and_survives_a_failover() {
             .0,
         1062
     );
+    drop(proxy);
     cluster.stop();
 }
