@@ -7,6 +7,7 @@ pub(crate) mod commit_wait;
 pub(crate) mod conversion;
 pub(crate) mod copy_stream;
 pub(crate) mod rate_limit;
+pub(crate) mod row_count;
 pub(crate) mod row_diff;
 pub(crate) mod setup;
 pub(crate) mod throttle;

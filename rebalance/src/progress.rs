@@ -202,7 +202,8 @@ impl ProgressReporter {
                     continue;
                 }
                 let size = table_size(&mut conn, &table.name).await.ok().flatten();
-                let rows = size.map(|s| s.rows);
+                // The size of a table says nothing about the rows of a row move.
+                let rows = size.map(|s| s.rows).filter(|_| table.filter.is_none());
                 *totals.entry(n).or_default() += rows.unwrap_or(0);
             }
         }

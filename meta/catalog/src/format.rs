@@ -51,6 +51,9 @@ impl Command {
             Command::StartJob(job) if matches!(job.kind, NewJobKind::Alter(..)) => 3,
             Command::StartReshard(job) if job.conversion().is_some() => 3,
             Command::Set { name, .. } if name.starts_with("online_ddl_") => 3,
+            // Only such a job has the step `StopBufferingAfterRevert`.
+            Command::StartReshard(job) if !job.method.is_table_swap() => 3,
+            Command::Set { name, .. } if name == crate::reshard::ROW_MOVE_ROWS_MAX => 3,
             _ => FIRST_FORMAT,
         }
     }

@@ -1,23 +1,27 @@
-//! Reverts an aborted cutover on the shards: table names, foreign keys and triggers.
+//! Reverts an aborted cutover on the shards: table names, foreign keys and triggers, or moved rows.
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
-use crate::cutover::operations::has_foreign_keys;
+use crate::cutover::operations::{has_foreign_keys, row_move};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
+use catalog::reshard::ReshardMethod;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use schema::size::table_size;
 use shard::ServerConn;
 
-/// Restores the table names that match the catalog, after an attempt that this or an earlier driver aborted.
+/// Restores the tables that match the catalog, after an attempt that this or an earlier driver aborted.
 pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result<(), ReshardError> {
     let shards = plan.affected_shards();
-    let each = shards.iter().map(|shard| revert_on(servers, plan, *shard));
+    let each = shards.iter().map(async |shard| match plan.method {
+        ReshardMethod::TableSwap => revert_on(servers, plan, *shard).await,
+        ReshardMethod::RowMove => row_move::revert_on(servers, plan, *shard).await,
+    });
     join_all(each).await.into_iter().collect()
 }
 

@@ -5,8 +5,9 @@ use crate::model::cascade::Cascade;
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
 use crate::model::row_conversion::RowConversion;
+use crate::model::row_filter::RowFilter;
 use crate::model::table_names::{Layout, quoted};
-use catalog::definition::{ForeignKey, TableDefinition, Trigger, UniqueKey};
+use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::reshard::TableMove;
 use catalog::{Catalog, JobId, Placement, SameName, ShardId, TableId, TableName};
@@ -64,6 +65,8 @@ pub(crate) struct MovingTable {
     pub away: TableName,
     /// The name of the shadow table until it is renamed in.
     pub shadow: TableName,
+    /// Set in a row move, which copies only these rows.
+    pub filter: Option<RowFilter>,
 }
 
 /// Returns the affected shards that have the table under this placement.
@@ -115,6 +118,25 @@ fn sharding_columns(placement: &Placement, stored: &[&str]) -> Result<Vec<usize>
     sharding.key.iter().map(|k| position(&k.name)).collect()
 }
 
+/// Returns the shards on which a table is replaced when it goes from one placement to another.
+fn copied_on(
+    catalog: &Catalog,
+    moved: &TableMove,
+    (from, to): (&Placement, &Placement),
+) -> BTreeSet<ShardId> {
+    match moved.rebuild {
+        Some(_) => BTreeSet::from_iter(shards_with(from, &catalog.shard_ids())),
+        None => affected_shards(from, to, &catalog.shard_ids()),
+    }
+}
+
+/// Returns the names of the columns that are not generated, and the select list that reads them.
+fn stored_columns(columns: &[Column], is_cross_engine: bool) -> (Vec<&str>, String) {
+    let stored = columns.iter().filter(|c| c.generated.is_none());
+    let list = Vec::from_iter(stored.clone().map(|c| selected(c, is_cross_engine)));
+    (stored.map(|c| c.name.as_str()).collect(), list.join(", "))
+}
+
 /// Describes one table's move, given the serving layout and the joining shards. Fails if it cannot be copied.
 pub(crate) fn moving_table(
     catalog: &Catalog,
@@ -133,10 +155,7 @@ pub(crate) fn moving_table(
     };
     let (from, to) = (placement(is_rollback)?, placement(!is_rollback)?);
     let cross_engine = CrossEngine::of(moved, is_rollback);
-    let all = match moved.rebuild {
-        Some(_) => BTreeSet::from_iter(shards_with(&from, &catalog.shard_ids())),
-        None => affected_shards(&from, &to, &catalog.shard_ids()),
-    };
+    let all = copied_on(catalog, moved, (&from, &to));
     let holders_now = holders(catalog, &from, &all);
     let keeps_source = !joins.is_empty();
     let sources = if keeps_source {
@@ -148,12 +167,11 @@ pub(crate) fn moving_table(
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
     let conversion = RowConversion::of(moved, definition, is_rollback);
-    let stored = conversion
-        .as_ref()
-        .map_or(&definition.columns, |c| &c.written);
-    let stored = stored.iter().filter(|c| c.generated.is_none());
-    let selected = Vec::from_iter(stored.clone().map(|c| selected(c, cross_engine.is_some())));
-    let stored: Vec<&str> = stored.map(|c| c.name.as_str()).collect();
+    let written = conversion.as_ref().map(|c| &c.written);
+    let (stored, selected) = stored_columns(
+        written.unwrap_or(&definition.columns),
+        cross_engine.is_some(),
+    );
     let key_changes = moved.foreign_keys.clone();
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
     let table = MovingTable {
@@ -162,7 +180,7 @@ pub(crate) fn moving_table(
         views: Vec::new(),
         key,
         columns: columns.join(", "),
-        selected: selected.join(", "),
+        selected,
         fingerprint: fingerprint(definition, cross_engine.as_ref()),
         stored_generated: stored_generated(definition),
         has_loose_key: has_loose_key(&from, definition),
@@ -186,6 +204,7 @@ pub(crate) fn moving_table(
         to,
         away: serving.name(job, table.id),
         shadow: serving.other().name(job, table.id),
+        filter: None,
     };
     Ok(conversion.into_iter().fold(table, MovingTable::rebuilt))
 }
@@ -246,7 +265,12 @@ impl MovingTable {
             "the serving and shadow tables of {} differ in the row {row}",
             self.name
         );
-        if self.stored_generated.is_empty() && self.needs_serial_steps() {
+        if self.filter.as_ref().is_some_and(|f| f.undecided.is_some()) {
+            format!(
+                "{text}; a row move cannot move a sharding key with non-ASCII characters: if the row has \
+                 one, end the job and start another"
+            )
+        } else if self.stored_generated.is_empty() && self.needs_serial_steps() {
             format!(
                 "{text}; if two shards have the same value of a unique key, `shardctl index verify {}` \
                  lists it: change one of the rows",

@@ -3,7 +3,9 @@
 use catalog::definition::{ForeignKey, TableDefinition};
 use catalog::global_index::Uniqueness;
 use catalog::record::{PlacementRecord, TableRecord};
-use catalog::reshard::{Conversion, Goal, NewReshard, Rebuild, ReshardLimits, TableMove};
+use catalog::reshard::{
+    Conversion, Goal, NewReshard, Rebuild, ReshardLimits, ReshardMethod, TableMove,
+};
 use catalog::{Catalog, GroupId, Placement, SameName, Sharding, Table, TableName};
 use schema::definition_change::{DefinitionChange, implicit_default, is_exact};
 use schema::global_index::alter::unenforceable_keys;
@@ -98,6 +100,7 @@ pub fn plan_rebuild(catalog: &Catalog, request: RebuildRequest<'_>) -> Result<Ne
         tables,
         joins: Vec::new(),
         leaves: Vec::new(),
+        method: ReshardMethod::TableSwap,
         goal: if request.postpones_cutover {
             Goal::Ready
         } else {

@@ -5,9 +5,9 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::exec::Run;
 use crate::registry::Kill;
-use crate::session::{ExecError, packet_of};
 use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::OnlineDdlMode;
+use crate::session::{ExecError, packet_of};
 use catalog::job_history::JobOutcome;
 use catalog::reshard::{Goal, NewReshard, ReshardStep};
 use catalog::{Catalog, Command, JobId, Reshard, Table, TableName};
@@ -222,7 +222,10 @@ impl DdlExecutor<'_> {
         let state = meta.state().await?;
         let record = state.job_history.iter().rev().find(|r| r.job == id);
         match record.map(|r| (r.ended, &r.error_code, &r.error)) {
-            Some((_, Some((code, sqlstate)), message)) => Err(ExecError::Server(packet_of((*code, sqlstate), message.clone()))),
+            Some((_, Some((code, sqlstate)), message)) => Err(ExecError::Server(packet_of(
+                (*code, sqlstate),
+                message.clone(),
+            ))),
             Some((Some((_, JobOutcome::Completed)), ..)) => Ok(()),
             _ => Err(DdlError::JobCancelled.into()),
         }

@@ -87,6 +87,7 @@ impl CopyStream {
             let conn = self.writers.on(*target).await?;
             run_with_retries(conn, &sql).await?;
         }
+        let rows = &table.copied_rows(rows);
         for source in sources {
             self.copy_from(table, *source, (rows, Read::Locking))
                 .await?;
