@@ -102,6 +102,7 @@ async fn choose(
         phase: ReshardPhase::Copying,
         driver: 0,
         since: 0,
+        failure: None,
     };
     let plan = match CopyPlan::of(catalog, JobId(0), &trial) {
         Ok(plan) => plan,

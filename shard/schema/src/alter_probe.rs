@@ -43,11 +43,9 @@ pub async fn probe(
     table: &Table,
     (text, clauses): (&[u8], &AlterClauses),
 ) -> Result<ProbeOutcome, ShardError> {
-    // This prefix is reserved. The next probe of the table drops what a crash leaves behind.
-    let name = format!("{INDEX_TABLE_PREFIX}probe_{}", table.id.0);
-    let copy = TableName::new(&table.name.database, name);
-    let drop = format!("DROP TABLE IF EXISTS {}", copy.quoted());
-    manager.run(&drop).await?;
+    let copy = copy_of(table);
+    // A crash may have left one behind.
+    drop_copy(manager, table).await?;
     let like = format!(
         "CREATE TABLE {} LIKE {}",
         copy.quoted(),
@@ -64,8 +62,20 @@ pub async fn probe(
         }
         Err(error) => Err(error),
     };
-    manager.run(&drop).await?;
+    drop_copy(manager, table).await?;
     outcome
+}
+
+/// The name of the copy. Clients cannot use names with this prefix.
+fn copy_of(table: &Table) -> TableName {
+    let name = format!("{INDEX_TABLE_PREFIX}probe_{}", table.id.0);
+    TableName::new(&table.name.database, name)
+}
+
+/// Drops the copy that an interrupted probe of `table` may have left.
+pub async fn drop_copy(conn: &mut ServerConn, table: &Table) -> Result<(), ShardError> {
+    let sql = format!("DROP TABLE IF EXISTS {}", copy_of(table).quoted());
+    conn.run(&sql).await.map(drop)
 }
 
 /// Tries the algorithms in turn, up to the one that the statement demands.

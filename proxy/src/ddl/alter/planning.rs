@@ -13,7 +13,7 @@ use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::MetaError;
 use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
-use schema::alter_probe::{ProbeOutcome, ProbedAlter, probe};
+use schema::alter_probe::{ProbeOutcome, ProbedAlter, drop_copy, probe};
 use schema::definition_change::{DefinitionChange, retained_columns};
 use schema::size::current_table_size;
 use shard::ShardError;
@@ -227,7 +227,15 @@ impl DdlExecutor<'_> {
             let statement = (request.run.text, request.clauses);
             probe((&mut user, &mut manager), request.table, statement).await
         };
-        match cancellable(&self.worker, self.io, &self.client.info, trial).await? {
+        let outcome = cancellable(&self.worker, self.io, &self.client.info, trial).await;
+        if outcome.is_err() {
+            let discard = async {
+                drop_copy(&mut self.connect_privileged(shard).await?, request.table).await
+            };
+            // `shardctl inspect` reports a copy that remains.
+            let _ = tokio::time::timeout(self.ddl_timeout(), discard).await;
+        }
+        match outcome? {
             Ok(ProbeOutcome::Altered(probed)) => Ok(Ok(probed)),
             Ok(ProbeOutcome::Invalid(err)) => Err(ExecError::Server(err)),
             Err(error @ ShardError::Server { .. }) => Ok(Err(error)),
