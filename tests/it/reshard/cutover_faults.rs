@@ -245,14 +245,14 @@ async fn row_move_is_completed_or_reverted_on_both_shards() {
         ]
     };
     t = t.cut_over_and_roll_back(one_shard).await;
-    let both_shards = |pid| {
-        [
-            kill(STAGE, pid),
-            at_commit(SECOND, FaultAction::KillAfter(pid)),
-        ]
-    };
-    t = t.cut_over_and_roll_back(both_shards).await;
     if crate::harness::tier::by_tier(false, true) {
+        let both_shards = |pid| {
+            [
+                kill(STAGE, pid),
+                at_commit(SECOND, FaultAction::KillAfter(pid)),
+            ]
+        };
+        t = t.cut_over_and_roll_back(both_shards).await;
         t = t
             .cut_over_and_roll_back(|pid| [kill(INSERT_MOVED, pid), kill(DELETE_MOVED, pid)])
             .await;

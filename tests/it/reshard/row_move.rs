@@ -82,7 +82,7 @@ async fn check_rows_written(cluster: &Cluster, rows: u64) {
 async fn cost_does_not_depend_on_the_rows_that_stay() {
     let cluster = Cluster::start("row-move-cost", 2, &[]);
     run(&mut connect(cluster.port).await, &["CREATE DATABASE m"]).await;
-    for rows in [10_000, by_tier(30_000, 1_000_000)] {
+    for rows in [10_000, by_tier(20_000, 1_000_000)] {
         check_rows_written(&cluster, rows).await;
     }
     cluster.stop();

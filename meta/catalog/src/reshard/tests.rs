@@ -74,6 +74,26 @@ fn shards(c: &Catalog) -> Vec<usize> {
 }
 
 #[test]
+fn a_reverted_row_move_invalidates_older_snapshots() {
+    let (c, driver) = (catalog(), 0);
+    let spec = NewReshard {
+        method: ReshardMethod::RowMove,
+        ..spread_spec(&c)
+    };
+    let c = c.apply(&Command::StartReshard(spec)).unwrap();
+    assert_eq!(c.current_format(), 2);
+    let c = step(&c, driver, ReshardStep::StartBuffering).unwrap();
+    assert!(
+        step(&c, driver, ReshardStep::StopBuffering)
+            .unwrap()
+            .moved
+            .is_empty()
+    );
+    let c = step(&c, driver, ReshardStep::StopBufferingAfterRevert).unwrap();
+    assert_eq!(Vec::from_iter(c.moved.values().copied()), [c.epoch; 2]);
+}
+
+#[test]
 fn tables_of_a_group_stay_together_through_cutover_and_rollback() {
     let c = catalog();
     let c = c.apply(&Command::StartReshard(spread_spec(&c))).unwrap();

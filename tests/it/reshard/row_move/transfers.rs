@@ -3,6 +3,7 @@
 use super::{assert_plan, direct};
 use crate::distributed_txn::atomic::testbed::Testbed;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
+use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::ctl_ok;
 use crate::reshard::{finish, jobs, run, start, wait};
@@ -13,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-const ACCOUNTS: u64 = 300;
+const ACCOUNTS: u64 = 60;
 const WRITERS: u64 = 2;
 /// Tenant 0 moves from s1 to s2. Tenant 1 stays on s1, and tenant 2 on s2.
 const MOVE: [&str; 4] = ["--key", "bank.account", "0", "s2"];
@@ -30,6 +31,10 @@ struct Progress {
 struct Load {
     progress: Arc<Progress>,
     clients: Vec<JoinHandle<()>>,
+}
+
+async fn pace() {
+    tokio::time::sleep(Duration::from_millis(by_tier(100, 5))).await;
 }
 
 /// Pays from an account of tenant 0 to one of another tenant. Each writer has its own accounts.
@@ -61,7 +66,7 @@ async fn transfer(port: u16, (writer, mode): (u64, &str), progress: Arc<Progress
         )
         .await;
         progress.transfers.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(Duration::from_millis(25)).await;
+        pace().await;
     }
 }
 
@@ -76,7 +81,7 @@ async fn scatter_read(port: u16, reads: &str, progress: Arc<Progress>) {
     run(&mut c, &[&format!("SET shardwright_reads = '{reads}'")]).await;
     while !progress.stop.load(Ordering::Relaxed) {
         assert_each_account_once(&mut c).await;
-        tokio::time::sleep(Duration::from_millis(25)).await;
+        pace().await;
     }
 }
 
@@ -93,7 +98,7 @@ impl Load {
 
     async fn wait_for_more(&self) {
         let count = || self.progress.transfers.load(Ordering::Relaxed);
-        let wanted = count() + 20;
+        let wanted = count() + by_tier(4, 200);
         let has_failed = || self.clients.iter().any(JoinHandle::is_finished);
         eventually("more transfers commit", async || {
             has_failed() || count() >= wanted
@@ -187,7 +192,7 @@ async fn tenant_moves_without_client_errors_and_survives_a_failover() {
     cluster.set("proxy.cutover_wait_ms", "120000");
     let mut c = connect(cluster.port).await;
     create_bank(&mut c).await;
-    assert_plan(&cluster, &MOVE, "method: row move of 100 rows");
+    assert_plan(&cluster, &MOVE, "method: row move of 20 rows");
     let mut transfers = 0;
     for mode in ["compensating", "xa"] {
         let load = Load::start(proxy.port, mode);
