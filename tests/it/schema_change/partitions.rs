@@ -10,6 +10,9 @@ use mysql_async::prelude::Queryable;
 const TWO_RANGES: &str = "SHARD BY RANGE (k) \
     (PARTITION a VALUES LESS THAN (10) ON s1, PARTITION b VALUES LESS THAN (20) ON s2)";
 
+/// Lets a session write a table without a primary key on several shards, whatever the cluster's mode.
+const WITHOUT_UNDO_LOG: &str = "SET shardwright_transaction_mode = 'xa'";
+
 async fn code_of(c: &mut Conn, sql: &str) -> u16 {
     match c.query_drop(sql).await {
         Ok(()) => 0,
@@ -132,6 +135,7 @@ pub async fn compare_with_native_partitions(proxy: &mut Conn, single: &mut Conn)
         rows.sort();
         rows
     };
+    run(proxy, &[WITHOUT_UNDO_LOG]).await;
     for (columns, rule, values, statements) in CASES {
         let create = format!("CREATE TABLE t ({columns})");
         run(proxy, &[&format!("{create} SHARD BY {}", on_shards(rule))]).await;
@@ -369,6 +373,26 @@ async fn drop_waits_for_writers_of_the_partition_and_fences_only_its_keys() {
 }
 
 #[tokio::test]
+async fn cancelled_drop_deletes_nothing_afterwards() {
+    let (mut c, name) = database().await;
+    let create = format!("CREATE TABLE t (k INT PRIMARY KEY) {TWO_RANGES}");
+    run(&mut c, &[&create, "BEGIN", "INSERT INTO t VALUES (1)"]).await;
+    let mut dba = connect(shared().port).await;
+    let drop = format!("ALTER TABLE {name}.t DROP PARTITION a");
+    let dropping = tokio::spawn(async move { dba.query_drop(drop).await });
+    until_row_lock_waits(shared(), &name, 1).await;
+    let jobs: Vec<mysql_async::Row> = c.query("SHOW DDL JOBS").await.unwrap();
+    let is_ours = |job: &&mysql_async::Row| job.get(1) == Some(format!("{name}.t"));
+    let id: String = jobs.iter().find(is_ours).unwrap().get(0).unwrap();
+    ctl_ok(shared(), &["job", "cancel", &id, "--force", "--yes"]);
+    dropping.await.unwrap().unwrap_err();
+    run(&mut c, &["INSERT INTO t VALUES (2)", "COMMIT"]).await;
+    let locked = "SELECT k FROM t WHERE k < 9 ORDER BY k FOR UPDATE";
+    assert_eq!(c.query::<i32, _>(locked).await.unwrap(), [1, 2]);
+    assert_eq!(partitions(&mut c, "t").await, ["a@s1", "b@s2"]);
+}
+
+#[tokio::test]
 async fn interval_creates_and_expires_partitions() {
     let (mut c, name) = database().await;
     let old: Option<String> = c
@@ -390,6 +414,7 @@ async fn interval_creates_and_expires_partitions() {
     let setup = [
         &*table("t", "INTERVAL (1 DAY) PRECREATE 2"),
         &table("archive", "WITH t"),
+        WITHOUT_UNDO_LOG,
         "SET time_zone = '+00:00'",
         "INSERT INTO t VALUES (NOW() - INTERVAL 9 DAY, 1), (NOW() - INTERVAL 5 DAY, 2), \
          (NOW() + INTERVAL 1 DAY, 3)",

@@ -226,11 +226,24 @@ impl DdlExecutor<'_> {
                 .await?;
             let deleting = job.sent(at, "deleting rows");
             self.record_progress(job, at, deleting).await?;
-            self.delete_rows(job.id, &mut conn, table, &condition)
-                .await?;
+            let deleted = self.delete_rows(job.id, &mut conn, table, &condition).await;
+            if deleted.is_err() {
+                self.kill_statement(shard, conn.thread_id).await;
+            }
+            deleted?;
             self.record_progress(job, at, ShardProgress::Done).await?;
         }
         Ok(())
+    }
+
+    /// Stops a DELETE that the server would otherwise complete after a cancellation has lifted the fence.
+    async fn kill_statement(&self, shard: ShardId, thread_id: u32) {
+        let pooled = || Some(self.worker.pool(shard).ok()?.login.clone());
+        if let Some(login) = self.management_login(shard).or_else(pooled) {
+            let kill = shard::kill_query(&login, thread_id);
+            // A later attempt waits for the connection's named lock instead.
+            let _ = tokio::time::timeout(self.ddl_timeout(), kill).await;
+        }
     }
 
     async fn delete_rows(
