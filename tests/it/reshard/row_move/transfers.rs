@@ -116,6 +116,15 @@ impl Load {
     }
 }
 
+/// Runs `action` under transfers in a transaction mode, and returns the number of acknowledged transfers.
+async fn under_load(port: u16, mode: &'static str, action: impl FnOnce()) -> u64 {
+    let load = Load::start(port, mode);
+    load.wait_for_more().await;
+    action();
+    load.wait_for_more().await;
+    load.stop().await
+}
+
 async fn number(c: &mut Conn, sql: &str) -> i64 {
     c.query_first(sql).await.unwrap().unwrap()
 }
@@ -194,20 +203,17 @@ async fn tenant_moves_without_client_errors_and_survives_a_failover() {
     create_bank(&mut c).await;
     assert_plan(&cluster, &MOVE, "method: row move of 20 rows");
     let mut transfers = 0;
-    for mode in ["compensating", "xa"] {
-        let load = Load::start(proxy.port, mode);
-        load.wait_for_more().await;
-        start(&cluster, &MOVE);
-        load.wait_for_more().await;
-        let job = jobs(&cluster).remove(0);
-        println!(
-            "{mode}: statements were buffered for {} ms",
-            job["pause_ms"]
-        );
-        ctl_ok(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
-        wait(&cluster, "rollback", |jobs| jobs.is_empty());
-        load.wait_for_more().await;
-        transfers += load.stop().await;
+    // A rollback is a row move too.
+    let modes = [["compensating", "xa"], ["xa", "compensating"]];
+    for [there, back] in modes.into_iter().take(by_tier(1, 2)) {
+        transfers += under_load(proxy.port, there, || start(&cluster, &MOVE)).await;
+        assert_ledger(&mut c, transfers).await;
+        let job = jobs(&cluster)[0]["job"].to_string();
+        let roll_back = || {
+            ctl_ok(&cluster, &["reshard", "rollback", &job]);
+            wait(&cluster, "rollback", |jobs| jobs.is_empty());
+        };
+        transfers += under_load(proxy.port, back, roll_back).await;
         assert_ledger(&mut c, transfers).await;
     }
     fail_over_during_cutover(&cluster).await;
