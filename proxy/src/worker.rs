@@ -226,6 +226,7 @@ impl Worker {
             let resharded = self.resharding().next(&catalog);
             self.resharding.replace(resharded.into());
             self.note_cutovers(&catalog);
+            self.undo_tables.follow(&self.catalog(), &catalog);
             self.shared.worker_reached(self.index, catalog.epoch);
             let flavor = self.flavor.get();
             self.flavor

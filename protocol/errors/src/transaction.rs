@@ -14,11 +14,11 @@ area! {
         "The transaction was rolled back on every shard, because the connection to one of its shards was \
          lost; retry the transaction";
 
-    /// Resharding moved rows of the table after the transaction began. The transaction's snapshot predates
-    /// the cutover and could miss rows on the new shards.
+    /// Resharding or an online rebuild replaced the table after the transaction began. The transaction's
+    /// snapshot predates the cutover and could miss rows.
     SnapshotBeforeCutover { table: String } = ER_TABLE_DEF_CHANGED, Aborted, Transaction:
-        "Table definition has changed, please retry transaction (rows of {table} have moved to other shards \
-         since it began)";
+        "Table definition has changed, please retry transaction ({table} was rebuilt or resharded since it \
+         began)";
 
     /// One shard could not continue its branch of the transaction, so the proxy rolled back all branches.
     /// Retry the whole transaction.

@@ -28,15 +28,22 @@ impl Worker {
                 .values()
                 .filter(|t| next.moved.get(&t.id).is_some_and(is_new));
             names.extend(moved.map(|table| &table.name));
-            // The parents of a moved table have lost the triggers that serve it.
-            let jobs = now
-                .reshards
-                .values()
-                .filter(|job| names.iter().any(|name| job.moves(name)));
-            names.extend(Vec::from_iter(
-                jobs.flat_map(|job| &job.spec.tables).map(|t| &t.name),
-            ));
         }
+        // An aborted attempt may have dropped undo triggers too, and so have the parents of a moved table.
+        let is_released = |id| {
+            next.reshards
+                .get(id)
+                .is_none_or(|job| !job.phase.is_buffering())
+        };
+        let attempts = now
+            .reshards
+            .iter()
+            .filter(|(id, job)| job.phase.is_buffering() && is_released(id));
+        names.extend(
+            attempts
+                .flat_map(|(_, job)| &job.spec.tables)
+                .map(|t| &t.name),
+        );
         let ended = now
             .jobs
             .values()

@@ -1,10 +1,11 @@
 //! A worker's cache of the tables that have undo logging enabled on each shard.
 
-use catalog::{ShardId, TableName};
+use catalog::{Catalog, Job, ShardId, TableName};
 use shard::ServerConn;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Mutex, OnceCell};
 
@@ -42,6 +43,20 @@ pub(crate) struct UndoTableCache {
 }
 
 impl UndoTableCache {
+    /// Carries the cache over to the catalog `next` if an ALTER TABLE is only waiting for its table.
+    /// Otherwise each of its attempts would slow down the transactions that the next one waits for.
+    pub(super) fn follow(&self, now: &Catalog, next: &Catalog) {
+        let jobs = || now.jobs.values().chain(next.jobs.values());
+        if self.epoch.get() == now.epoch
+            && jobs().any(|job| job.alter_stage().is_some())
+            && jobs().all(Job::keeps_undo_logs)
+            && Arc::ptr_eq(&now.tables, &next.tables)
+            && (&now.shards, &now.reshards) == (&next.shards, &next.reshards)
+        {
+            self.epoch.set(next.epoch);
+        }
+    }
+
     pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<UndoTable> {
         let ready = self.ready.borrow();
         let shards = ready.get(table)?;

@@ -1,5 +1,5 @@
-//! Converts the rows of a table that is rebuilt. The source server does it with INSERT ... SELECT, so values
-//! change as its own ALTER TABLE would change them.
+//! Converts the rows of a table that is rebuilt, on their source server. Simple changes of type take
+//! INSERT ... SELECT. For all others the rows go into a temporary table, which ALTER TABLE then converts.
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
@@ -13,6 +13,19 @@ use wire::reply::OkPacket;
 const SEARCH_ROWS: usize = 100;
 /// Limit on the rows that are searched.
 const SEARCHED_MAX: usize = 100_000;
+
+/// Where converted rows go.
+#[derive(Clone, Copy)]
+enum Sink<'a> {
+    /// The shadow table on the same server, by `REPLACE` or `INSERT`.
+    Shadow(&'a str),
+    /// The connection's temporary table.
+    Scratch,
+}
+
+fn scratch() -> String {
+    format!("{MOVE_DATABASE}.converted")
+}
 
 /// The rows of a serving table that match a condition.
 #[derive(Clone, Copy)]
@@ -41,8 +54,7 @@ impl SourceRows<'_> {
         conn: &mut ServerConn,
         verb: &str,
     ) -> Result<(u64, bool), ReshardError> {
-        let into = format!("{verb} INTO {}", self.table.shadow_sql());
-        let ok = self.convert(conn, &into).await?;
+        let ok = self.convert(conn, Sink::Shadow(verb)).await?;
         // "Records: 5  Duplicates: 0  Warnings: 0", in the server's language.
         let info = String::from_utf8_lossy(&ok.info);
         let records = info
@@ -58,21 +70,8 @@ impl SourceRows<'_> {
         if self.conversion.keeps_text && self.conversion.is_local {
             return Ok(format!("({}) AS converted", self.select(self.condition)));
         }
-        let (scratch, table) = (format!("{MOVE_DATABASE}.converted"), self.table);
-        // Servers never purge deleted rows of a temporary table.
-        conn.run(&format!("DROP TEMPORARY TABLE IF EXISTS {scratch}"))
-            .await?;
-        // The server may require a primary key.
-        conn.run(&format!(
-            "CREATE TEMPORARY TABLE {scratch} (shardwright_row BIGINT AUTO_INCREMENT PRIMARY KEY) \
-             ENGINE = InnoDB SELECT {} FROM {} LIMIT 0",
-            table.columns,
-            table.shadow_sql()
-        ))
-        .await?;
-        self.convert(conn, &format!("INSERT INTO {scratch}"))
-            .await?;
-        Ok(scratch)
+        self.convert(conn, Sink::Scratch).await?;
+        Ok(scratch())
     }
 
     fn select(self, condition: &str) -> String {
@@ -80,18 +79,60 @@ impl SourceRows<'_> {
         format!("SELECT {list} FROM {serving} WHERE {condition}")
     }
 
+    /// Replaces the temporary table with one that has the converted rows.
+    async fn fill_scratch(self, conn: &mut ServerConn, rows: &str) -> Result<(), ReshardError> {
+        let (scratch, columns, shadow) = (scratch(), &self.table.columns, self.table.shadow_sql());
+        let retyped = self.conversion.retyped.as_ref();
+        let alter =
+            |n: usize| retyped.map(|clauses| format!("ALTER TABLE {scratch} {}", clauses[n]));
+        let steps = [
+            // Servers never purge deleted rows of a temporary table.
+            Some(format!("DROP TEMPORARY TABLE IF EXISTS {scratch}")),
+            // The server may require a primary key.
+            Some(format!(
+                "CREATE TEMPORARY TABLE {scratch} (shardwright_row BIGINT AUTO_INCREMENT PRIMARY KEY) \
+                 ENGINE = InnoDB SELECT {columns} FROM {shadow} LIMIT 0"
+            )),
+            alter(0),
+            Some(format!(
+                "INSERT INTO {scratch} ({columns}) {}",
+                self.select(rows)
+            )),
+            alter(1),
+        ];
+        for sql in steps.iter().flatten() {
+            conn.run(sql).await?;
+        }
+        Ok(())
+    }
+
     async fn insert(
         self,
         conn: &mut ServerConn,
-        into: &str,
+        into: Sink<'_>,
         rows: &str,
     ) -> Result<OkPacket, ReshardError> {
-        let sql = format!("{into} ({}) {}", self.table.columns, self.select(rows));
+        let (columns, mut select) = (&self.table.columns, self.select(rows));
+        if matches!(into, Sink::Scratch) || self.conversion.retyped.is_some() {
+            self.fill_scratch(conn, rows).await?;
+            select = format!("SELECT {columns} FROM {}", scratch());
+        }
+        let Sink::Shadow(verb) = into else {
+            return Ok(OkPacket::default());
+        };
+        let sql = format!(
+            "{verb} INTO {} ({columns}) {select}",
+            self.table.shadow_sql()
+        );
         Ok(conn.run(&sql).await?.ok.unwrap_or_default())
     }
 
-    /// Runs INSERT ... SELECT under the conversion's settings. A row that does not fit is a permanent error.
-    async fn convert(self, conn: &mut ServerConn, into: &str) -> Result<OkPacket, ReshardError> {
+    /// Writes the rows under the conversion's settings. A row that does not fit is a permanent error.
+    async fn convert(
+        self,
+        conn: &mut ServerConn,
+        into: Sink<'_>,
+    ) -> Result<OkPacket, ReshardError> {
         let Some(settings) = &self.conversion.settings else {
             return self.insert(conn, into, self.condition).await;
         };
@@ -110,7 +151,11 @@ impl SourceRows<'_> {
     }
 
     /// Fails with the error and the key of the first row that does not fit. The row may be gone by now.
-    async fn find_unfit_row(self, conn: &mut ServerConn, into: &str) -> Result<(), ReshardError> {
+    async fn find_unfit_row(
+        self,
+        conn: &mut ServerConn,
+        into: Sink<'_>,
+    ) -> Result<(), ReshardError> {
         let (key, serving, rows) = (&self.table.key, self.serving, self.condition);
         let (list, shown) = (key.select_list(), key.shown_list());
         let sql =

@@ -26,7 +26,6 @@ use crate::model::table_names::{Layout, quoted};
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
 use catalog::{ShardId, TableName};
-use row_copy::Read;
 use shard::{BinlogPosition, ResumePoint, ServerConn};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +40,15 @@ const CHANGED_MAX: usize = 250;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause when there is nothing to do.
 const IDLE: Duration = Duration::from_millis(50);
+
+/// How rows are read from the serving table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Read {
+    /// As they are committed now.
+    Snapshot,
+    /// After the transactions that have changed them.
+    Locking,
+}
 
 /// State shared by the copy streams of a job.
 pub(crate) struct SharedState {

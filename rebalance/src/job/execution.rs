@@ -92,7 +92,7 @@ async fn work(
     let is_rollback = plan.serving == Layout::New;
     let is_rebuild = plan.tables.iter().any(|t| t.conversion.is_some());
     let Some(mut work) = Workflow::begin(cx, plan, permit).await? else {
-        wait_without_rollback(cx, "a server has lost changes or was replaced").await;
+        wait_without_rollback(cx, "a server has lost changes or was replaced", true).await;
         return Ok(());
     };
     let done = work.until_next_phase().await;
@@ -102,7 +102,7 @@ async fn work(
             drop(work);
             // After the cutover the job can no longer be cancelled.
             let why = e.text.trim_end_matches(": cancel the job");
-            wait_without_rollback(cx, why).await;
+            wait_without_rollback(cx, why, e.data_error.is_none()).await;
             return Ok(());
         }
         Err(e) if e.is_permanent && is_rebuild => {
@@ -117,10 +117,15 @@ async fn work(
 
 /// Waits for the job to end. The old tables may hold the only copy of the rows, so only an operator or the
 /// end of the rollback window drops them.
-async fn wait_without_rollback(cx: &JobContext, why: &str) {
+async fn wait_without_rollback(cx: &JobContext, why: &str, may_lack_rows: bool) {
+    let check = if may_lack_rows {
+        "check that the rows are complete, then "
+    } else {
+        ""
+    };
     let text = format!(
-        "{why}: the old tables are no longer updated, so rollback is not possible; check that the rows are \
-         complete, then run `shardctl reshard finish`"
+        "{why}: the old tables are no longer updated, so rollback is not possible; {check}run `shardctl \
+         reshard finish`"
     );
     cx.report.stage(STAGE_NO_ROLLBACK);
     cx.report.publish_error(&ReshardError::new(text)).await;

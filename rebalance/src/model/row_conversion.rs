@@ -2,7 +2,7 @@
 
 use catalog::definition::{Column, TableDefinition};
 use catalog::reshard::{Conversion, TableMove};
-use schema::definition_change::{DefinitionChange, KeyFit, implicit_default};
+use schema::definition_change::{DefinitionChange, KeyFit, converts_alike, implicit_default};
 use sql::ident::{quote_name, quote_string};
 
 /// The SQL fragments with which a server converts the rows of a table.
@@ -18,6 +18,9 @@ pub(crate) struct RowConversion {
     pub counts: String,
     /// The columns that verification compares, as the shadow table has them.
     pub compared: TableDefinition,
+    /// ALTER TABLE clauses for the columns that only ALTER TABLE converts correctly: those that give them
+    /// their source types, and those that give them their target types.
+    pub retyped: Option<[String; 2]>,
     /// Session variable assignments under which a server converts as its ALTER TABLE would.
     pub settings: Option<String>,
     /// True if every row stays on its shard.
@@ -40,6 +43,31 @@ fn settings(conversion: &Conversion) -> String {
         "sql_mode = {}{zone}",
         quote_string(&conversion.sql_mode, false)
     )
+}
+
+fn retyped(change: &DefinitionChange<'_>) -> Option<[String; 2]> {
+    let modify = |name: &str, like: &Column| {
+        let collate = if like.collation.is_empty() {
+            ""
+        } else {
+            "COLLATE"
+        };
+        let null = if like.nullable { "NULL" } else { "NOT NULL" };
+        format!(
+            "MODIFY {} {} {collate} {} {null}",
+            quote_name(name),
+            like.data_type,
+            like.collation
+        )
+    };
+    let pairs = change
+        .copied
+        .iter()
+        .filter(|(old, new)| !converts_alike(old, new));
+    let (source, target): (Vec<_>, Vec<_>) = pairs
+        .map(|(old, new)| (modify(&new.name, old), modify(&new.name, new)))
+        .unzip();
+    (!source.is_empty()).then(|| [source.join(", "), target.join(", ")])
 }
 
 impl RowConversion {
@@ -87,6 +115,7 @@ impl RowConversion {
                 columns: copied.map(|(_, new)| Column::clone(new)).collect(),
                 ..TableDefinition::default()
             },
+            retyped: retyped(&change),
             settings: conversion.map(|c| settings(c)),
             is_local: moved.is_local_rebuild(),
             keeps_text: change.keeps_text(),

@@ -227,6 +227,8 @@ fn check_session(
         || change.depends_on_time_zone();
     if !request.sql_mode.contains("STRICT_") && change.can_fail() {
         Err("sql_mode is not strict, so values could be truncated")
+    } else if request.sql_mode.contains("PAD_CHAR_TO_FULL_LENGTH") {
+        Err("sql_mode has PAD_CHAR_TO_FULL_LENGTH")
     } else if moves_rows && computes {
         Err("the statement changes the sharding key together with other things")
     } else if change.depends_on_time_zone() && has_timestamp_key(change.from) {

@@ -77,12 +77,25 @@ fn is_equivalent(a: &Column, b: &Column) -> bool {
 fn is_widened(from: &Column, to: &Column) -> bool {
     let (old, new) = (TypeParts::of(from), TypeParts::of(to));
     let members = from.data_type.strip_suffix(')').unwrap_or(&from.data_type);
+    let is_appended = |rest: &str| rest.starts_with([',', ')']);
     let is_wider = match new.base {
         "varchar" | "varbinary" => old.base == new.base && old.first <= new.first,
-        "enum" | "set" => to.data_type.starts_with(members),
+        "enum" | "set" => to.data_type.strip_prefix(members).is_some_and(is_appended),
         _ => from.data_type == to.data_type,
     };
     is_wider && from.collation == to.collation && (to.nullable || !from.nullable)
+}
+
+/// Returns true if INSERT ... SELECT is known to convert values as ALTER TABLE does. Often it does not: it
+/// rounds strings that become integers, and MariaDB silently shortens a BLOB or TEXT that is too long.
+pub fn converts_alike(from: &Column, to: &Column) -> bool {
+    let nullable = Column {
+        nullable: true,
+        ..to.clone()
+    };
+    is_widened(from, &nullable)
+        || is_integer(from) && is_integer(to)
+        || from.base_type() == "decimal" && to.base_type() == "decimal"
 }
 
 /// Returns the value that ALTER TABLE gives a new NOT NULL column without a default, as SQL; `None` if that
@@ -210,6 +223,7 @@ impl<'d> DefinitionChange<'d> {
     pub fn is_reversible(&self) -> bool {
         let mut stored = self.from.columns.iter().filter(|c| c.generated.is_none());
         stored.all(|c| self.pair(&c.name).is_some_and(|(a, b)| is_exact(a, b)))
+            && self.copied.iter().all(|(old, _)| old.generated.is_none())
             && self.reversed().key_fit().is_ok()
     }
 

@@ -5,7 +5,7 @@ use crate::foreign_key_rule::rename_columns;
 use crate::job::{DdlPhase, Effect, Job, JobId, JobKind, NewJob};
 use crate::model::*;
 use crate::record::TableRecord;
-use crate::shard::{InstanceId, InstanceState, Shard};
+use crate::shard::{InstanceId, InstanceState::Active, Shard};
 use std::sync::Arc;
 
 impl Catalog {
@@ -54,9 +54,7 @@ impl Catalog {
             Command::AdvanceJob { job, phase, effect } => self.advance_job(*job, phase, effect)?,
             Command::SetAlterStage(job, stage) => self.job_mut(*job)?.set_alter_stage(*stage),
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
-            Command::FinishProvisioning { job } => {
-                self.set_provisioning_state(*job, InstanceState::Active)?
-            }
+            Command::FinishProvisioning { job } => self.set_provisioning_state(*job, Active)?,
             Command::AbandonJob { job } => self.abandon_job(*job)?,
             Command::Job { job, transition } => self.transition_job(*job, *transition)?,
             Command::AsJobOwner {

@@ -160,7 +160,7 @@ impl DdlExecutor<'_> {
         request: AlterRequest<'_>,
         mut plan: ShardPlan,
     ) -> Result<AlterPlan, ExecError> {
-        let why = "foreign key, partitioning, IGNORE and ORDER BY clauses need the table itself";
+        let why = "a rebuild cannot add or drop foreign keys, partition the table, or use IGNORE or ORDER BY";
         let checks = self.client.settings.all.get("foreign_key_checks");
         let adds_key = request
             .actions
@@ -170,7 +170,9 @@ impl DdlExecutor<'_> {
             && plan.method == AlterMethod::Direct
             && checks.is_none_or(crate::session::settings::is_on)
         {
-            plan.blocks_because = Some(why.to_string());
+            let advice = "the server validates a new foreign key by copying the table; foreign_key_checks = 0 \
+                          skips that";
+            plan.blocks_because = Some(advice.to_string());
         }
         request.without_rebuild(why, plan)
     }

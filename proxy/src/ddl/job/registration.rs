@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 /// Returns true if the metadata service has rejected a command as invalid.
 fn is_invalid(error: &ExecError) -> bool {
-    matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Metadata(MetadataError::InvalidChange { .. })))
+    let is_it =
+        |cause: &Cause| matches!(cause, Cause::Metadata(MetadataError::InvalidChange { .. }));
+    matches!(error, ExecError::Error(e) if is_it(e.cause()))
 }
 
 impl DdlExecutor<'_> {

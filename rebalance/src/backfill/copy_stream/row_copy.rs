@@ -1,6 +1,6 @@
 //! Copies the rows that match a condition from the serving table to the shadow tables.
 
-use super::{CHANGED_MAX, CopyStream, SharedState, StreamStates};
+use super::{CHANGED_MAX, CopyStream, Read, SharedState, StreamStates};
 use crate::ReshardError;
 use crate::backfill::batch_writer;
 use crate::backfill::conversion::SourceRows;
@@ -15,15 +15,6 @@ use wire::command::execute::ParamList;
 
 /// Limit on the attempts of one statement.
 const TRIES: u32 = 20;
-
-/// How rows are read from the serving table.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Read {
-    /// As they are committed now.
-    Snapshot,
-    /// After the transactions that have changed them.
-    Locking,
-}
 
 impl CopyStream {
     /// Copies differing rows again. Their sources are unknown, so all are read, and all streams pause.

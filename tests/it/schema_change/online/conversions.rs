@@ -64,15 +64,57 @@ async fn fails(c: &mut Conn, change: &str, code: u16, text: &str) {
     assert_eq!(contents(c).await, before, "{sql}");
 }
 
+/// Changes of type for which INSERT ... SELECT gives other results than ALTER TABLE: type, value, new type.
+const RETYPED: [(&str, &str, &str); 4] = [
+    ("MEDIUMTEXT", "REPEAT('x', 70000)", "TEXT"),
+    ("VARCHAR(10)", "'ab       '", "VARCHAR(3)"),
+    ("VARCHAR(10)", "'1.5'", "INT"),
+    ("FLOAT", "1.23456789", "VARCHAR(30)"),
+];
+
+async fn values_are_converted_by_alter_table(c: &mut Conn, single: &mut Conn) {
+    for (old, value, new) in RETYPED {
+        let outcome = async |c: &mut Conn, rule: &str| {
+            let create =
+                format!("CREATE TABLE r (id INT PRIMARY KEY, v {old}, p DECIMAL(8,2)) {rule}");
+            run(
+                c,
+                &[&create, &format!("INSERT INTO r VALUES (1, {value}, 1)")],
+            )
+            .await;
+            let altered = c
+                .query_drop(format!(
+                    "ALTER TABLE r MODIFY v {new}, MODIFY p DECIMAL(9,3)"
+                ))
+                .await;
+            let stored: Vec<String> = c
+                .query("SELECT CONCAT(LENGTH(v), LEFT(v, 30)) FROM r")
+                .await
+                .unwrap();
+            run(c, &["DROP TABLE r"]).await;
+            (altered.is_ok(), stored)
+        };
+        assert_eq!(
+            outcome(c, "SHARD BY HASH (id)").await,
+            outcome(single, "").await,
+            "{old} to {new}"
+        );
+    }
+}
+
 /// `c` is a proxy for which every table is large, and `single` a server. Both have an empty database.
 pub async fn agree_with_a_single_server(c: &mut Conn, single: &mut Conn) {
+    values_are_converted_by_alter_table(c, single).await;
     let zone = "SET time_zone = '+05:30'";
     run(c, &[zone, &format!("{CREATE} SHARD BY HASH (k)"), &fill()]).await;
     run(single, &[zone, CREATE, &fill()]).await;
 
     run(c, &["UPDATE t SET s = 'seven' WHERE n = 7"]).await;
     let is_mariadb = c.server_version().0 >= 10;
-    fails(c, "MODIFY s INT", 1366, "primary key (é7, 7)").await;
+    run(single, &["UPDATE t SET s = 'seven' WHERE n = 7"]).await;
+    let (code, _) = error_of(single, "ALTER TABLE t MODIFY s INT").await;
+    fails(c, "MODIFY s INT", code, "primary key (é7, 7)").await;
+    run(single, &["UPDATE t SET s = '7' WHERE n = 7"]).await;
     fails(c, "MODIFY a BIGINT NOT NULL", 1048, "primary key (, 99)").await;
     let check_code = if is_mariadb { 4025 } else { 3819 };
     fails(

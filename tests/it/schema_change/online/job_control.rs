@@ -79,13 +79,18 @@ async fn a_rollback_keeps_later_writes(cluster: &Cluster, c: &mut Conn) {
 }
 
 async fn a_value_that_does_not_fit_prevents_the_rollback(cluster: &Cluster, c: &mut Conn) {
-    run(c, &[WIDEN, "UPDATE t SET v = 5000000000 WHERE id = 3"]).await;
+    let widen = "ALTER TABLE t MODIFY v BIGINT, MODIFY body MEDIUMTEXT";
+    run(
+        c,
+        &[widen, "UPDATE t SET body = REPEAT('x', 70000) WHERE id = 3"],
+    )
+    .await;
     let is_final = |job: &Value| job["stage"] == "done; rollback is not possible";
     let job = job_when(cluster, "the old table is given up", is_final).await;
     refused(cluster, &["reshard", "rollback", &job], "primary key (3)");
     // The open window blocks no further change.
     run(c, &["ALTER TABLE t ADD w INT"]).await;
-    assert_eq!(values(c).await, [10, 20, 5_000_000_000, 1000]);
+    assert_eq!(values(c).await, [10, 20, 3, 1000]);
 }
 
 async fn statements_pass_an_alter_that_waits(cluster: &Cluster, c: &mut Conn) {
@@ -115,9 +120,9 @@ async fn rebuilds_are_postponed_cancelled_and_rolled_back() {
     run(
         &mut c,
         &[
-            "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+            "CREATE TABLE t (id INT PRIMARY KEY, v INT, body TEXT) SHARD BY HASH (id)",
             "CREATE TABLE other (id INT PRIMARY KEY) SHARD BY HASH (id)",
-            "INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)",
+            "INSERT INTO t (id, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)",
         ],
     )
     .await;

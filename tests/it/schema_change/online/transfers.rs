@@ -1,6 +1,8 @@
 //! Schema changes under cross-shard transfers: no client gets an error, and no write or row is lost.
 
 use super::set_up;
+use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
+use crate::distributed_txn::atomic::testbed::Testbed;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
@@ -89,14 +91,14 @@ async fn create_tables(c: &mut Conn, accounts: u64) {
     }
 }
 
-async fn change_under_transfers(cluster: &Cluster, c: &mut Conn) {
+async fn change_under_transfers(cluster: &Cluster, c: &mut Conn, changes: &[&str]) {
     let (accounts, progress) = (by_tier(600, 30_000), Arc::new(Progress::default()));
     create_tables(c, accounts).await;
     let transfers = || progress.transfers.load(Ordering::Relaxed);
     let writer = |n| tokio::spawn(transfer(cluster.port, (n, accounts), progress.clone()));
     let reader = tokio::spawn(read_all(cluster.port, accounts, progress.clone()));
     let clients = Vec::from_iter((0..CLIENTS).map(writer).chain([reader]));
-    for change in CHANGES {
+    for change in changes {
         let before = transfers();
         run(c, &[change]).await;
         let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
@@ -142,8 +144,25 @@ async fn clients_see_no_error_in_either_transaction_mode() {
     for mode in ["compensating", "xa"] {
         if mode != "xa" || by_tier(true, allows_xa) {
             cluster.set("transaction_mode", mode);
-            change_under_transfers(&cluster, &mut c).await;
+            change_under_transfers(&cluster, &mut c, &CHANGES).await;
         }
     }
     cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clients_see_no_error_after_an_aborted_cutover() {
+    let bed = Testbed::new("online-aborted", "compensating").await;
+    let mut c = set_up(&bed.cluster).await;
+    bed.cluster.set("transaction_mode", "compensating");
+    // By then the attempt has dropped the undo triggers.
+    let (text, action) = ("RENAME TABLE `d`", FaultAction::LoseRequest);
+    bed.faults.arm([FaultRule {
+        text,
+        after: 0,
+        action,
+    }]);
+    change_under_transfers(&bed.cluster, &mut c, &CHANGES[3..4]).await;
+    assert_eq!(bed.faults.disarm(), 0);
+    bed.cluster.stop();
 }
