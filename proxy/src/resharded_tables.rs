@@ -92,10 +92,8 @@ fn jobs_on(
     expiries: &BTreeMap<JobId, Instant>,
 ) -> Vec<(Option<JobId>, Buffering)> {
     let reshards = catalog.reshards.iter().filter(|(_, r)| r.moves(name));
-    let reshards = reshards.map(|(id, r)| match r.phase.is_buffering() {
-        true => (Some(*id), Buffering::Cutover),
-        false => (Some(*id), Buffering::Off),
-    });
+    let cutover = |r: &Reshard| r.phase.is_buffering().then_some(Buffering::Cutover);
+    let reshards = reshards.map(|(id, r)| (Some(*id), cutover(r).unwrap_or(Buffering::Off)));
     let alters = catalog
         .jobs
         .values()

@@ -48,7 +48,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
     in_statement_database(s, statement, async |s, plan, catalog| {
         s.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.resharding {
-            Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, &plan)?,
+            Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, plan)?,
             None => true,
         };
         // During a resharding cutover, each row is buffered like a separate statement.

@@ -139,7 +139,7 @@ impl DdlExecutor<'_> {
             }
             match Box::pin(self.plan_alter(request)).await? {
                 AlterPlan::OnShards(plan) => Box::pin(self.alter_on_shards(request, plan)).await?,
-                AlterPlan::Rebuild(job, lock) => Box::pin(self.rebuild(name, (*job, lock))).await?,
+                AlterPlan::Rebuild(job) => Box::pin(self.rebuild(name, *job)).await?,
             }
         }
         // A column that their foreign keys reference may have been renamed.

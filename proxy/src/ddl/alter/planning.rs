@@ -39,7 +39,7 @@ pub(super) enum AlterPlan {
     /// The shards apply it to the table itself.
     OnShards(ShardPlan),
     /// A resharding job rebuilds the table, under the DDL lock.
-    Rebuild(Box<NewReshard>, DdlLock),
+    Rebuild(Box<(NewReshard, DdlLock)>),
 }
 
 /// How the shards apply a statement.
@@ -146,7 +146,7 @@ impl DdlExecutor<'_> {
         };
         if plan.method == AlterMethod::Rebuild || request.changes_key {
             match self.plan_online_rebuild(request, &probed).await? {
-                Ok(job) => return Ok(AlterPlan::Rebuild(Box::new(job), lock)),
+                Ok(job) => return Ok(AlterPlan::Rebuild(Box::new((job, lock)))),
                 Err(why) => plan = fall_back(request, facts, (plan, why))?,
             }
         }
@@ -170,8 +170,8 @@ impl DdlExecutor<'_> {
             && plan.method == AlterMethod::Direct
             && checks.is_none_or(crate::session::settings::is_on)
         {
-            let advice = "the server validates a new foreign key by copying the table; foreign_key_checks = 0 \
-                          skips that";
+            let advice = "the server validates a new foreign key by copying the table; \
+                          foreign_key_checks = 0 skips that";
             plan.blocks_because = Some(advice.to_string());
         }
         request.without_rebuild(why, plan)

@@ -81,15 +81,15 @@ impl AlterClauses {
         if out.is_create_index {
             out.insert_at = c.end_of_last();
         }
-        let has = |word: &&str| (0..start.rest().len()).any(|n| start.is_word_at(n, word));
-        out.has_check = has(&"CHECK");
-        out.fits_empty_copy = !NEEDS_REAL_TABLE.iter().any(has);
+        let has = |word: &str| (0..start.rest().len()).any(|n| start.is_word_at(n, word));
+        out.fits_empty_copy = !NEEDS_REAL_TABLE.into_iter().any(has);
+        out.has_check = has("CHECK");
         Some(out)
     }
 
     fn read_wait(&mut self, c: &mut Cursor<'_>) -> bool {
-        let number = |t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok();
-        let seconds = c.peek_at(1).and_then(number).filter(|_| c.is_word("WAIT"));
+        let value = c.peek_at(1).filter(|_| c.is_word("WAIT"));
+        let seconds = value.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
         if seconds.is_some() {
             *c = c.at(c.index + 2);
         }
