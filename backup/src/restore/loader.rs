@@ -16,6 +16,7 @@ use ha::snapshot::{ACCOUNT_OBJECT, is_definer};
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
 use std::collections::{BTreeMap, HashSet};
+use std::time::{Duration, Instant};
 
 /// The size at which events are sent.
 const PACKET_BYTES: usize = 1 << 20;
@@ -23,6 +24,11 @@ const PACKET_BYTES: usize = 1 << 20;
 const READS_MAX: usize = 2;
 /// ER_NO_SUCH_TABLE, ER_BAD_FIELD_ERROR, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID, ER_NO_SUCH_USER.
 const INVALID_VIEW: [u16; 5] = [1146, 1054, 1305, 1356, 1449];
+/// ER_LOCK_WAIT_TIMEOUT.
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
+/// How long, and how often, a statement with that error is repeated.
+const LOCK_RETRY_TIME: Duration = Duration::from_secs(60);
+const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 type Content<'f> = Result<(&'f StoredFile, Vec<u8>), BackupError>;
 
@@ -149,6 +155,24 @@ fn names_commit_role(statement: &[u8]) -> bool {
     statement.starts_with(b"GRANT `shardwright_commit`")
 }
 
+/// Repeats a statement that does not get its tables. A cutover renames them with NOWAIT, which fails whenever
+/// one of InnoDB's background threads is using them.
+async fn run_patiently(conn: &mut InstanceConn, sql: &[u8]) -> Result<(), InstanceError> {
+    let until = Instant::now() + LOCK_RETRY_TIME;
+    loop {
+        match conn.conn.query_drop(sql).await.map_err(InstanceError::from) {
+            Err(e)
+                if e.code() == Some(LOCK_WAIT_TIMEOUT)
+                    && conn.mariadb
+                    && Instant::now() < until =>
+            {
+                tokio::time::sleep(LOCK_RETRY_PAUSE).await
+            }
+            done => return done,
+        }
+    }
+}
+
 /// MariaDB answers a BINLOG statement as if it were the last of its packet, so each is sent alone.
 async fn run_steps(conn: &mut InstanceConn, steps: Vec<Step>) -> Result<(), InstanceError> {
     let mut events = Vec::new();
@@ -160,8 +184,7 @@ async fn run_steps(conn: &mut InstanceConn, steps: Vec<Step>) -> Result<(), Inst
         match step {
             Step::Events(more) => events.extend(more),
             Step::Sql(sql, expected) => {
-                let Err(error) = conn.conn.query_drop(sql).await.map_err(InstanceError::from)
-                else {
+                let Err(error) = run_patiently(conn, &sql).await else {
                     continue;
                 };
                 if !error

@@ -38,7 +38,7 @@ area! {
 
     /// `shardctl table show` and SHOW CREATE TABLE list the partitions.
     PartitionList { table: String, verb: &'static str, partition: String }
-        = ER_DROP_PARTITION_NON_EXISTENT, Mistake, No:
+        = ER_PARTITION_DOES_NOT_EXIST, Mistake, No:
         "Error in list of partitions to {verb}: {table} has no partition {partition}, or it is named twice";
 
     /// A rule needs at least one partition.
