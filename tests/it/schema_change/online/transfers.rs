@@ -3,9 +3,10 @@
 use super::set_up;
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
 use crate::distributed_txn::atomic::testbed::Testbed;
-use crate::harness::cluster::{Cluster, connect};
+use crate::harness::cluster::connect_as;
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
+use crate::operation::peers::MultiProxy;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -30,12 +31,23 @@ struct Progress {
     transfers: AtomicU64,
 }
 
+const USER: [&str; 2] = [
+    "CREATE USER dev IDENTIFIED BY 'secret'",
+    "GRANT ALL ON d.* TO dev",
+];
+
+async fn client(port: u16) -> Conn {
+    let mut c = connect_as(port, "dev", "secret").await;
+    run(&mut c, &["USE d"]).await;
+    c
+}
+
 /// Each client has its own accounts, so that clients cannot deadlock.
-async fn transfer(port: u16, (client, accounts): (u64, u64), progress: Arc<Progress>) {
-    let mut c = connect(port).await;
+async fn transfer(port: u16, (number, accounts): (u64, u64), progress: Arc<Progress>) {
+    let mut c = client(port).await;
     for n in (0..).take_while(|_| !progress.stop.load(Ordering::Relaxed)) {
-        let [from, to] = [n, n * 7 + 1].map(|n| n % (accounts / CLIENTS) * CLIENTS + client);
-        let id = n * CLIENTS + client;
+        let [from, to] = [n, n * 7 + 1].map(|n| n % (accounts / CLIENTS) * CLIENTS + number);
+        let id = n * CLIENTS + number;
         run(
             &mut c,
             &[
@@ -55,7 +67,7 @@ async fn transfer(port: u16, (client, accounts): (u64, u64), progress: Arc<Progr
 }
 
 async fn read_all(port: u16, accounts: u64, progress: Arc<Progress>) {
-    let mut c = connect(port).await;
+    let mut c = client(port).await;
     while !progress.stop.load(Ordering::Relaxed) {
         let counts = c
             .query_first("SELECT COUNT(*), SUM(id) FROM d.account")
@@ -91,17 +103,19 @@ async fn create_tables(c: &mut Conn, accounts: u64) {
     }
 }
 
-async fn change_under_transfers(cluster: &Cluster, c: &mut Conn, changes: &[&str]) {
+/// Runs the changes on `ddl`, and everything else through the proxy at `port`.
+async fn change_under_transfers(port: u16, ddl: &mut Conn, changes: &[&str]) {
+    let c = &mut client(port).await;
     let (accounts, progress) = (by_tier(600, 30_000), Arc::new(Progress::default()));
     create_tables(c, accounts).await;
     let transfers = || progress.transfers.load(Ordering::Relaxed);
-    let writer = |n| tokio::spawn(transfer(cluster.port, (n, accounts), progress.clone()));
-    let reader = tokio::spawn(read_all(cluster.port, accounts, progress.clone()));
+    let writer = |n| tokio::spawn(transfer(port, (n, accounts), progress.clone()));
+    let reader = tokio::spawn(read_all(port, accounts, progress.clone()));
     let clients = Vec::from_iter((0..CLIENTS).map(writer).chain([reader]));
     for change in changes {
         let before = transfers();
-        run(c, &[change]).await;
-        let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+        run(ddl, &[change]).await;
+        let warnings: Vec<(String, u16, String)> = ddl.query("SHOW WARNINGS").await.unwrap();
         assert!(
             warnings.iter().all(|w| w.0 == "Note"),
             "{change}: {warnings:?}"
@@ -133,21 +147,17 @@ async fn change_under_transfers(cluster: &Cluster, c: &mut Conn, changes: &[&str
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_see_no_error_in_either_transaction_mode() {
-    let cluster = Cluster::start(
-        "online-transfers",
-        2,
-        by_tier(&[][..], &["--replicas", "1"]),
-    );
-    let mut c = set_up(&cluster).await;
-    // XA is refused for MariaDB servers with replicas, unless the configuration allows it.
-    let allows_xa = std::env::var_os("SHARDWRIGHT_TRANSACTIONS__XA_WITH_REPLICAS").is_some();
+    let replicas = by_tier(&[][..], &["--replicas", "1"]);
+    let proxies = MultiProxy::with_options("online-transfers", 2, replicas);
+    let mut c = set_up(&proxies.first).await;
+    run(&mut c, &USER).await;
+    let second = proxies.add_with("second", "[transactions]\nxa_with_replicas = true\n", true);
     for mode in ["compensating", "xa"] {
-        if mode != "xa" || by_tier(true, allows_xa) {
-            cluster.set("transaction_mode", mode);
-            change_under_transfers(&cluster, &mut c, &CHANGES).await;
-        }
+        proxies.first.set("transaction_mode", mode);
+        change_under_transfers(second.port, &mut c, &CHANGES).await;
     }
-    cluster.stop();
+    drop(second);
+    proxies.first.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -162,7 +172,8 @@ async fn clients_see_no_error_after_an_aborted_cutover() {
         after: 0,
         action,
     }]);
-    change_under_transfers(&bed.cluster, &mut c, &CHANGES[3..4]).await;
+    run(&mut c, &USER).await;
+    change_under_transfers(bed.cluster.port, &mut c, &CHANGES[3..4]).await;
     assert_eq!(bed.faults.disarm(), 0);
     bed.cluster.stop();
 }
