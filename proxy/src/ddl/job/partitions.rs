@@ -1,4 +1,4 @@
-//! Runs a partition job (see [`catalog::partition_job`]). Every step can be repeated, so whoever resumes the
+//! Runs a partition job (see [`catalog::partition_job`]). Every step is idempotent, so whoever resumes the
 //! job starts its stage again.
 
 use super::ownership::message;
