@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 .PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-backup-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
-.PHONY: install-image-tools install-package-test-tools portable package image
+.PHONY: install-postgres install-image-tools install-package-test-tools portable package image
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
@@ -34,6 +34,9 @@ endef
 install-servers:
 	$(call install,mariadbd:mariadb-server mariadb-install-db:mariadb-server mariadb:mariadb-client cc:gcc)
 
+install-postgres:
+	$(call install,postgresql:postgresql)
+
 # A browser and tools that parse the proxy's output. Without them, tests report what they skip.
 install-reading-tools:
 	-$(call install,chromium:chromium pt-query-digest:percona-toolkit promtool:prometheus)
@@ -43,7 +46,7 @@ install-reading-tools:
 install-network-tools:
 	-$(call install,tc:iproute2 nsenter:util-linux)
 
-install-test-tools: install-servers install-reading-tools install-network-tools
+install-test-tools: install-servers install-postgres install-reading-tools install-network-tools
 	$(call install,python3:python3 pip3:python3-pip node:nodejs npm:npm go:golang-go javac:default-jdk-headless mvn:maven)
 	tests/clients/install.sh
 
@@ -80,7 +83,7 @@ package: portable
 image: install-image-tools portable
 	deploy/image/build.sh
 
-quickstart: install-servers
+quickstart: install-servers $(if $(findstring --postgres,$(ARGS)),install-postgres)
 	cargo build --profile quickstart
 	$(TARGET)/quickstart/shardwright quickstart $(ARGS)
 

@@ -80,6 +80,9 @@ pub(crate) struct Config {
     /// The account for shards that are added at runtime; name, host and port are ignored.
     #[serde(default)]
     pub(crate) new_shards: Option<ShardConfig>,
+    /// The account for PostgreSQL shards.
+    #[serde(default)]
+    pub(crate) postgres: Option<control::PostgresConfig>,
     /// Superusers defined in the configuration file.
     #[serde(default)]
     pub(crate) users: Vec<UserConfig>,

@@ -4,6 +4,7 @@ mod certificate;
 mod demo;
 mod load;
 mod meta_nodes;
+mod postgres;
 mod replicas;
 mod restore;
 mod scale_out;
@@ -38,6 +39,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 const SLOW_MS: u64 = 100;
 /// Slow log threshold with `--load`, between the workload's fast and slow statements.
 const LOAD_SLOW_MS: u64 = 200;
+/// Longer than the default, because the servers share the machine with whatever else runs there.
+const CONNECT_TIMEOUT_MS: u64 = 10_000;
 /// Timeout for stopping.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -47,6 +50,7 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
     if args.stop {
         return stop(&dir);
     }
+    let args = &postgres::with_isolation_level(args, &dir);
     if (args.add_shards.is_some() || args.start_servers) && running(&dir).is_none() {
         bail!("no quickstart is running in {}", dir.display());
     }
@@ -55,6 +59,7 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
     }
     if args.start_servers {
         let shards = servers::start(&dir, 0, &args.shard_option, print_line)?;
+        postgres::start(&dir, 0, print_line)?;
         return replicas::start(args, &dir, (&shards, 0), print_line).map(drop);
     }
     if let Some(pid) = still_running(&dir) {
@@ -99,7 +104,7 @@ fn still_running(dir: &Path) -> Option<i32> {
 
 fn remove(dir: &Path) -> Result<()> {
     // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
-    for name in ["shards", "replicas", "meta", "history"] {
+    for name in ["shards", "replicas", "postgres", "meta", "history"] {
         let path = dir.join(name);
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
@@ -207,6 +212,7 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     let servers = servers::start(dir, count, &args.shard_option, print_line)?;
     let wanted = args.replicas.unwrap_or(0).into();
     let replicas = replicas::start(args, dir, (&servers, wanted), print_line)?;
+    let postgres = postgres::start(dir, args.postgres, print_line)?;
     let port = args.admin_port.to_string();
     std::fs::write(dir.join(ADMIN_PORT_FILE), port)?;
     runtime.block_on(async {
@@ -224,6 +230,7 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
         if has_demo {
             demo::create(proxy.address, print_line).await?;
         }
+        postgres::attach(dir, &admin, &postgres, print_line).await?;
         let mut signals = role::Signals::install()?;
         let primary = |first| replicas::primary(first, &replicas, &instances).clone();
         let primaries = Vec::from_iter(servers.iter().map(primary));
@@ -231,7 +238,7 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
         if let Some(first) = primaries.first().filter(|_| !replicas.is_empty()) {
             text += &replicas::commands(args, first);
         }
-        print_line(&text);
+        print_line(&(text + &postgres::commands(dir, &postgres)));
         print_line("ready");
         let workload = load::run(proxy.address);
         let served = tokio::select! {
@@ -276,6 +283,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         pool: PoolConfig {
             connections_per_shard: (args.connections.unwrap_or(0) as u64).into(),
             pipelines_per_profile: args.pipelines_per_profile,
+            connect_timeout_ms: CONNECT_TIMEOUT_MS.into(),
             ..Default::default()
         },
         transactions: Default::default(),
@@ -314,6 +322,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
             manager_user: "root".to_string(),
             ..Default::default()
         }),
+        postgres: postgres::account(dir),
         users: vec![UserConfig {
             name: "root".to_string(),
             password: Vec::new(),

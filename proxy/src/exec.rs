@@ -195,10 +195,12 @@ pub(crate) fn replan(
 pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
     // Temporary tables and the effects of stored code exist only on the pinned connection. A shard that has
     // left the cluster has stale copies.
-    let mut used = s
-        .branches
-        .iter()
-        .filter(|b| catalog.shards.contains_key(&b.shard));
+    let mut used = s.branches.iter().filter(|b| {
+        catalog
+            .shards
+            .get(&b.shard)
+            .is_some_and(|shard| shard.engine().is_native())
+    });
     let pinned = used.clone().find(|b| !b.pins.is_empty());
     let open = || used.find(|b| b.open);
     if let Some(b) = pinned.or_else(open) {
@@ -245,7 +247,7 @@ fn shard_without_tables(
 /// on it while the shard is being removed and other sessions start elsewhere.
 fn temporary_tables_shard(s: &Session, catalog: &Catalog) -> Option<ShardId> {
     let database = catalog.databases.get(s.client.database.name()?)?;
-    let shard = database.default_shard;
+    let shard = catalog.describing_shard(database.default_shard);
     let mut on_shard = s.branches.iter().filter(|b| b.shard == shard);
     on_shard.any(|b| b.pins.temporary_tables).then_some(shard)
 }

@@ -51,8 +51,24 @@ fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -
 
 impl Shared {
     /// Returns the current limits of a worker's pool for an instance.
-    pub(crate) fn pool_limits(&self, worker: usize, health: &InstanceHealth) -> PoolLimits {
-        let max_connections = health.detail().defaults.max_connections();
+    pub(crate) fn pool_limits(
+        &self,
+        worker: usize,
+        shard: catalog::ShardId,
+        health: &InstanceHealth,
+    ) -> PoolLimits {
+        let (catalog, server) = (self.meta.watch().borrow().clone(), health.detail());
+        let mut max_connections = server.defaults.max_connections();
+        // Every connection to a PostgreSQL shard has one to the dialect shard.
+        if catalog
+            .dialect_shard()
+            .is_some_and(|dialect| dialect.id == catalog.describing_shard(shard))
+        {
+            max_connections /= 1 + catalog.shards.len() - catalog.native_shards().len();
+        }
+        max_connections = server.engine.map_or(max_connections, |own| {
+            own.max_connections.min(max_connections)
+        });
         let size = pool_size(
             &self.pool,
             max_connections,

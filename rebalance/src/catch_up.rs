@@ -1,4 +1,6 @@
-//! Catch-up: finds the changed rows in the binlogs of the source shards.
+//! Catch-up: finds the changed rows in the binlogs or change logs of the source shards.
 
 pub(crate) mod binlog_reader;
+pub(crate) mod change_log;
+pub(crate) mod change_queue;
 pub(crate) mod statement_events;

@@ -4,3 +4,4 @@ pub mod cutover_dry_run;
 pub mod job_checks;
 pub(crate) mod local_objects;
 pub mod method_choice;
+mod postgres;

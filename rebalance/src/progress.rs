@@ -3,7 +3,7 @@
 
 use crate::ReshardError;
 use crate::backfill::copy_stream::{SharedState, StreamStates};
-use crate::catch_up::binlog_reader::ChangeQueue;
+use crate::catch_up::change_queue::ChangeQueue;
 use crate::model::table_names::Layout;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};

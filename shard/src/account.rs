@@ -24,6 +24,7 @@ pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use routine_grants::RoutineGrants;
 pub use system_tables::{lock_name, prepare_system};
 
+use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
@@ -69,18 +70,37 @@ impl ManagementConn {
             .collect())
     }
 
+    /// Returns false on a PostgreSQL shard: the accounts of the dialect shard check its clients' privileges.
+    pub fn has_grants(&self) -> bool {
+        self.conn.engine.is_native()
+    }
+
     /// Lists the accounts of all proxies on the server.
     pub async fn list(&mut self) -> Result<Vec<AccountName>, ShardError> {
         let sql = format!(
             "SELECT User FROM mysql.user WHERE Host = '%' AND User LIKE '{}%'",
             PREFIX.replace('_', "\\_")
         );
-        let names = self.column(&sql).await?;
+        let names = if self.has_grants() {
+            self.column(&sql).await?
+        } else {
+            self.conn
+                .engine_values(EngineCommand::Accounts, NO_ARGUMENTS)
+                .await?
+        };
         Ok(names.iter().filter_map(|n| AccountName::read(n)).collect())
     }
 
     /// Creates an account without database privileges, or resets its password if it exists.
     pub async fn create(&mut self, name: AccountName, password: &str) -> Result<(), ShardError> {
+        if !self.has_grants() {
+            let arguments = [&name.to_string(), password];
+            return self
+                .conn
+                .ask_engine(EngineCommand::CreateAccount, &arguments)
+                .await
+                .map(drop);
+        }
         let account = account(name);
         let tls = if self.with_tls { "SSL" } else { "NONE" };
         let by = self.identified(password);
@@ -181,6 +201,9 @@ impl ManagementConn {
         (level, privileges): (&GrantLevel, PrivilegeSet),
         grants: &Grants,
     ) -> Result<(), ShardError> {
+        if !self.has_grants() {
+            return Ok(());
+        }
         self.grant_to(&account(name), level, privileges).await?;
         match level {
             GrantLevel::Database(database) if !name.id.is_ddl() => {
@@ -192,6 +215,9 @@ impl ManagementConn {
 
     /// Grants every proxy account its all-database privileges on a new database.
     pub async fn grant_all(&mut self, database: &str) -> Result<(), ShardError> {
+        if !self.has_grants() {
+            return Ok(());
+        }
         let (level, databases) = (
             GrantLevel::Database(database.to_string()),
             [database.to_string()].into(),
@@ -227,6 +253,9 @@ impl ManagementConn {
     /// Revokes the privileges on a dropped database from the accounts that cannot have a grant naming it,
     /// which would outlive the database.
     pub async fn revoke_all(&mut self, database: &str) -> Result<(), ShardError> {
+        if !self.has_grants() {
+            return Ok(());
+        }
         let has_all =
             |n: &AccountName| n.id == AccountId::OWN || n.everywhere == PrivilegeSet::OF_DATABASES;
         for name in self.list().await?.into_iter().filter(has_all) {

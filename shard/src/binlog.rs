@@ -1,5 +1,6 @@
 //! Streams a server's binlog events from a given position.
 
+use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::gtid::GtidSet;
@@ -62,12 +63,22 @@ pub struct BinlogStream {
 impl ServerConn {
     /// Returns the server_id. A binlog position is valid only on the server that it came from.
     pub async fn server_id(&mut self) -> Result<u64, ShardError> {
+        if !self.engine.is_native() {
+            // The positions of a change log are valid on every server of its shard.
+            return Ok(0);
+        }
         let id = self.run("SELECT @@server_id").await?.number();
         id.ok_or_else(|| self.broken("server_id is not a number"))
     }
 
     /// Returns binlog file, position and filters; empty if binary logging is off.
     async fn binlog_status(&mut self) -> Result<Vec<String>, ShardError> {
+        if !self.engine.is_native() {
+            let position = self
+                .engine_number(EngineCommand::ChangePosition, NO_ARGUMENTS)
+                .await?;
+            return Ok(vec!["changes".to_string(), position.to_string()]);
+        }
         let new_words = if self.version.contains("MariaDB") {
             None
         } else {

@@ -8,6 +8,7 @@ pub mod collation;
 pub mod ddl_validation;
 mod definitions;
 pub(crate) mod disk;
+pub mod engine;
 pub mod found_rows;
 pub mod globals;
 pub mod insert_id;

@@ -24,6 +24,7 @@ use crate::settings::Settings;
 use crate::term::PrimaryTerm;
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
+use catalog::Engine;
 use errors::AvailabilityError;
 use prefix::PendingPrefixes;
 use prefix_queue::PrefixQueue;
@@ -48,6 +49,8 @@ pub struct ServerConn {
     pub version: Arc<str>,
     /// True for an external server: applications bypass the proxies, so buffering cannot pause them.
     pub is_external: bool,
+    /// The engine behind the connection.
+    pub engine: Engine,
     capabilities: u64,
     challenge: Challenge,
     open: OpenThread,
@@ -132,6 +135,7 @@ impl ServerConn {
         }
         let shard = login.shard.clone();
         let mut conn = Self::of(shard, l, class, fresh, prepared_max);
+        conn.engine = login.engine();
         conn.timeouts = login.timeouts;
         conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
@@ -159,6 +163,14 @@ impl ServerConn {
         fresh: Rc<Settings>,
         prepared_max: usize,
     ) -> Result<Self, ShardError> {
+        if !self.engine.is_native() {
+            let class = ConnClass {
+                account: login.account,
+                ..self.class
+            };
+            drop(self);
+            return Box::pin(Self::connect(login, class, fresh, prepared_max)).await;
+        }
         let earlier = LoggedIn {
             stream: self.stream,
             thread_id: self.thread_id,
@@ -231,6 +243,7 @@ impl ServerConn {
             term: PrimaryTerm::default(),
             health: None,
             is_external: false,
+            engine: Engine::default(),
             calls: None,
             pooled: None,
         }

@@ -6,7 +6,7 @@ use crate::{InstanceHealth, Login, ServerKind};
 use sql::Flavor;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 /// The logins and health of one shard.
 #[derive(Debug, Clone)]
@@ -47,7 +47,7 @@ pub type ShardMap = Arc<HashMap<String, ShardHandle>>;
 pub struct ShardDirectory {
     /// The server kind (MySQL or MariaDB) common to all shards.
     pub kind: ServerKind,
-    shards: RwLock<ShardMap>,
+    shards: Arc<RwLock<ShardMap>>,
     /// External servers, stored separately so that code serving clients never finds them.
     external_servers: RwLock<ShardMap>,
     version: AtomicU64,
@@ -55,7 +55,28 @@ pub struct ShardDirectory {
     pub accounts: Arc<AccountRegistry>,
 }
 
+/// Finds the current handle of a shard, for an adapter that needs another shard.
+#[derive(Debug, Clone)]
+pub struct ShardLookup(Weak<RwLock<ShardMap>>);
+
+impl ShardLookup {
+    /// Returns `None` if the process has no handle for the shard.
+    pub fn get(&self, name: &str) -> Option<ShardHandle> {
+        self.0
+            .upgrade()?
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .cloned()
+    }
+}
+
 impl ShardDirectory {
+    /// Returns a lookup that follows this directory.
+    pub fn lookup(&self) -> ShardLookup {
+        ShardLookup(Arc::downgrade(&self.shards))
+    }
+
     /// Creates a directory of the shards known at startup, which are of `kind`.
     pub fn new(
         shards: HashMap<String, ShardHandle>,
@@ -64,7 +85,7 @@ impl ShardDirectory {
     ) -> Self {
         Self {
             kind,
-            shards: RwLock::new(Arc::new(shards)),
+            shards: Arc::new(RwLock::new(Arc::new(shards))),
             external_servers: RwLock::default(),
             version: AtomicU64::new(0),
             accounts,

@@ -1,6 +1,6 @@
 //! Errors in the communication between the proxy and a shard.
 
-use errors::AvailabilityError;
+use errors::{AvailabilityError, ClientError};
 use wire::reply::ErrPacket;
 
 /// An error of a shard connection.
@@ -28,4 +28,16 @@ impl ShardError {
             Self::Unusable(PoolExhausted { .. } | ServerFull { .. } | UserShareExhausted { .. })
         )
     }
+}
+
+/// Builds the ERR packet for an error from the error catalogue.
+pub fn err_packet(error: &ClientError) -> ErrPacket {
+    let code = error.code();
+    packet_of((code.number, code.sqlstate), error.to_string())
+}
+
+/// Builds an ERR packet from its parts. Outside the catalogue, this is only for a server's error that a job
+/// has stored.
+pub fn packet_of((code, sqlstate): (u16, &str), message: String) -> ErrPacket {
+    ErrPacket::new(code, sqlstate, message)
 }

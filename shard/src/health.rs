@@ -4,6 +4,7 @@
 //! healthy. After checks have failed for long enough, the instance is marked down: pending waits are aborted,
 //! and new statements fail immediately with the reason until a check succeeds.
 
+use crate::commands::engine::EngineStatus;
 use crate::conn::{ConnClass, ServerConn};
 use crate::defaults::ServerDefaults;
 use crate::error::ShardError;
@@ -76,6 +77,8 @@ pub struct ServerInfo {
     pub defaults: Arc<ServerDefaults>,
     /// The GTIDs that the server had logged; empty if it logs none.
     pub gtids: String,
+    /// The state of a PostgreSQL server. The other fields then describe the dialect shard.
+    pub engine: Option<EngineStatus>,
     /// Number of prepared statements over all of the server's clients.
     prepared: u64,
     /// Why the last check failed; empty if it did not.
@@ -285,6 +288,11 @@ async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInf
             slot.insert(ServerConn::connect(login, class, Rc::default(), 1).await?)
         }
     };
+    let mut engine = None;
+    if !conn.engine.is_native() {
+        conn.require_writable().await?;
+        engine = Some(conn.engine_status().await?);
+    }
     let defaults = Arc::new(ServerDefaults::of(conn).await?);
     let version = defaults.version.clone();
     Ok(ServerInfo {
@@ -294,6 +302,7 @@ async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInf
         gtids: conn.logged_gtids().await?,
         prepared: prepared_count(conn).await?,
         greeting: conn.version.to_string(),
+        engine,
         ..ServerInfo::default()
     })
 }
@@ -314,6 +323,7 @@ mod tests {
             accounts: None,
             term: Default::default(),
             tls: None,
+            adapter: None,
             timeouts: Timeouts::default(),
         }
     }

@@ -1,7 +1,7 @@
 //! Transaction isolation levels.
 
 /// An isolation level, ordered from weakest to strongest.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Isolation {
     /// Reads see uncommitted changes.
     ReadUncommitted,

@@ -1,5 +1,9 @@
 //! Logs in to a shard: TLS, both authentication plugins, and initial session setup.
 
+mod adapter;
+
+pub use adapter::{Adapted, Adapter};
+
 use crate::account::{AccountId, AccountsOnShard};
 use crate::conn::ConnClass;
 use crate::error::ShardError;
@@ -8,6 +12,7 @@ use crate::open_threads::OpenThread;
 use crate::term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
+use catalog::Engine;
 use errors::AvailabilityError;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
@@ -66,6 +71,8 @@ pub struct Login {
     pub timeouts: Timeouts,
     /// The login and its connections work until this term ends.
     pub term: PrimaryTerm,
+    /// Set for a PostgreSQL shard.
+    pub adapter: Option<Arc<dyn Adapter>>,
 }
 
 impl std::fmt::Debug for Login {
@@ -103,7 +110,17 @@ pub(crate) struct Challenge {
 }
 
 impl Login {
-    fn unreachable(&self, why: impl std::fmt::Display) -> ShardError {
+    /// Returns the engine of the shard.
+    pub fn engine(&self) -> Engine {
+        if self.adapter.is_some() {
+            Engine::Postgres
+        } else {
+            Engine::MySql
+        }
+    }
+
+    /// Returns the error for a server that cannot be connected to.
+    pub fn unreachable(&self, why: impl std::fmt::Display) -> ShardError {
         let why = format!("{}:{}: {why}", self.host, self.port);
         let shard = self.shard.to_string();
         AvailabilityError::Unreachable { shard, why }.into()
@@ -195,6 +212,18 @@ impl Login {
     }
 
     async fn connect_now(&self, class: ConnClass) -> Result<LoggedIn, ShardError> {
+        if let Some(adapter) = &self.adapter {
+            let adapted = adapter.connect(self.clone(), class).await?;
+            return Ok(LoggedIn {
+                stream: NetStream::Local(Box::new(adapted.stream.into())),
+                thread_id: adapted.thread_id,
+                version: adapted.version,
+                capabilities: class.capabilities(false),
+                tracks_all_variables: adapted.tracks_all_variables,
+                challenge: Challenge::default(),
+                open: OpenThread::new(self.shard.clone(), adapted.thread_id),
+            });
+        }
         let tcp = TcpStream::connect((&*self.host, self.port)).await;
         let tcp = tcp.map_err(|e| self.unreachable(e))?;
         tcp.set_nodelay(true).map_err(|e| self.unreachable(e))?;

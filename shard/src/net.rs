@@ -1,5 +1,6 @@
 //! A TCP stream with optional TLS, used for both client and server connections.
 
+mod local;
 mod tls;
 
 use socket2::{SockRef, TcpKeepalive};
@@ -11,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+pub use local::LocalStream;
 pub use tls::TlsParameters;
 
 /// A plain or encrypted network stream.
@@ -20,6 +22,8 @@ pub enum NetStream {
     Tcp(TcpStream),
     /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),
+    /// The stream to an adapter in this process.
+    Local(Box<LocalStream>),
     /// Closed, or being upgraded to TLS.
     Closed,
     /// The stream of a session without a client: it stays silent and discards what is written.
@@ -33,6 +37,7 @@ impl NetStream {
         let done = match self {
             NetStream::Tcp(s) => Pin::new(s).poll_read(cx, &mut rb),
             NetStream::Tls(s) => Pin::new(s).poll_read(cx, &mut rb),
+            NetStream::Local(s) => s.poll_read(cx, &mut rb),
             NetStream::Closed => return Poll::Ready(Ok(0)),
             NetStream::Detached => return Poll::Pending,
         };
@@ -44,6 +49,7 @@ impl NetStream {
         match self {
             NetStream::Tcp(s) => Pin::new(s).poll_write(cx, buf),
             NetStream::Tls(s) => Pin::new(s).poll_write(cx, buf),
+            NetStream::Local(s) => s.poll_write(cx, buf),
             NetStream::Closed => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
             NetStream::Detached => Poll::Ready(Ok(buf.len())),
         }
@@ -62,13 +68,16 @@ impl NetStream {
         match self {
             NetStream::Tcp(s) => Some(s),
             NetStream::Tls(s) => Some(s.get_ref().0),
-            NetStream::Closed | NetStream::Detached => None,
+            NetStream::Local(_) | NetStream::Closed | NetStream::Detached => None,
         }
     }
 
     /// Ready if data arrived or the peer closed since the last short read. Makes no system call without a
     /// readiness event, and registers the waker for the next one.
     pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<()> {
+        if let NetStream::Local(s) = self {
+            return s.poll_peek(cx).map(|_| ());
+        }
         match self.socket() {
             Some(s) => s.poll_read_ready(cx).map(|_| ()),
             None if matches!(self, NetStream::Detached) => Poll::Pending,
@@ -83,13 +92,15 @@ impl NetStream {
 
     /// Inspects the receive buffer without consuming it. Returns `None` if nothing has arrived.
     pub fn peek(&self) -> Option<Peek> {
-        let Some(s) = self.socket() else {
-            return matches!(self, NetStream::Closed).then_some(Peek::Closed);
-        };
         let mut byte = [0u8; 1];
         let mut rb = ReadBuf::new(&mut byte);
         let mut cx = Context::from_waker(std::task::Waker::noop());
-        match s.poll_peek(&mut cx, &mut rb) {
+        let peeked = match (self, self.socket()) {
+            (NetStream::Local(s), _) => s.poll_peek(&mut cx).map(Ok),
+            (_, Some(s)) => s.poll_peek(&mut cx, &mut rb),
+            (_, None) => return matches!(self, NetStream::Closed).then_some(Peek::Closed),
+        };
+        match peeked {
             Poll::Ready(Ok(0)) | Poll::Ready(Err(_)) => Some(Peek::Closed),
             Poll::Ready(Ok(_)) => Some(Peek::Bytes),
             Poll::Pending => None,

@@ -47,6 +47,7 @@ pub(crate) async fn connect(proxy: SocketAddr) -> Result<ServerConn> {
         password: "".into(),
         account: Default::default(),
         accounts: None,
+        adapter: None,
         term: Default::default(),
         tls: None,
         timeouts: Timeouts::connecting_within(Duration::from_secs(10)),

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// Timeout for an admin request. Adding a shard inspects it and creates every table on it.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for copying the reference tables to a new shard.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -161,7 +161,7 @@ async fn wait_for_pending_shards(http: &Http, admin: &str) -> Result<()> {
 }
 
 /// Waits until the shard serves statements.
-async fn wait_for(http: &Http, admin: &str, name: &str) -> Result<()> {
+pub(super) async fn wait_for(http: &Http, admin: &str, name: &str) -> Result<()> {
     let until = Instant::now() + JOIN_TIMEOUT;
     loop {
         let shards: Vec<ShardView> = http.get(admin, "/v1/shards", REQUEST_TIMEOUT).await?;

@@ -71,11 +71,15 @@ pub(crate) fn is_alive(pid: i32) -> bool {
 }
 
 /// Sends SIGTERM to a process.
-#[allow(unsafe_code)]
 pub(crate) fn terminate(pid: i32) {
+    signal(pid, libc::SIGTERM);
+}
+
+#[allow(unsafe_code)]
+pub(super) fn signal(pid: i32, signal: i32) {
     if pid > 0 {
         // SAFETY: sending a signal involves no memory.
-        unsafe { libc::kill(pid, libc::SIGTERM) };
+        unsafe { libc::kill(pid, signal) };
     }
 }
 
@@ -84,17 +88,22 @@ fn shard_dirs(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn server_dirs(dir: &Path) -> Vec<PathBuf> {
-    [shard_dirs(dir), subdirectories(&dir.join("replicas"))].concat()
+    [
+        shard_dirs(dir),
+        subdirectories(&dir.join("replicas")),
+        subdirectories(&dir.join("postgres")),
+    ]
+    .concat()
 }
 
-fn subdirectories(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let mut out: Vec<_> = entries.map(|e| e.path()).filter(|p| p.is_dir()).collect();
     out.sort();
     out
 }
 
-fn pid_of(shard: &Path) -> Option<i32> {
+pub(super) fn pid_of(shard: &Path) -> Option<i32> {
     let text = std::fs::read_to_string(shard.join("pid")).ok()?;
     let pid = text.trim().parse().ok().filter(|p| is_alive(*p))?;
     // The PID may have been reused by another process.
@@ -105,6 +114,7 @@ fn pid_of(shard: &Path) -> Option<i32> {
 
 /// Stops all servers under a directory and waits for them to exit.
 pub(crate) fn stop_all(dir: &Path) -> Result<()> {
+    super::postgres::request_stop(dir);
     stop(&server_dirs(dir))
 }
 
@@ -309,10 +319,14 @@ fn start_one(
 }
 
 /// MariaDB refuses to run as root without `--user=root`.
-#[allow(unsafe_code)]
 fn user_option() -> Option<String> {
+    is_root().then(|| "--user=root".to_string())
+}
+
+#[allow(unsafe_code)]
+pub(super) fn is_root() -> bool {
     // SAFETY: geteuid has no preconditions.
-    (unsafe { libc::geteuid() } == 0).then(|| "--user=root".to_string())
+    unsafe { libc::geteuid() == 0 }
 }
 
 /// Creates a private tmpdir. In a shared one, a starting server deletes the temporary tables of others.
@@ -358,7 +372,7 @@ fn install(
     ))
 }
 
-fn is_free(port: u16) -> bool {
+pub(super) fn is_free(port: u16) -> bool {
     TcpListener::bind(("127.0.0.1", port)).is_ok()
 }
 
@@ -377,7 +391,7 @@ pub(crate) fn free_port(dir: &Path) -> Result<u16> {
         .ok_or_else(|| anyhow!("no free port at or above {first}: try another --server-ports-from"))
 }
 
-fn port_in(file: &Path) -> Option<u16> {
+pub(super) fn port_in(file: &Path) -> Option<u16> {
     std::fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 

@@ -85,6 +85,11 @@ fn preflight(config: &Config) -> Result<()> {
     for shard in config.shards.iter().chain(&config.new_shards) {
         shard.privileged_login(config.pool.timeouts())?;
     }
+    if let Some(postgres) = &config.postgres {
+        postgres
+            .account("", ("", 0))
+            .privileged_login(config.pool.timeouts())?;
+    }
     Ok(config.meta.check()?)
 }
 
@@ -280,6 +285,13 @@ async fn serve(
     let known = shards::with_added(&config.shards, config.new_shards.as_ref(), &*meta);
     let shards = shards::open(&known, just_started, timing, &service, &own);
     let (directory, later) = shards.await?;
+    shards::open_postgres(
+        config.postgres.as_ref(),
+        &directory,
+        timing,
+        (&service, &own),
+    )
+    .await?;
     let tls = client_tls(&config, tls)?;
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);
@@ -300,7 +312,12 @@ async fn serve(
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
     let logins = control::instance_logins(&config.shards, config.new_shards.as_ref());
-    let cluster = Arc::new(cluster(logins, &proxy.shared, config.backup, is_worker));
+    let cluster = Arc::new(cluster(
+        (logins, config.postgres),
+        &proxy.shared,
+        config.backup,
+        is_worker,
+    ));
     let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
@@ -318,6 +335,7 @@ async fn serve(
     };
     start_tasks(&proxy.shared, &cluster, is_worker)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
+    control::postgres::start(cluster.clone());
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
     let status = ProxyStatus::new(proxy.shared.clone(), cluster, online.clone(), is_worker);
@@ -368,7 +386,7 @@ impl ReshardStarter for SqlReshardStarter {
 
 /// Builds the cluster handle that admin commands use.
 fn cluster(
-    logins: ha::LoginSource,
+    (logins, postgres): (ha::LoginSource, Option<control::PostgresConfig>),
     proxy: &Arc<Shared>,
     backup_config: BackupConfig,
     is_reshard_worker: bool,
@@ -378,6 +396,7 @@ fn cluster(
         shards: proxy.directory.clone(),
         topology: proxy.topology.clone(),
         logins,
+        postgres,
         proxies: Proxies(proxy.peers.clone()),
         proxy: Arc::new(LocalProxyHandle {
             proxy: proxy.clone(),

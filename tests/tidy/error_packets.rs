@@ -2,11 +2,8 @@
 
 use crate::source::sources;
 
-/// Files that may build an ERR packet: the codec itself, and the proxy's error conversion.
-const ALLOWED_FILES: [&str; 2] = [
-    "protocol/wire/src/reply.rs",
-    "proxy/src/session/exec_error.rs",
-];
+/// Files that may build an ERR packet: the codec itself, and the conversion of the catalog's errors.
+const ALLOWED_FILES: [&str; 2] = ["protocol/wire/src/reply.rs", "shard/src/error.rs"];
 
 #[test]
 fn err_packets_are_built_in_one_place() {

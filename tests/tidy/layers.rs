@@ -24,7 +24,8 @@ const LAYERS: [&str; 12] = [
 const OTHER_DIRECTORIES: [&str; 5] = ["benches", "deploy", "docs", "src", "tests"];
 
 /// Crates without I/O, clock or randomness.
-const PURE_CRATES: [&str; 7] = [
+const PURE_CRATES: [&str; 8] = [
+    "router/postgres",
     "protocol/wire",
     "protocol/errors",
     "stats",

@@ -19,7 +19,6 @@ use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use meta_client::MetaError;
 use peers::call::DigestsRequest;
 use proposal::{ColocationCandidate, RuleProposal};
-use rebalance::model::affected_shards::shards_with;
 use schema::foreign_key::declared_rule;
 use schema::hypothetical::with_built_indexes;
 use schema::size::database_sizes;
@@ -201,7 +200,8 @@ async fn read_sizes(
         } else {
             usize::MAX
         };
-        for server in shards_with(&table.placement, &catalog.shard_ids())
+        for server in catalog
+            .shards_defining(&table.placement)
             .into_iter()
             .take(copies)
         {

@@ -43,6 +43,8 @@ pub struct Cluster {
     pub topology: Arc<ha::Topology>,
     /// The management accounts for the shards' instances.
     pub logins: ha::LoginSource,
+    /// The management account on PostgreSQL shards.
+    pub postgres: Option<crate::PostgresConfig>,
     /// RPC client for all proxies.
     pub proxies: Proxies,
     /// The proxy in this process.

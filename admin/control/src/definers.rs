@@ -35,7 +35,11 @@ impl Definers {
             return true;
         }
         let shards = cluster.shards.all();
-        let Some(manager) = shards.get(shard).and_then(|h| h.manager.as_ref()) else {
+        let Some(manager) = shards
+            .get(shard)
+            .and_then(|h| h.manager.as_ref())
+            .filter(|m| m.engine().is_native())
+        else {
             return true;
         };
         let task = tokio::time::timeout(SHARD_TIMEOUT, sync_shard(cluster, manager));

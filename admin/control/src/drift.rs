@@ -86,8 +86,11 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, ShardTables>
     let mut out = Vec::new();
     for table in catalog.tables.values() {
         let mut found: Vec<(ShardId, &TableDefinition)> = Vec::new();
-        for id in holders(catalog, &table.placement) {
-            let Some(shard) = shards.get(&id) else {
+        for id in catalog.with_dialect_shard(&holders(catalog, &table.placement)) {
+            let Some(shard) = shards
+                .get(&id)
+                .filter(|_| !table.is_view() || catalog.is_native(id))
+            else {
                 continue;
             };
             let actual = shard.get(&table.name.database);

@@ -52,7 +52,9 @@ impl Controller {
                 address: format!("{host}:{port}"),
                 replicas: s.instances().len() - 1,
                 disabled: s.disabled,
-                version: detail.version,
+                version: detail
+                    .engine
+                    .map_or(detail.version, |engine| engine.version),
                 error,
             }
         };

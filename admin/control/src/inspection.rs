@@ -66,6 +66,12 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
             out.push(Finding::new(Severity::Critical, subject, text, advice));
             continue;
         };
+        if let Some(servers) = &s.postgres {
+            out.extend(crate::postgres::inspect(cluster, s, servers).await);
+            let found = drift::read(handle.privileged_login(), &catalog).await;
+            tables.extend(found.ok().map(|found| (s.id, found)));
+            continue;
+        }
         out.extend(probe::inspect(&subject, handle.privileged_login()).await);
         out.extend(instances::inspect_problems(cluster, s));
         let version = handle.health.detail().version;

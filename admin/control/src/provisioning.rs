@@ -52,7 +52,11 @@ pub(crate) async fn copy_schema(
         shards,
     };
     for (name, database) in &catalog.databases {
-        let default_shard = catalog.shard_name(database.default_shard);
+        let default_shard = catalog.shard_name(
+            catalog
+                .default_shard(Some(name))
+                .unwrap_or(database.default_shard),
+        );
         let show = format!("SHOW CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
         let created = target.copy(default_shard, &show, 1).await;
         created.map_err(|e| format!("cannot create database {name}: {e}"))?;
@@ -67,17 +71,21 @@ pub(crate) async fn copy_schema(
     let mut tables: Vec<_> = catalog.tables.values().collect();
     tables.sort_by_key(|t| (t.is_view(), t.id));
     for table in tables {
-        let Some(from) = table.sharding().and_then(|s| s.shards().first()) else {
+        let Some(from) = table.sharding().and(table.defining_shard(catalog)) else {
             continue;
         };
         target
             .run(&format!("USE {}", quote_name(&table.name.database)))
             .await?;
-        let created = target.table(catalog.shard_name(*from), &table.name).await;
+        let created = target.table(catalog.shard_name(from), &table.name).await;
         created.map_err(|e| format!("cannot create table {}: {e}", table.name))?;
     }
     for (name, database) in &catalog.databases {
-        let default_shard = catalog.shard_name(database.default_shard);
+        let default_shard = catalog.shard_name(
+            catalog
+                .default_shard(Some(name))
+                .unwrap_or(database.default_shard),
+        );
         // The routines' definers must exist, or every call fails.
         if let Some(source) = shards.get(default_shard) {
             let copied = definers::copy(catalog, source.privileged_login(), login).await;

@@ -481,7 +481,7 @@ fn plan_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<TableM
         ShardBy::Reference => Placement::Reference,
         ShardBy::Single { shard } => {
             let shard = shard.as_ref().and_then(|s| catalog.server_named(s));
-            let default_shard = catalog.default_shard(Some(&name.database));
+            let default_shard = catalog.unsharded_tables_shard(Some(&name.database));
             let shard = shard.map(|s| s.id).or(default_shard);
             Placement::Single(shard.ok_or("the cluster has no shards")?)
         }

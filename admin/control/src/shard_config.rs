@@ -51,6 +51,45 @@ impl std::fmt::Debug for ShardConfig {
     }
 }
 
+/// `[postgres]`: the management account on all PostgreSQL shards.
+#[derive(Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PostgresConfig {
+    /// The role that owns the database and creates the proxies' own roles.
+    pub manager_user: String,
+    /// Password of `manager_user`; or use `manager_password_file`.
+    #[serde(default)]
+    pub manager_password: String,
+    /// File that contains the password of `manager_user`.
+    #[serde(default)]
+    pub manager_password_file: Option<PathBuf>,
+    /// PEM file with the CA certificate. Setting it makes TLS required.
+    #[serde(default)]
+    pub tls_ca: Option<PathBuf>,
+}
+
+impl std::fmt::Debug for PostgresConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.manager_user)
+    }
+}
+
+impl PostgresConfig {
+    /// Returns the account for the shard `name` at an address.
+    pub fn account(&self, name: &str, (host, port): (&str, u16)) -> ShardConfig {
+        ShardConfig {
+            name: name.to_string(),
+            host: host.to_string(),
+            port,
+            manager_user: self.manager_user.clone(),
+            manager_password: self.manager_password.clone(),
+            manager_password_file: self.manager_password_file.clone(),
+            tls_ca: self.tls_ca.clone(),
+            ..ShardConfig::default()
+        }
+    }
+}
+
 fn mysql_port() -> u16 {
     3306
 }
@@ -123,6 +162,7 @@ impl ShardConfig {
             password: password.into(),
             account: Default::default(),
             accounts: None,
+            adapter: None,
             term: Default::default(),
             tls,
             timeouts,

@@ -6,6 +6,7 @@ use crate::connection::PROBE_TIMEOUT;
 use crate::global_indexes::{self, VerifyResult};
 use crate::import::{self, DatabaseImportParams, ImportParams, ImportResult};
 use crate::lock_waits::LockListCache;
+use crate::postgres;
 use crate::table_refresh;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::{self, ResolveParams};
@@ -13,9 +14,10 @@ use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provision
 use admin_types::advice::AdviceRequest;
 use admin_types::report::{Finding, Report, Severity};
 use admin_types::reshard::ReshardOperation;
+use admin_types::shard::PostgresShardRequest;
 use admin_types::statistics::LockList;
 use admin_types::transaction::{TransactionList, TransactionView};
-use catalog::{ChangeResult, JobId, TableName};
+use catalog::{ChangeResult, Command, JobId, TableName};
 use meta_client::{BoxFuture, MetaError};
 use rebalance::preflight::cutover_dry_run::DryRunReport;
 use schema::size::TableSizes;
@@ -41,6 +43,11 @@ enum ShardTask {
     Claim {
         account: Box<ShardConfig>,
         reply: oneshot::Sender<Result<(), String>>,
+    },
+    AdmitPostgres {
+        request: PostgresShardRequest,
+        dry_run: bool,
+        reply: oneshot::Sender<Result<(Command, Vec<String>), String>>,
     },
     Inspect {
         reply: oneshot::Sender<Report>,
@@ -198,6 +205,22 @@ impl ShardTasks {
         }
     }
 
+    /// Checks the servers of a PostgreSQL shard, and returns the command that records them.
+    pub(crate) fn admit_postgres(
+        &self,
+        request: PostgresShardRequest,
+        dry_run: bool,
+    ) -> BoxFuture<Result<(Command, Vec<String>), String>> {
+        self.call(
+            |reply| ShardTask::AdmitPostgres {
+                request,
+                dry_run,
+                reply,
+            },
+            Err,
+        )
+    }
+
     /// Imports a table that already exists on the shards into the catalog.
     pub(crate) fn import(
         &self,
@@ -349,6 +372,15 @@ async fn serve_request(cluster: Arc<Cluster>, locks: Rc<LockListCache>, request:
         }
         ShardTask::Claim { account, reply } => {
             let _ = reply.send(claim(&cluster, &account).await);
+        }
+        ShardTask::AdmitPostgres {
+            request,
+            dry_run,
+            reply,
+        } => {
+            spawn(&cluster, reply, async move |c| {
+                postgres::admit(c, request, dry_run).await
+            });
         }
         ShardTask::Inspect { reply } => {
             let _ = reply.send(inspection::inspect(&cluster).await);

@@ -2,9 +2,10 @@
 //! catalog changes.
 
 use crate::accounts::OwnAccounts;
+use crate::postgres::Logins;
 use crate::{
-    Cluster, Controller, CredentialsError, ShardConfig, external_servers, name_case, ownership,
-    provisioning,
+    Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, external_servers,
+    name_case, ownership, provisioning,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
@@ -73,12 +74,40 @@ fn handle(
     timeouts: Timeouts,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, OpenShardsError> {
-    let mut privileged = account.privileged_login(timeouts)?;
+    handle_for(
+        account.privileged_login(timeouts)?,
+        !account.manager_user.is_empty(),
+        shard,
+        own,
+    )
+}
+
+/// Creates a handle for the primary of a PostgreSQL shard.
+fn postgres_handle(
+    logins: Logins<'_>,
+    shard: &catalog::Shard,
+    timeouts: Timeouts,
+    own: &OwnAccounts,
+) -> Result<ShardHandle, OpenShardsError> {
+    let database = shard
+        .postgres
+        .as_ref()
+        .map_or("", |servers| &servers.database);
+    let manager = logins.manager(&shard.name, shard.primary().address(), database, timeouts);
+    handle_for(manager.map_err(OpenShardsError::Setup)?, true, shard, own)
+}
+
+fn handle_for(
+    mut privileged: shard::Login,
+    is_manager: bool,
+    shard: &catalog::Shard,
+    own: &OwnAccounts,
+) -> Result<ShardHandle, OpenShardsError> {
     let (name, (host, port)) = (&*shard.name, shard.primary().address());
     privileged.term = PrimaryTerm::new(shard.term);
     privileged.term.set_marked(shard.replication.is_marked);
     (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
-    let (login, manager) = if account.manager_user.is_empty() {
+    let (login, manager) = if !is_manager {
         (privileged, None)
     } else {
         (
@@ -136,7 +165,9 @@ pub fn with_added(
     meta: &dyn MetaService,
 ) -> Vec<ShardConfig> {
     let catalog = meta.watch().borrow().clone();
-    let is_added = |shard: &&catalog::Shard| configured.iter().all(|s| s.name != shard.name);
+    let is_added = |shard: &&catalog::Shard| {
+        shard.engine().is_native() && configured.iter().all(|s| s.name != shard.name)
+    };
     let added = catalog
         .shards
         .values()
@@ -224,6 +255,36 @@ pub async fn open(
     }
     let directory = ShardDirectory::new(shards, kind, own.book.clone());
     Ok((directory, deferred))
+}
+
+/// Opens the catalog's PostgreSQL shards, which need the dialect shard in `shards`.
+pub async fn open_postgres(
+    config: Option<&PostgresConfig>,
+    shards: &ShardDirectory,
+    timing: ShardTiming,
+    (service, own): (&Service, &OwnAccounts),
+) -> Result<(), OpenShardsError> {
+    let meta = service.handle();
+    let (catalog, logins) = (
+        meta.watch().borrow().clone(),
+        Logins {
+            config,
+            meta: &*meta,
+            shards,
+        },
+    );
+    for shard in catalog
+        .shards
+        .values()
+        .filter(|shard| !shard.engine().is_native())
+    {
+        let handle = postgres_handle(logins, shard, timing.timeouts, own)?;
+        check_ownership(handle.privileged_login(), &catalog).await?;
+        prepare_account(&handle, own, service).await;
+        watch_health(&handle, &shards.kind, timing.health).await;
+        shards.put(&shard.name, handle);
+    }
+    Ok(())
 }
 
 /// Builds the baseline that servers are checked against. A new cluster adopts their `lower_case_table_names`
@@ -377,7 +438,7 @@ impl CatalogWatcher {
             }
             handle.end_term();
             // A replica that the cluster promotes has all accounts.
-            if !shard.is_managed() {
+            if !shard.is_managed() || !shard.engine().is_native() {
                 self.own.verify_again(&shard.name);
             }
         }
@@ -434,14 +495,22 @@ impl CatalogWatcher {
         if is_promoting || known.get(&s.name).is_some_and(|h| h.is_current(s)) {
             return;
         }
-        let Some(account) = self.account(&s.name) else {
-            tracing::warn!(
-                shard = s.name,
-                "no account for this shard: add it to the configuration"
-            );
-            return;
+        let opened = match self.account(&s.name) {
+            _ if !s.engine().is_native() => postgres_handle(
+                Logins::of(&self.cluster),
+                s,
+                self.timing.timeouts,
+                &self.own,
+            ),
+            Some(account) => handle(account, s, self.timing.timeouts, &self.own),
+            None => {
+                return tracing::warn!(
+                    shard = s.name,
+                    "no account for this shard: add it to the configuration"
+                );
+            }
         };
-        match handle(account, s, self.timing.timeouts, &self.own) {
+        match opened {
             Ok(handle) => {
                 if let Some(manager) = &handle.manager
                     && let Err(error) =

@@ -35,8 +35,8 @@ impl Summary {
     }
 
     /// Describes a `PutShard` command for a server that is already in the cluster.
-    pub(crate) fn address_change(name: &str, host: &str, port: u16) -> Self {
-        let object = format!("the address of {name} to {host}:{port}");
+    pub(crate) fn address_change(name: &str, address: &str) -> Self {
+        let object = format!("the address of {name} to {address}");
         Self {
             verb: CHANGE,
             object,
@@ -64,6 +64,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             external,
             ..
         } => (ADD, format!("{} {name} ({host}:{port})", kind(*external))),
+        C::PutPostgresShard(request) => (ADD, format!("PostgreSQL shard {}", request.name)),
         C::DisableShard { name, disabled } => (switch(*disabled), format!("shard {name}")),
         C::PutRule {
             database, table, ..

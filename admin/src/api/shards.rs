@@ -27,6 +27,7 @@ async fn list_shards(State(app): State<App>) -> ApiResult<Vec<ShardView>> {
             .count(),
         leaving: catalog.is_leaving(s.id),
         external: catalog.external_servers.contains_key(&s.id),
+        postgres_database: s.postgres.as_ref().map(|servers| servers.database.clone()),
         primary: s.primary().name.clone(),
         replicas: s.replicas().len(),
         failover: s.replication.failover,

@@ -5,6 +5,7 @@ use crate::backup::BackupCommand;
 use crate::instance::ReplicationCommand;
 use crate::job::JobRequest;
 use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
+use crate::shard::PostgresShardRequest;
 use crate::traffic::TrafficCommand;
 use crate::user::UserCommand;
 use catalog::ChangeResult;
@@ -33,6 +34,8 @@ pub enum AdminCommand {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         external: bool,
     },
+    /// Adds a PostgreSQL shard, or changes its servers.
+    PutPostgresShard(PostgresShardRequest),
     /// Disables or enables the placement of new tables on a shard.
     DisableShard {
         /// Shard name.
@@ -209,6 +212,7 @@ impl AdminCommand {
             }
             AdminCommand::Reshard { operation, .. } => operation.tables_mut(),
             AdminCommand::PutShard { .. }
+            | AdminCommand::PutPostgresShard(_)
             | AdminCommand::DisableShard { .. }
             | AdminCommand::Set { .. }
             | AdminCommand::Drain { .. }

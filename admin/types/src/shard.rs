@@ -26,6 +26,9 @@ pub struct ShardView {
     /// True for an external server, whose tables are not served.
     #[serde(default)]
     pub external: bool,
+    /// The database of a PostgreSQL shard; absent for other engines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres_database: Option<String>,
     /// Instance name of the primary.
     #[serde(default)]
     pub primary: String,
@@ -38,6 +41,24 @@ pub struct ShardView {
     /// How the last failover or switchover ended.
     #[serde(default)]
     pub last_outcome: Option<PrimaryChangeOutcome>,
+}
+
+/// The servers of a PostgreSQL shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PostgresShardRequest {
+    /// Shard name.
+    pub name: String,
+    /// Host and port of the primary and of each standby that may replace it, in any order.
+    pub hosts: Vec<(String, u16)>,
+    /// The PostgreSQL database.
+    pub database: String,
+    /// Proceed even if a check fails.
+    #[serde(default)]
+    pub force: bool,
+    /// Use a new primary even if the old one's commits did not wait for a standby.
+    #[serde(default)]
+    pub accept_data_loss: bool,
 }
 
 /// A shard's health as seen by one proxy.

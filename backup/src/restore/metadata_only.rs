@@ -86,6 +86,7 @@ async fn check_no_schema_change(
             .map_err(failed)?,
         account: Default::default(),
         accounts: None,
+        adapter: None,
         timeouts: Default::default(),
         term: Default::default(),
     };

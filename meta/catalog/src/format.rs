@@ -9,7 +9,7 @@ use crate::{Catalog, Change, Command, NewJobKind};
 /// The format that every version supports.
 pub const FIRST_FORMAT: u32 = 1;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 3;
+pub const LATEST_FORMAT: u32 = 4;
 /// The format of the oldest version that this version can run beside.
 pub const OLDEST_FORMAT: u32 = 1;
 
@@ -43,6 +43,7 @@ impl Command {
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::PutPostgresShard { .. } => 4,
             _ if self.manages_partitions() => 3,
             Command::Accounts(_) => 2,
             Command::Set { name, .. } if crate::settings::is_override(name) => 2,

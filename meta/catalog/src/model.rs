@@ -147,6 +147,9 @@ impl Table {
     /// Returns a shard that has the definition of this table or view; `None` if there are no shards.
     pub fn defining_shard(&self, catalog: &Catalog) -> Option<ShardId> {
         match &self.placement {
+            Placement::Single(_) | Placement::Sharded(_) if catalog.is_adapted(&self.placement) => {
+                catalog.dialect_shard().map(|shard| shard.id)
+            }
             Placement::Single(shard) | Placement::View(shard) => Some(*shard),
             Placement::Sharded(sharding) => sharding.shards().first().copied(),
             Placement::Reference => catalog.default_shard(None),
@@ -357,8 +360,13 @@ impl Catalog {
     }
 
     /// Returns the shard for statements that any shard can run: the database's default shard, or else the
-    /// first enabled shard.
+    /// first enabled shard. For a database on PostgreSQL it is the dialect shard.
     pub fn default_shard(&self, database: Option<&str>) -> Option<ShardId> {
+        Some(self.describing_shard(self.unsharded_tables_shard(database)?))
+    }
+
+    /// Returns the shard that gets the database's new unsharded tables.
+    pub fn unsharded_tables_shard(&self, database: Option<&str>) -> Option<ShardId> {
         let of_db = database
             .and_then(|d| self.databases.get(d))
             .map(|d| d.default_shard)

@@ -93,6 +93,17 @@ pub struct Instance {
     pub acknowledges: bool,
 }
 
+/// What the catalog knows of a PostgreSQL shard besides the address of its primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostgresServers {
+    /// The PostgreSQL database whose schemas are the cluster's databases.
+    pub database: String,
+    /// Every host and port that may become the primary.
+    pub hosts: Vec<(String, u16)>,
+    /// True if the primary was last seen to wait for a standby at every commit.
+    pub is_synchronous: bool,
+}
+
 /// A replica set that stores part of the data: a primary and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredShard")]
@@ -110,6 +121,9 @@ pub struct Shard {
     /// The state of replication and failover.
     #[serde(default, skip_serializing_if = "is_default")]
     pub replication: ReplicationState,
+    /// Set for a PostgreSQL shard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub postgres: Option<PostgresServers>,
     /// The primary comes first; [`Shard::new`] and deserialization ensure this.
     pub(crate) instances: Vec<Instance>,
 }
@@ -155,6 +169,7 @@ impl Shard {
             disabled: false,
             term: 0,
             replication: ReplicationState::default(),
+            postgres: None,
             instances: vec![primary],
         }
     }
@@ -217,6 +232,8 @@ struct StoredShard {
     term: u16,
     #[serde(default)]
     replication: ReplicationState,
+    #[serde(default)]
+    postgres: Option<PostgresServers>,
     instances: Vec<Instance>,
 }
 
@@ -234,6 +251,7 @@ impl TryFrom<StoredShard> for Shard {
                 disabled: s.disabled,
                 term: s.term,
                 replication: s.replication,
+                postgres: s.postgres,
                 instances,
             }),
             n => Err(Rejected::Invalid(format!(

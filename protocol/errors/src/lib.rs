@@ -23,6 +23,7 @@ mod login;
 mod metadata;
 mod names;
 mod partition;
+mod postgres;
 mod prepare;
 mod privileges;
 mod protocol;
@@ -48,6 +49,7 @@ pub use name_list::NameList;
 pub use names::NameError;
 pub use obstacle::{Obstacle, RuleObstacle};
 pub use partition::PartitionError;
+pub use postgres::PostgresError;
 pub use prepare::PrepareError;
 pub use privileges::PrivilegeError;
 pub use protocol::ProtocolError;
@@ -81,6 +83,7 @@ areas! {
     Protocol(ProtocolError),
     Availability(AvailabilityError),
     Metadata(MetadataError),
+    Postgres(PostgresError),
 }
 
 /// An error that the proxy returns to a client. Boxed to one pointer, which keeps `Result`s small.

@@ -12,6 +12,7 @@ pub mod charset;
 pub mod column;
 pub mod command;
 pub mod compress;
+pub mod double_text;
 pub mod framer;
 pub mod handshake;
 pub mod packet;

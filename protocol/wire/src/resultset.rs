@@ -84,7 +84,7 @@ impl ResultSet {
 }
 
 /// Converts a value from the text protocol to the binary protocol and appends it.
-fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
+pub fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
     use column_type as t;
     let integer = || text.parse::<i128>().unwrap_or(0).to_le_bytes();
     match kind {

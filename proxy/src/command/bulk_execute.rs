@@ -52,7 +52,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             None => true,
         };
         // During a resharding cutover, each row is buffered like a separate statement.
-        match fixed_write_shard(plan).filter(|_| is_open) {
+        match fixed_write_shard(plan).filter(|shard| is_open && catalog.is_native(*shard)) {
             Some(shard) => on_one_shard(s, shard, statement, plan, catalog, types, bulk.rows).await,
             None => row_by_row(s, statement, plan, &types, bulk.rows).await,
         }

@@ -60,7 +60,7 @@ impl DdlExecutor<'_> {
             return Err(e);
         }
         self.run_job(&mut job, &sql).await?;
-        self.sync_default_collation(&mut job, name, default_shard)
+        self.sync_default_collation(&mut job, name, catalog.describing_shard(default_shard))
             .await?;
         self.finish_job(&job, effect).await
     }
@@ -145,8 +145,12 @@ impl DdlExecutor<'_> {
             .await?;
         self.run_job(&mut job, &step.sql).await?;
         if let Some(known) = catalog.databases.get(&database) {
-            self.sync_default_collation(&mut job, &database, known.default_shard)
-                .await?;
+            self.sync_default_collation(
+                &mut job,
+                &database,
+                catalog.describing_shard(known.default_shard),
+            )
+            .await?;
         }
         self.finish_job(&job, Effect::Nothing).await
     }

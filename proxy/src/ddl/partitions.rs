@@ -137,6 +137,13 @@ impl DdlExecutor<'_> {
         if change.changes_rule() {
             self.require(Privilege::Alter, &plan.objects)?;
         }
+        // A PostgreSQL shard has the table only while it has one of its partitions.
+        let catalog = self.worker.catalog();
+        let adapted = |shards: &[catalog::ShardId]| catalog.native_shards_and(shards);
+        if adapted(table.sharding().map_or(&[], |s| s.shards())) != adapted(change.after.shards()) {
+            let what = "gaining its first partition of a table or losing its last, except by shardctl reshard".to_string();
+            return Err(errors::PostgresError::NotOnPostgres { what }.into());
+        }
         // Rows that must move are found before the fence would refuse their writers.
         let may_move = change.emptied.is_empty() && !change.is_catalog_only();
         if may_move

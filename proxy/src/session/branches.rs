@@ -427,7 +427,9 @@ impl Branches {
         };
         open.gid = Some(gid);
         Ok(Some(match mode {
-            TransactionMode::Compensating => BranchName::UndoLogged(gid.to_string().into()),
+            TransactionMode::Compensating if worker.catalog().engine_of(shard).has_undo_log() => {
+                BranchName::UndoLogged(gid.to_string().into())
+            }
             _ => BranchName::Xa(Xid { gid, shard }.to_string().into()),
         }))
     }

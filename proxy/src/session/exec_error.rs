@@ -22,17 +22,7 @@ pub(crate) enum ExecError {
 /// The result of executing a statement.
 pub(crate) type ExecResult = Result<Outcome, ExecError>;
 
-/// Builds the ERR packet for an error from the error catalogue.
-pub(crate) fn err_packet(error: &ClientError) -> ErrPacket {
-    let code = error.code();
-    packet_of((code.number, code.sqlstate), error.to_string())
-}
-
-/// Builds an ERR packet from its parts. Outside the catalogue, this is only for a server's error that a job
-/// has stored.
-pub(crate) fn packet_of((code, sqlstate): (u16, &str), message: String) -> ErrPacket {
-    ErrPacket::new(code, sqlstate, message)
-}
+pub(crate) use shard::{err_packet, packet_of};
 
 /// Logs a shard's login error and removes its text, which reveals the proxy's account and address.
 pub(crate) fn without_account(error: AvailabilityError) -> AvailabilityError {
@@ -66,6 +56,7 @@ impl_from_errors! {
     MetadataError,
     NameError,
     PartitionError,
+    PostgresError,
     PrepareError,
     ProtocolError,
     ReadError,

@@ -72,7 +72,7 @@ impl Worker {
 
     fn open_pool(&self, shard: ShardId, id: InstanceId, handle: &ShardHandle) -> Rc<ShardPool> {
         let (shared, worker) = (self.shared.clone(), self.index);
-        let limits = move |health: &InstanceHealth| shared.pool_limits(worker, health);
+        let limits = move |health: &InstanceHealth| shared.pool_limits(worker, shard, health);
         let (login, health) = (handle.login.clone(), handle.health.clone());
         let pool = ShardPool::new(login, health, limits(&handle.health), self.fresh.clone());
         let shared = self.shared.clone();

@@ -68,7 +68,7 @@ impl Worker {
         if !is_set_up_ahead(&catalog, self.flavor.get()) {
             return true;
         }
-        let shards = catalog.shard_ids().into_iter();
+        let shards = catalog.native_shards().into_iter();
         let passes = shards.map(|shard| self.prepare_shard(&catalog, shard, only));
         let mut is_complete = true;
         for done in join_all(passes).await {

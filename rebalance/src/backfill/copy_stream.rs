@@ -18,7 +18,7 @@ use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
 use crate::backfill::commit_wait;
 use crate::backfill::rate_limit::{StreamLimiter, rest_time};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
-use crate::catch_up::binlog_reader::{ChangeBatch, ChangeQueue, ChangedKeys};
+use crate::catch_up::change_queue::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::{ChangedRows, Literal};
 use crate::model::row_placement::RowPlacer;
@@ -427,7 +427,7 @@ impl CopyStream {
         let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
         let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
         // MariaDB's snapshots are consistent with its binlog; see `start_point`.
-        if !conn.version.contains("MariaDB") {
+        if conn.engine.has_binlog() && !conn.version.contains("MariaDB") {
             commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
         }
         let rows = self

@@ -3,6 +3,7 @@
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;
+use crate::catch_up::change_log;
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
 use crate::ddl::{check_constraints, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -58,6 +59,14 @@ pub(crate) async fn prepare(
     for shard in plan.sources() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
         checkpoint.clear(&mut conn).await?;
+        let has_binlog = conn.engine.has_binlog();
+        for table in plan
+            .tables
+            .iter()
+            .filter(|table| !has_binlog && table.sources.contains(&shard))
+        {
+            change_log::start(&mut conn, (servers.job, table.id), &table.name).await?;
+        }
         let point = start_point(&mut conn).await?;
         checkpoint
             .set_resume_point(&mut conn, (&point, Some(primaries)), false)
@@ -120,6 +129,10 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             let made = conn.run(&create).await;
             made.map_err(|e| check_constraints::with_hint(e.into(), table))?;
             triggers::validate(&mut conn, table).await?;
+            if !conn.engine.has_binlog() && !table.keeps_source {
+                // The rollback window needs the changes from the first moment after the cutover.
+                change_log::start(&mut conn, (servers.job, table.id), &table.shadow).await?;
+            }
         }
     }
     Ok(())
@@ -130,6 +143,9 @@ async fn start_point(conn: &mut ServerConn) -> Result<ResumePoint, ReshardError>
     let none = || ReshardError::new("the binary log is disabled (log_bin is off)");
     // On MySQL, logged changes may not be committed yet; each chunk waits for that.
     let mut point = conn.binlog_end().await?.ok_or_else(none)?;
+    if !conn.engine.has_binlog() {
+        return Ok(point);
+    }
     if conn.version.contains("MariaDB") {
         conn.run("START TRANSACTION WITH CONSISTENT SNAPSHOT")
             .await?;

@@ -2,6 +2,7 @@
 //! from the shard when it is copied, however often it changed.
 
 use crate::ReshardError;
+use crate::catch_up::change_queue::{ChangeQueue, TableChange};
 use crate::catch_up::statement_events;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::ChangedRows;
@@ -9,11 +10,9 @@ use crate::server::settings;
 use catalog::ShardId;
 use shard::{BinlogPosition, BinlogStream, GtidSet, ResumePoint, ServerConn};
 use sql::Flavor;
-use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::Notify;
+use std::time::Duration;
 use wire::binlog::{BinlogGtid, Event, EventContent, Rows, TableMap, event};
 
 /// Limit on queued keys; beyond it, reading pauses until some are copied.
@@ -22,91 +21,6 @@ const FULL_PAUSE: Duration = Duration::from_millis(5);
 /// Limit on the keys of one transaction that are withheld until it commits. The keys of a larger transaction
 /// are queued early: its rows are locked, so reading them waits for its end.
 const OPEN_MAX: usize = 100_000;
-
-/// Changed rows, by table index in the job.
-pub(crate) type ChangedKeys = BTreeMap<usize, HashSet<ChangedRows>>;
-
-/// Changes that are not copied yet.
-#[derive(Default)]
-struct Pending {
-    keys: ChangedKeys,
-    count: usize,
-    /// Every change before this position is in `keys` or already copied.
-    reached: BinlogPosition,
-    /// Like `reached`, but ignoring prepared and open transactions.
-    seen: BinlogPosition,
-    /// The last transaction boundary at or before `reached`.
-    resume: ResumePoint,
-    /// Timestamp of the oldest change in `keys`, in seconds since the Unix epoch.
-    written_s: u32,
-    failed: Option<ReshardError>,
-}
-
-/// Changes that a copy stream has taken from the queue.
-pub(crate) struct ChangeBatch {
-    pub keys: ChangedKeys,
-    /// The binlog position up to which the batch is complete.
-    pub reached: BinlogPosition,
-    /// Like `reached`, but ignoring prepared and open transactions.
-    pub seen: BinlogPosition,
-    /// Where reading can resume once the batch is copied.
-    pub resume: ResumePoint,
-}
-
-/// The changes of one shard, queued between its binlog reader and its copy stream.
-#[derive(Default)]
-pub(crate) struct ChangeQueue {
-    pending: RefCell<Pending>,
-    /// Signals new changes, a new position or an error.
-    pub notify: Notify,
-}
-
-impl ChangeQueue {
-    /// Takes all queued changes, or returns the binlog reader's error.
-    pub(crate) fn take(&self) -> Result<ChangeBatch, ReshardError> {
-        let mut pending = self.pending.borrow_mut();
-        if let Some(error) = &pending.failed {
-            return Err(error.clone());
-        }
-        pending.count = 0;
-        Ok(ChangeBatch {
-            keys: std::mem::take(&mut pending.keys),
-            reached: pending.reached.clone(),
-            seen: pending.seen.clone().max(pending.reached.clone()),
-            resume: pending.resume.clone(),
-        })
-    }
-
-    /// Estimates the catch-up lag in milliseconds, from the timestamp of the oldest queued change.
-    pub(crate) fn lag_ms(&self) -> u64 {
-        let pending = self.pending.borrow();
-        if pending.keys.is_empty() {
-            return 0;
-        }
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        let written = Duration::from_secs(pending.written_s.into());
-        now.saturating_sub(written).as_millis() as u64
-    }
-
-    fn enqueue(&self, rows: Vec<TableChange>, written_s: u32) {
-        let mut pending = self.pending.borrow_mut();
-        if pending.keys.is_empty() {
-            pending.written_s = written_s;
-        }
-        for (table, key) in rows {
-            if pending.keys.entry(table).or_default().insert(key) {
-                pending.count += 1;
-            }
-        }
-    }
-
-    fn end(&self, error: ReshardError) {
-        self.pending.borrow_mut().failed = Some(error);
-        self.notify.notify_one();
-    }
-}
 
 /// Reads a shard's binlog from `from` until an error occurs. The error is delivered through the queue.
 pub(crate) async fn read_binlog(
@@ -146,9 +60,6 @@ pub(crate) async fn read_binlog(
     let Err(error) = read.await;
     changes.end(error);
 }
-
-/// A table index and changed rows of that table.
-type TableChange = (usize, ChangedRows);
 
 struct BinlogReader {
     /// The shard whose binlog is read.

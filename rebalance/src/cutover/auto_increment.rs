@@ -4,7 +4,7 @@ use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::{MOVE_DATABASE, quoted};
 use catalog::{ShardId, TableName};
-use shard::ServerConn;
+use shard::{EngineCommand, ServerConn};
 use sql::ident::quote_string;
 use std::collections::BTreeMap;
 
@@ -16,6 +16,16 @@ pub(crate) async fn read(
     conn: &mut ServerConn,
     tables: &[MovingTable],
 ) -> Result<Counters, ReshardError> {
+    if !conn.engine.is_native() {
+        let mut counters = Counters::new();
+        for copy in tables.iter().flat_map(|t| [&t.away, &t.shadow]) {
+            let next = conn
+                .engine_number(EngineCommand::NextId, &[&copy.database, &copy.table])
+                .await?;
+            counters.extend((next > 0).then(|| (copy.clone(), next)));
+        }
+        return Ok(counters);
+    }
     if !conn.version.contains("MariaDB") {
         // MySQL otherwise reports statistics that are up to a day old.
         conn.run("SET SESSION information_schema_stats_expiry = 0")

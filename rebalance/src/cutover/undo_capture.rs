@@ -18,7 +18,7 @@ pub(crate) async fn stop_capture(
     plan: &CopyPlan,
     until: Instant,
 ) -> Result<(), ReshardError> {
-    if !has_undo_tables(conn).await? {
+    if !conn.engine.has_undo_log() || !has_undo_tables(conn).await? {
         return Ok(());
     }
     for table in &plan.tables {

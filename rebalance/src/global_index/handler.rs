@@ -5,7 +5,6 @@ use super::error::IndexError;
 use super::stale_entries;
 use crate::ReshardError;
 use crate::cutover::drain::wait_for_epoch;
-use crate::model::affected_shards::shards_with;
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::fencing::fence_deregistered_proxies;
 use catalog::index_job::{IndexCommand, IndexJob, IndexTask};
@@ -185,10 +184,10 @@ impl IndexJobHandler {
             return Ok(Arc::new(catalog));
         }
         // Attempts during an outage must not register one table after another.
-        let (all, mut conns) = (catalog.shard_ids(), self.connections());
+        let mut conns = self.connections();
         for shard in new
             .iter()
-            .flat_map(|n| shards_with(&n.table.placement, &all))
+            .flat_map(|n| catalog.shards_defining(&n.table.placement))
         {
             conns.on(shard).await?;
         }
@@ -200,7 +199,7 @@ impl IndexJobHandler {
         .await?;
         let mut created = Vec::new();
         for mut one in new {
-            for shard in shards_with(&one.table.placement, &all) {
+            for shard in catalog.shards_defining(&one.table.placement) {
                 one.create(conns.on(shard).await?).await?;
             }
             created.push((one.index, one.table.definition));
@@ -212,7 +211,7 @@ impl IndexJobHandler {
     /// No statement uses a detached table, and DROP TABLE waits for the transactions that have.
     async fn drop_table(&self, catalog: &Catalog, name: &TableName) -> Result<(), IndexError> {
         let mut conns = self.connections();
-        for shard in catalog.shard_ids() {
+        for shard in catalog.native_shards() {
             let conn = conns.on(shard).await?;
             if has_undo_tables(conn).await?
                 && let UndoSetup::Busy(why) | UndoSetup::Refused(why) =

@@ -7,7 +7,9 @@ use crate::backfill::rate_limit::rest_time;
 use crate::backfill::row_diff::Mismatch;
 use crate::backfill::setup::prepare;
 use crate::backfill::throttle::Throttle;
-use crate::catch_up::binlog_reader::{ChangeQueue, read_binlog};
+use crate::catch_up::binlog_reader::read_binlog;
+use crate::catch_up::change_log::ChangeLogReader;
+use crate::catch_up::change_queue::ChangeQueue;
 use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;
@@ -110,12 +112,25 @@ impl<'c> Workflow<'c> {
             (StreamStates::new(), BTreeMap::new(), JoinSet::new());
         for (source, from) in start.points {
             let changes = Rc::new(ChangeQueue::default());
-            let log = cx.servers.open(source, Role::Binlog(source)).await?;
-            let server_id = SERVER_ID + (cx.job().0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
-            let log = (source, log);
-            let follower = read_binlog(log, server_id, from, tables.clone(), changes.clone());
-            tasks.spawn_local(follower);
+            let conn = cx.servers.open(source, Role::Binlog(source)).await?;
             let stream = CopyStream::open(source, shared.clone(), changes.clone()).await?;
+            let (job, tables, queue) = (cx.job(), tables.clone(), changes.clone());
+            if conn.engine.has_binlog() {
+                let server_id = SERVER_ID + (job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
+                tasks.spawn_local(read_binlog((source, conn), server_id, from, tables, queue));
+            } else {
+                tasks.spawn_local(
+                    ChangeLogReader {
+                        job,
+                        source,
+                        conn,
+                        tables,
+                        changes: queue,
+                        stream: stream.state.clone(),
+                    }
+                    .run(),
+                );
+            }
             streams.insert(source, stream.state.clone());
             all.insert(source, changes);
             tasks.spawn_local(stream.run());

@@ -2,14 +2,14 @@
 
 use catalog::group::Bounds;
 use catalog::slot::SLOTS;
-use catalog::{BoundLiteral, FunctionKind, Placement, ShardId, Sharding};
+use catalog::{BoundLiteral, Catalog, FunctionKind, Placement, ShardId, Sharding};
 use std::collections::BTreeSet;
 
-/// Returns the shards whose rows differ between two placements of a table; `all` lists the cluster's shards.
+/// Returns the shards whose rows differ between two placements of a table.
 pub fn affected_shards(
     before: &Placement,
     after: &Placement,
-    all: &[ShardId],
+    catalog: &Catalog,
 ) -> BTreeSet<ShardId> {
     if before == after {
         return BTreeSet::new();
@@ -24,17 +24,10 @@ pub fn affected_shards(
             FunctionKind::List => of_lists(b, a),
         };
     }
-    let mut on = shards_with(before, all);
-    on.extend(shards_with(after, all));
-    on.into_iter().collect()
-}
-
-/// Returns the shards on which a table exists, even if empty; `all` lists the cluster's shards.
-pub fn shards_with(placement: &Placement, all: &[ShardId]) -> Vec<ShardId> {
-    match placement {
-        Placement::Single(s) | Placement::View(s) => vec![*s],
-        Placement::Reference | Placement::Sharded(_) => all.to_vec(),
-    }
+    [before, after]
+        .iter()
+        .flat_map(|placement| catalog.shards_defining(placement))
+        .collect()
 }
 
 /// Returns the shard of each hash slot.
@@ -141,8 +134,13 @@ mod tests {
     }
 
     fn of(before: &Placement, after: &Placement) -> Vec<u32> {
-        let all = [1, 2, 3, 4].map(ShardId);
-        affected_shards(before, after, &all)
+        let add = |catalog: Catalog, port: u16| {
+            let (name, host) = (format!("s{port}"), "db".to_string());
+            catalog
+                .apply(&catalog::Command::PutShard { name, host, port })
+                .unwrap()
+        };
+        affected_shards(before, after, &(1..=4).fold(Catalog::default(), add))
             .iter()
             .map(|s| s.0)
             .collect()

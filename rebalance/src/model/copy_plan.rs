@@ -1,6 +1,5 @@
 //! The copy plan of a job: its moving tables and the shards involved, in the current direction.
 
-use crate::model::affected_shards::shards_with;
 use crate::model::foreign_key_rules::{
     StayingChild, check_foreign_keys, register_cascades, staying_children,
 };
@@ -116,7 +115,7 @@ fn by_shard<'m>(
 ) -> BTreeMap<ShardId, Vec<TableName>> {
     let mut out: BTreeMap<ShardId, Vec<TableName>> = BTreeMap::new();
     for table in tables.filter_map(|t| catalog.tables.get(&t.name)) {
-        for shard in shards_with(&table.placement, &catalog.shard_ids()) {
+        for shard in catalog.shards_defining(&table.placement) {
             out.entry(shard).or_default().push(table.name.clone());
         }
     }

@@ -1,6 +1,5 @@
 //! Validates the foreign keys among a job's tables, and records the cascades that catch-up must track.
 
-use crate::model::affected_shards::shards_with;
 use crate::model::cascade::Cascade;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
@@ -35,7 +34,7 @@ pub(crate) fn staying_children(
             continue;
         };
         let serving = &table.definition.foreign_keys;
-        let mut shards = shards_with(&table.placement, &catalog.shard_ids());
+        let mut shards = catalog.shards_defining(&table.placement);
         shards.retain(|s| {
             !moving
                 .iter()

@@ -1,6 +1,6 @@
 //! Describes a table that a job moves, in the direction in which rows are currently copied.
 
-use crate::model::affected_shards::{affected_shards, shards_with};
+use crate::model::affected_shards::affected_shards;
 use crate::model::cascade::Cascade;
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
@@ -71,11 +71,12 @@ pub(crate) struct MovingTable {
 
 /// Returns the affected shards that have the table under this placement.
 fn holders(catalog: &Catalog, placement: &Placement, affected: &BTreeSet<ShardId>) -> Vec<ShardId> {
-    let has = |s: &&ShardId| match placement {
-        Placement::Single(own) | Placement::View(own) => *s == own,
-        Placement::Reference | Placement::Sharded(_) => !catalog.external_servers.contains_key(s),
-    };
-    affected.iter().filter(has).copied().collect()
+    let defining = catalog.shards_defining(placement);
+    affected
+        .iter()
+        .filter(|shard| defining.contains(shard))
+        .copied()
+        .collect()
 }
 
 /// True if the primary key determines a row's shard.
@@ -101,6 +102,8 @@ fn sources(placement: &Placement, holders: &[ShardId]) -> Vec<ShardId> {
     let holders = holders.iter().copied();
     match placement {
         Placement::Sharded(s) => holders.filter(|h| s.shards().contains(h)).collect(),
+        // The dialect shard may have the table without its rows.
+        Placement::Single(shard) => holders.filter(|h| h == shard).collect(),
         // All holders have the same rows.
         _ => holders.take(1).collect(),
     }
@@ -125,8 +128,8 @@ fn copied_on(
     (from, to): (&Placement, &Placement),
 ) -> BTreeSet<ShardId> {
     match moved.rebuild {
-        Some(_) => BTreeSet::from_iter(shards_with(from, &catalog.shard_ids())),
-        None => affected_shards(from, to, &catalog.shard_ids()),
+        Some(_) => BTreeSet::from_iter(catalog.shards_defining(from)),
+        None => affected_shards(from, to, catalog),
     }
 }
 

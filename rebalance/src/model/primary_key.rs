@@ -240,6 +240,24 @@ impl PrimaryKey {
         parts.map(PrimaryKey)
     }
 
+    /// Returns a column whose values the change log of a PostgreSQL shard does not show as a server would.
+    pub(crate) fn column_without_change_log(&self) -> Option<&str> {
+        let is_logged = |part: &&KeyPart| match &part.kind {
+            PartKind::Signed
+            | PartKind::Unsigned
+            | PartKind::Decimal
+            | PartKind::Year
+            | PartKind::Bytes(_)
+            | PartKind::Temporal => true,
+            PartKind::Text(charset, _) => charset.starts_with("utf8") || charset == "ascii",
+            _ => false,
+        };
+        self.0
+            .iter()
+            .find(|part| !is_logged(part))
+            .map(|part| &*part.name)
+    }
+
     /// Returns the columns of any unique key, for reading it in chunks. Not all of them can be decoded from
     /// the binlog.
     pub(crate) fn of_columns(columns: &[&Column]) -> Result<PrimaryKey, String> {

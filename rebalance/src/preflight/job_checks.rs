@@ -10,6 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
 use crate::preflight::local_objects::find_local_objects;
+use crate::preflight::postgres;
 use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
@@ -294,6 +295,9 @@ async fn check_server(
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
     let mut conn = servers.connect(shard).await?;
+    if !conn.engine.has_binlog() {
+        return Ok(());
+    }
     out.obstacles
         .extend(settings::check_variables(&mut conn).await?);
     let user = servers.login(shard)?.user;
@@ -329,6 +333,8 @@ async fn check_tables(
     for table in &plan.tables {
         let estimate = estimate(servers, table, &mut out.obstacles).await?;
         out.estimates.push(estimate);
+        out.obstacles
+            .extend(postgres::obstacles(servers, catalog, table).await?);
     }
     Ok(())
 }
@@ -364,7 +370,7 @@ fn check_definition(
 ) -> Vec<String> {
     let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
     let placed = catalog.placement_of(moved, true);
-    let is_left_alone = |p| affected_shards(&table.placement, p, &catalog.shard_ids()).is_empty();
+    let is_left_alone = |p| affected_shards(&table.placement, p, catalog).is_empty();
     if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }

@@ -27,7 +27,7 @@ pub(crate) async fn find_local_objects(
     let databases: Vec<_> = default_databases(catalog, shard)
         .map(|d| quote_string(d, false))
         .collect();
-    if databases.is_empty() {
+    if databases.is_empty() || !catalog.is_native(shard) {
         return Ok(Vec::new());
     }
     let here = objects(&mut servers.connect(shard).await?, &databases).await?;

@@ -108,6 +108,13 @@ async fn choose(
         Ok(plan) => plan,
         Err(why) => return Ok(Choice::TableSwap(why)),
     };
+    if plan
+        .affected_shards()
+        .iter()
+        .any(|shard| !catalog.is_native(*shard))
+    {
+        return Ok(Choice::TableSwap("a PostgreSQL shard is involved".into()));
+    }
     let (mut estimates, mut total) = (Vec::new(), MoveSize::default());
     for table in &plan.tables {
         let mut sizes = Vec::new();

@@ -4,7 +4,6 @@
 use crate::ReshardError;
 use catalog::{InstanceState, JobId, ShardId};
 use meta_client::MetaService;
-use shard::account::lock_name;
 use shard::{ConnClass, Login, ServerConn, ShardDirectory};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -80,11 +79,7 @@ impl Role {
         all
     }
 
-    /// The named lock that the connection with this role holds.
-    fn lock(self, job: JobId) -> String {
-        lock_name(&self.name(job))
-    }
-
+    /// The name of the lock that the connection with this role holds.
     fn name(self, job: JobId) -> String {
         let role = match self {
             Role::Prepare => "prepare".to_string(),
@@ -192,10 +187,10 @@ impl Servers {
             conn.run(NO_JOB_SETTINGS).await?;
             return Ok(conn);
         }
-        let get = format!("SELECT GET_LOCK({}, 0)", role.lock(self.job));
-        if conn.run(&get).await?.number() != Some(1) {
+        let lock = role.name(self.job);
+        if !conn.get_internal_lock(&lock, 0).await? {
             self.kill_others(&mut conn, &[role]).await?;
-            if conn.run(&get).await?.number() != Some(1) {
+            if !conn.get_internal_lock(&lock, 0).await? {
                 return Err(still_connected(self.job, &conn));
             }
         }
@@ -220,14 +215,10 @@ impl Servers {
     }
 
     async fn kill_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), ReshardError> {
-        let names = roles.iter().map(|r| r.lock(self.job));
-        let held = names.map(|name| format!("IS_USED_LOCK({name})"));
-        let held = format!("SELECT {}", held.collect::<Vec<_>>().join(", "));
+        let locks = Vec::from_iter(roles.iter().map(|r| r.name(self.job)));
         let until = Instant::now() + KILL_TIMEOUT;
         loop {
-            let rows = conn.run(&held).await?.text_rows()?;
-            let threads = rows.iter().flatten().filter_map(|t| t.parse::<u64>().ok());
-            let threads: Vec<u64> = threads.collect();
+            let threads = conn.internal_lock_holders(&locks).await?;
             if threads.is_empty() {
                 return Ok(());
             }

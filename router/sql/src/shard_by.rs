@@ -83,6 +83,20 @@ pub enum ShardBy {
     },
 }
 
+impl ShardBy {
+    /// Returns the names of the shards in the rule, with repetitions.
+    pub fn shard_names(&self) -> impl Iterator<Item = &String> {
+        let names: Vec<&String> = match self {
+            ShardBy::Hash { shards, .. } => shards.iter().collect(),
+            ShardBy::Range { parts, .. } => parts.iter().map(|p| &p.shard).collect(),
+            ShardBy::List { parts, .. } => parts.iter().map(|p| &p.shard).collect(),
+            ShardBy::Single { shard } => shard.iter().collect(),
+            ShardBy::Reference => Vec::new(),
+        };
+        names.into_iter()
+    }
+}
+
 /// A sharding rule: the method, and optionally a table whose table group to join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {

@@ -152,7 +152,7 @@ impl SchemaLookup {
 
     /// Chooses a shard that has all objects selected by these values; returns a refusal if there is none.
     pub fn shard(&self, catalog: &Catalog, args: &Args<'_>) -> Result<ShardId, Refusal> {
-        let mut candidates = catalog.shard_ids();
+        let mut candidates = catalog.native_shards();
         let mut prefer = self.database.clone();
         for table_filter in &self.parts {
             let databases = table_filter
@@ -277,7 +277,7 @@ fn narrow_to_databases(
         .iter()
         .filter(|(n, _)| is_among(n, wanted))
     {
-        candidates.retain(|s| *s == database.default_shard);
+        candidates.retain(|s| *s == catalog.describing_shard(database.default_shard));
         if candidates.is_empty() {
             return Err(split_error(last, name));
         }
@@ -300,10 +300,12 @@ fn narrow_to_tables(
         }
         let before = candidates.len();
         match &table.placement {
-            Placement::Single(s) | Placement::View(s) => candidates.retain(|l| l == s),
+            Placement::Single(s) | Placement::View(s) => {
+                candidates.retain(|l| *l == catalog.describing_shard(*s))
+            }
             Placement::Sharded(sharding) => {
                 let has = sharding.shards();
-                candidates.retain(|l| has.contains(l));
+                candidates.retain(|l| has.iter().any(|s| catalog.describing_shard(*s) == *l));
             }
             Placement::Reference => {}
         }

@@ -159,8 +159,8 @@ impl Planner<'_> {
             Ddl::CreateView { view, .. } => {
                 let name = self.full_name(view)?;
                 let shards = match self.common_shard(&name) {
-                    Some(shard) => vec![shard],
-                    None => catalog.shard_ids(),
+                    Some(shard) => vec![catalog.describing_shard(shard)],
+                    None => catalog.native_shards(),
                 };
                 one(self.verbatim_step(vec![name], shards))
             }
@@ -177,14 +177,13 @@ impl Planner<'_> {
     fn create_table(&self, t: &CreateTable) -> Option<JobStep> {
         let name = self.full_name(&t.table)?;
         let catalog = self.ctx.catalog;
-        let default_shard = catalog.default_shard(Some(&name.database))?;
         let has_pending_rule = catalog.rules.contains_key(&name);
         let shards = match (&t.like, &t.rule) {
             _ if t.temporary => return None,
-            (_, Some(rule)) => shards_by(catalog, Some(rule), default_shard),
-            (_, None) if has_pending_rule => catalog.shard_ids(),
+            (_, Some(rule)) => shards_by(catalog, Some(rule), &name)?,
+            (_, None) if has_pending_rule => catalog.native_shards(),
             (Some(like), None) => shards_of(catalog, self.table(like)?),
-            (None, None) => vec![default_shard],
+            (None, None) => shards_by(catalog, None, &name)?,
         };
         let sql = self.text_without(t.clause.as_ref());
         Some(JobStep {

@@ -370,6 +370,7 @@ impl RoutineRouting {
             .iter()
             .filter_map(|name| ctx.catalog.tables.get(name));
         let is_missing = |t: &&Arc<Table>| match t.placement {
+            Placement::Sharded(_) if ctx.catalog.is_adapted(&t.placement) => true,
             Placement::Sharded(_) | Placement::Reference => false,
             Placement::Single(_) | Placement::View(_) => !is_only_on(ctx.catalog, t, shard),
         };

@@ -133,8 +133,10 @@ pub enum TableDistribution {
 
 impl TableDistribution {
     /// Returns `None` if the table is on a single server.
-    pub fn of(placement: &Placement) -> Option<Self> {
+    pub fn of(catalog: &Catalog, placement: &Placement) -> Option<Self> {
         match placement {
+            // The dialect shard has the table without its rows.
+            Placement::Single(shard) if !catalog.is_native(*shard) => Some(Self::Sharded),
             Placement::Single(_) | Placement::View(_) => None,
             Placement::Reference => Some(Self::Replicated),
             Placement::Sharded(_) => Some(Self::Sharded),

@@ -18,6 +18,7 @@ pub mod hypothetical;
 pub mod indexes;
 pub mod key;
 pub mod partition;
+pub mod postgres;
 mod quoting;
 pub mod read;
 pub mod reverse_alter;

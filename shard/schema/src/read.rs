@@ -4,7 +4,7 @@ use crate::column::{self, DefaultFormat};
 use crate::trigger;
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
-use shard::{ServerConn, ShardError};
+use shard::{EngineCommand, ServerConn, ShardError};
 use sql::ident::quote_string;
 use sql::{Flavor, LexMode};
 use std::collections::BTreeMap;
@@ -25,6 +25,10 @@ pub type TableInfos = BTreeMap<String, TableInfo>;
 pub(crate) struct Row(Vec<Option<Vec<u8>>>);
 
 impl Row {
+    pub(crate) fn of(values: Vec<String>) -> Self {
+        Self(values.into_iter().map(|value| Some(value.into())).collect())
+    }
+
     pub(crate) fn get(&self, column: usize) -> Option<String> {
         let value = self.0.get(column)?.as_deref();
         value.map(|b| String::from_utf8_lossy(b).into_owned())
@@ -122,6 +126,11 @@ pub async fn own_foreign_keys(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Vec<String>, ShardError> {
+    if !conn.engine.is_native() {
+        return conn
+            .engine_values(EngineCommand::ForeignKeys, &[&name.database, &name.table])
+            .await;
+    }
     let (db, table) = (
         quote_string(&name.database, false),
         quote_string(&name.table, false),

@@ -214,7 +214,7 @@ impl<'a> RoutineSync<'a> {
             let Some(database) = database.filter(|_| !is_known && seen.insert(id.clone())) else {
                 continue;
             };
-            let mut sources = vec![database.default_shard, shard];
+            let mut sources = vec![self.catalog.describing_shard(database.default_shard), shard];
             sources.dedup();
             for source in sources {
                 let Some(definition) = self.read(source, &id).await? else {
@@ -298,7 +298,12 @@ impl<'a> RoutineSync<'a> {
 }
 
 fn all_shards(catalog: &Catalog) -> impl Iterator<Item = ShardId> {
-    catalog.shards.keys().chain(catalog.joining.keys()).copied()
+    catalog
+        .shards
+        .keys()
+        .chain(catalog.joining.keys())
+        .copied()
+        .filter(|shard| catalog.is_native(*shard))
 }
 
 /// What a definer account may access.

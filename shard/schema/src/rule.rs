@@ -11,14 +11,7 @@ use sql::shard_by::{ListPart, RangePart, Rule, RuleValue, ShardBy};
 
 /// Checks that every shard named in a rule exists.
 pub fn check_shard_names(catalog: &Catalog, by: &ShardBy) -> Result<(), NameError> {
-    let names: Vec<&String> = match by {
-        ShardBy::Hash { shards, .. } => shards.iter().collect(),
-        ShardBy::Range { parts, .. } => parts.iter().map(|p| &p.shard).collect(),
-        ShardBy::List { parts, .. } => parts.iter().map(|p| &p.shard).collect(),
-        ShardBy::Single { shard } => shard.iter().collect(),
-        ShardBy::Reference => Vec::new(),
-    };
-    match names.into_iter().find(|n| catalog.shard_named(n).is_none()) {
+    match by.shard_names().find(|n| catalog.shard_named(n).is_none()) {
         None => Ok(()),
         Some(missing) => Err(unknown_shard(catalog, missing)),
     }

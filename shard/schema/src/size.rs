@@ -2,11 +2,11 @@
 
 mod cache;
 
-use crate::read::rows;
+use crate::read::{Row, rows};
 use catalog::{Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
-use shard::{ConnClass, HealthStatus, ServerConn, ShardError, ShardMap};
+use shard::{ConnClass, EngineCommand, HealthStatus, ServerConn, ShardError, ShardMap};
 use sql::ident::quote_string;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -74,7 +74,7 @@ async fn on_shard(
         return None;
     }
     let conn = ServerConn::connect(&handle.login, ConnClass::default(), Rc::default(), 1);
-    let found = sizes(&mut conn.await.ok()?, condition).await.ok()?;
+    let found = sizes(&mut conn.await.ok()?, condition, &[]).await.ok()?;
     Some(found.into_iter().collect())
 }
 
@@ -88,7 +88,9 @@ pub async fn table_size(
         quote_string(&name.database, false),
         quote_string(&name.table, false)
     );
-    let found = sizes(conn, &condition).await?.pop();
+    let found = sizes(conn, &condition, &[&name.database, &name.table])
+        .await?
+        .pop();
     Ok(found.map(|(_, size)| size))
 }
 
@@ -112,16 +114,23 @@ pub async fn database_sizes(
     sizes(
         conn,
         &format!("TABLE_SCHEMA = {}", quote_string(database, false)),
+        &[database],
     )
     .await
 }
 
+/// Reads the sizes of the tables that match `condition`, or on a PostgreSQL shard those within `scope`.
 async fn sizes(
     conn: &mut ServerConn,
     condition: &str,
+    scope: &[&str],
 ) -> Result<Vec<(TableName, TableSize)>, ShardError> {
-    let sql = format!("SELECT {FIELDS} WHERE {condition}");
-    let found = rows(conn, &sql).await?;
+    let found = if conn.engine.is_native() {
+        rows(conn, &format!("SELECT {FIELDS} WHERE {condition}")).await?
+    } else {
+        let found = conn.ask_engine(EngineCommand::TableSizes, scope).await?;
+        found.into_iter().map(Row::of).collect()
+    };
     let number = |text: String| text.parse().unwrap_or(0);
     let size = found.iter().map(|row| {
         let size = TableSize {

@@ -5,7 +5,8 @@
 //! that it is still registered after acquiring the lock. The fencing side kills the lock holder and acquires
 //! the lock before it lists the accounts.
 
-use super::{AccountName, ManagementConn, account, lock_name};
+use super::{AccountName, ManagementConn, account};
+use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::time::Duration;
@@ -18,22 +19,26 @@ const KILL_PAUSE: Duration = Duration::from_millis(20);
 const LOCK_S: u32 = 5;
 
 fn lock_of(incarnation: u64) -> String {
-    lock_name(&format!("accounts_{incarnation}"))
+    format!("accounts_{incarnation}")
 }
 
 impl ManagementConn {
     /// Acquires an incarnation's lock until the connection closes. Returns false if another connection holds
     /// it.
     pub async fn lock(&mut self, incarnation: u64) -> Result<bool, ShardError> {
-        let sql = format!("SELECT GET_LOCK({}, {LOCK_S})", lock_of(incarnation));
-        Ok(self.column(&sql).await?.first().is_some_and(|n| n == "1"))
+        self.conn
+            .get_internal_lock(&lock_of(incarnation), LOCK_S.into())
+            .await
     }
 
     /// Drops an incarnation's accounts. If this returns true, their connections are gone, and it can neither
     /// log in nor create another account. Returns false if a killed connection has not ended yet.
     pub async fn end(&mut self, incarnation: u64) -> Result<bool, ShardError> {
-        let holder = format!("SELECT IS_USED_LOCK({})", lock_of(incarnation));
-        for thread in self.numbers(&holder).await? {
+        for thread in self
+            .conn
+            .internal_lock_holders(&[lock_of(incarnation)])
+            .await?
+        {
             self.conn.kill_connection(thread).await?;
         }
         if !self.lock(incarnation).await? {
@@ -42,8 +47,9 @@ impl ManagementConn {
         let all = self.list().await?.into_iter();
         let names: Vec<_> = all.filter(|n| n.incarnation == incarnation).collect();
         let is_fenced = self.drop_accounts(&names).await?;
-        let sql = format!("SELECT RELEASE_LOCK({})", lock_of(incarnation));
-        self.column(&sql).await?;
+        self.conn
+            .release_internal_lock(&lock_of(incarnation))
+            .await?;
         Ok(is_fenced)
     }
 
@@ -51,6 +57,12 @@ impl ManagementConn {
     /// accounts then stay, locked, because a proxy without accounts counts as fenced.
     pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<bool, ShardError> {
         for name in names {
+            if !self.has_grants() {
+                self.conn
+                    .ask_engine(EngineCommand::LockAccount, &[name.to_string()])
+                    .await?;
+                continue;
+            }
             let sql = format!("ALTER USER {} ACCOUNT LOCK", account(*name));
             match self.conn.run(&sql).await {
                 // The account was dropped concurrently.
@@ -62,8 +74,15 @@ impl ManagementConn {
             return Ok(false);
         }
         for name in names {
-            let sql = format!("DROP USER IF EXISTS {}", account(*name));
-            self.conn.run(&sql).await?;
+            if self.has_grants() {
+                self.conn
+                    .run(&format!("DROP USER IF EXISTS {}", account(*name)))
+                    .await?;
+            } else {
+                self.conn
+                    .ask_engine(EngineCommand::DropAccount, &[name.to_string()])
+                    .await?;
+            }
         }
         Ok(true)
     }
@@ -78,11 +97,18 @@ impl ManagementConn {
             list.join(", ")
         );
         for _ in 0..KILL_ROUNDS {
-            let threads = self.numbers(&sql).await?;
+            let threads = if self.has_grants() {
+                self.column(&sql).await?
+            } else {
+                let names = Vec::from_iter(names.iter().map(AccountName::to_string));
+                self.conn
+                    .engine_values(EngineCommand::AccountThreads, &names)
+                    .await?
+            };
             if threads.is_empty() {
                 return Ok(true);
             }
-            for thread in threads {
+            for thread in threads.iter().filter_map(|id| id.parse().ok()) {
                 self.conn.kill_connection(thread).await?;
             }
             tokio::time::sleep(KILL_PAUSE).await;
@@ -94,16 +120,11 @@ impl ManagementConn {
     /// if one has not ended yet.
     pub async fn kill_proxy_sessions(&mut self) -> Result<bool, ShardError> {
         let names = self.list().await?;
-        if names.is_empty() {
-            return Ok(true);
+        if names.is_empty() || !self.has_grants() {
+            return self.kill_connections(&names).await;
         }
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();
         kill_matching(&mut self.conn, &format!("USER IN ({})", list.join(", "))).await
-    }
-
-    async fn numbers(&mut self, sql: &str) -> Result<Vec<u64>, ShardError> {
-        let all = self.column(sql).await?;
-        Ok(all.iter().filter_map(|n| n.parse().ok()).collect())
     }
 }
 

@@ -70,7 +70,8 @@ pub struct HalfOpenSearch {
 impl HalfOpenSearch {
     /// Connects to the server. Returns `None` if the login is not an incarnation's account.
     pub async fn open(login: &Login) -> Result<Option<Self>, ShardError> {
-        let Some(own) = AccountName::read(&login.user) else {
+        let Some(own) = AccountName::read(&login.user).filter(|_| login.engine().is_native())
+        else {
             return Ok(None);
         };
         let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;

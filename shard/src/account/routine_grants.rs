@@ -21,6 +21,9 @@ impl RoutineGrants {
 impl ManagementConn {
     /// Reads the server's routines and the grants on them.
     pub async fn routine_grants(&mut self) -> Result<RoutineGrants, ShardError> {
+        if !self.has_grants() {
+            return Ok(RoutineGrants::default());
+        }
         let routines =
             "ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME FROM information_schema.ROUTINES";
         let routines = self.by_routine(routines).await?.into_iter();

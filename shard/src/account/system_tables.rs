@@ -2,7 +2,9 @@
 
 use super::{ManagementConn, account};
 use crate::account::AccountName;
+use crate::commands::engine::EngineCommand;
 use crate::commands::xa::COMMIT_ROLE;
+use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::login::Login;
 use sql::ident::quote_string;
@@ -179,6 +181,9 @@ impl ManagementConn {
 
     /// Creates the role through which client accounts write commit decisions.
     pub async fn prepare_commit_role(&mut self) -> Result<(), ShardError> {
+        if !self.has_grants() {
+            return Ok(());
+        }
         for sql in [
             format!("CREATE ROLE IF NOT EXISTS {COMMIT_ROLE}"),
             format!("GRANT INSERT ON shardwright_sys.branch TO {COMMIT_ROLE}"),
@@ -213,5 +218,54 @@ impl ManagementConn {
             self.conn.run(&sql).await?;
         }
         Ok(())
+    }
+}
+
+impl ServerConn {
+    /// Acquires the internal named lock `what` of this shard within `wait_s` seconds, until the connection
+    /// closes.
+    pub async fn get_internal_lock(&mut self, what: &str, wait_s: u64) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(self
+                .engine_number(EngineCommand::Lock, &[what, &wait_s.to_string()])
+                .await?
+                == 1);
+        }
+        let sql = format!("SELECT GET_LOCK({}, {wait_s})", lock_name(what));
+        Ok(self.run(&sql).await?.number() == Some(1))
+    }
+
+    /// Releases a lock of [`Self::get_internal_lock`].
+    pub async fn release_internal_lock(&mut self, what: &str) -> Result<(), ShardError> {
+        if !self.engine.is_native() {
+            return self
+                .ask_engine(EngineCommand::Unlock, &[what])
+                .await
+                .map(drop);
+        }
+        self.run(&format!("DO RELEASE_LOCK({})", lock_name(what)))
+            .await
+            .map(drop)
+    }
+
+    /// Returns the threads that hold any of these locks of [`Self::get_internal_lock`].
+    pub async fn internal_lock_holders(
+        &mut self,
+        locks: &[String],
+    ) -> Result<Vec<u64>, ShardError> {
+        let rows = if self.engine.is_native() {
+            let holders = locks
+                .iter()
+                .map(|what| format!("IS_USED_LOCK({})", lock_name(what)));
+            self.rows_of(&format!("SELECT {}", Vec::from_iter(holders).join(", ")))
+                .await?
+        } else {
+            self.ask_engine(EngineCommand::LockHolders, locks).await?
+        };
+        Ok(rows
+            .iter()
+            .flatten()
+            .filter_map(|thread| thread.parse().ok())
+            .collect())
     }
 }

@@ -1,5 +1,6 @@
 //! Reads what other threads of a server are doing, without executing any of their SQL.
 
+use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
@@ -56,7 +57,16 @@ impl ServerConn {
              FROM information_schema.PROCESSLIST \
              WHERE ID IN (0{ids}) OR STATE LIKE 'Waiting for % lock' LIMIT 1000"
         );
-        let rows = self.run_internal(&sql).await?.text_rows();
+        let rows = if self.engine.is_native() {
+            self.run_internal(&sql).await?.text_rows()
+        } else {
+            Ok(self
+                .ask_engine(
+                    EngineCommand::Activity,
+                    &Vec::from_iter(threads.iter().map(u64::to_string)),
+                )
+                .await?)
+        };
         let thread = |row: Vec<String>| {
             let [id, user, host, database, command, seconds, state, statement] =
                 row.try_into().ok()?;
@@ -81,6 +91,9 @@ impl ServerConn {
     /// Returns true if any transaction waits for a row lock. Unlike [`Self::lock_waits`], it does not keep
     /// InnoDB's cache of transactions stale.
     pub async fn has_row_lock_waits(&mut self) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(!self.row_lock_waiters().await?.is_empty());
+        }
         let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
         let is_counted = self
             .named_rows(sql)
@@ -95,6 +108,10 @@ impl ServerConn {
     /// Returns the threads that wait for a row lock, as of the last call of [`Self::lock_waits`]. That omits
     /// waits whose blocker is unknown, such as all of them on MySQL without performance_schema.
     pub async fn row_lock_waiters(&mut self) -> Result<Vec<u64>, ShardError> {
+        if !self.engine.is_native() {
+            let waits = self.lock_waits().await?.unwrap_or_default();
+            return Ok(waits.iter().map(|wait| wait.thread_id).collect());
+        }
         let sql = "SELECT trx_mysql_thread_id AS id FROM information_schema.INNODB_TRX \
                    WHERE trx_state = 'LOCK WAIT' LIMIT 1000";
         let rows = self.named_rows(sql).await?;
@@ -107,6 +124,9 @@ impl ServerConn {
     /// Returns the EXPLAIN rows of the statement that a thread of this connection's account is running; empty
     /// if the server has none, as for a prepared statement on MySQL. MariaDB 10.9 adds the column `r_rows`.
     pub async fn explain_thread(&mut self, thread: u32) -> Result<Vec<NamedRow>, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(Vec::new());
+        }
         // On MariaDB the thread itself must reply, which it cannot do while it sleeps or waits.
         let show =
             |what| format!("SET STATEMENT max_statement_time = 0.3 FOR SHOW {what} FOR {thread}");
@@ -129,6 +149,9 @@ impl ServerConn {
 
     /// Returns true if MySQL reports that a thread's statement scans a table without an index.
     pub async fn scans_without_index(&mut self, thread: u32) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(false);
+        }
         if self.is_mariadb() {
             return Ok(false);
         }
@@ -158,6 +181,12 @@ impl ServerConn {
 
     /// Returns the server's estimate of a table's rows.
     pub async fn estimated_rows(&mut self, table: &TableName) -> Result<u64, ShardError> {
+        if !self.engine.is_native() {
+            let size = self
+                .engine_values(EngineCommand::TableSizes, &[&table.database, &table.table])
+                .await?;
+            return Ok(size.get(2).and_then(|rows| rows.parse().ok()).unwrap_or(0));
+        }
         // information_schema caches its estimate for a day on MySQL.
         let rows = self
             .named_rows(&format!("EXPLAIN SELECT * FROM {}", table.quoted()))
@@ -170,6 +199,9 @@ impl ServerConn {
 
     /// Returns the text of SHOW ENGINE INNODB STATUS, which contains literals.
     pub async fn innodb_status(&mut self) -> Result<String, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(String::new());
+        }
         let mut rows = self.named_rows("SHOW ENGINE INNODB STATUS").await?;
         Ok(rows
             .pop()

@@ -13,10 +13,10 @@ use wire::reply::ErrPacket;
 const COPY: &str = "shardwright validation";
 
 /// Returns true for a server error caused by row data: duplicates, NULLs, values out of range, or failed
-/// constraints.
+/// constraints. What a PostgreSQL shard cannot hold counts too.
 pub fn is_data_error(err: &ErrPacket) -> bool {
     /// Such errors without a specific SQLSTATE class.
-    const OTHERS: [u16; 6] = [1118, 1366, 1411, 1526, 3819, 3903];
+    const OTHERS: [u16; 7] = [1118, 1178, 1366, 1411, 1526, 3819, 3903];
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 
@@ -142,6 +142,9 @@ impl ServerConn {
         table: &Table,
         bytes_max: u64,
     ) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(false);
+        }
         let name = &table.name;
         let is_small = format!(
             "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} \

@@ -1,5 +1,6 @@
 //! Reads object definitions from a server. Callers pass quoted names.
 
+use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
@@ -98,6 +99,12 @@ impl ServerConn {
 
     /// Returns the next AUTO_INCREMENT value of a table. On MySQL the connection is not reused afterwards.
     pub async fn next_id(&mut self, table: &TableName, mariadb: bool) -> Result<u64, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(self
+                .engine_number(EngineCommand::NextId, &[&table.database, &table.table])
+                .await?
+                .max(1));
+        }
         if !mariadb {
             // MySQL caches this statistic for a day.
             self.set_session("information_schema_stats_expiry = 0")

@@ -16,6 +16,9 @@ impl ServerConn {
     /// Returns the disk space of the data directory, or `None` if it is unavailable: MariaDB needs a plugin,
     /// and MySQL has no equivalent.
     pub async fn disk_space(&mut self) -> Result<Option<DiskSpace>, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(None);
+        }
         let sql = "SELECT d.Used, d.Available FROM information_schema.DISKS d \
                    WHERE @@datadir LIKE CONCAT(TRIM(TRAILING '/' FROM d.Path), '/%') \
                    ORDER BY LENGTH(d.Path) DESC LIMIT 1";

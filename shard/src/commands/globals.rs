@@ -30,6 +30,9 @@ impl ServerConn {
         &mut self,
         wanted: &BTreeMap<String, String>,
     ) -> Result<(), ShardError> {
+        if !self.engine.is_native() {
+            return Ok(());
+        }
         for (name, value) in wanted {
             if self.global(name).await?.as_ref() != Some(value) {
                 let value = literal(value);

@@ -4,6 +4,7 @@
 //! id 0. The blocker is then one of those that held locks before the wait began.
 
 use super::transaction::{Begin, NextTransaction};
+use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::collections::BTreeMap;
@@ -59,6 +60,12 @@ impl ServerConn {
     /// Returns the current waits for row locks and around DDL, or `None` if the server served a stale cache.
     /// InnoDB refreshes that cache only after 0.1 s without a read, so other readers can keep it stale.
     pub async fn lock_waits(&mut self) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
+        if !self.engine.is_native() {
+            let pairs = self
+                .ask_engine(EngineCommand::LockWaits, &[PAIRS_MAX.to_string()])
+                .await?;
+            return Ok(Some(waits(&pairs, PAIRS_MAX)));
+        }
         // Start a transaction: if the list shows it with the current query text, the list is fresh.
         let repeatable = NextTransaction {
             isolation: Some("REPEATABLE READ".to_string()),

@@ -12,6 +12,9 @@ use sql::ident::quote_string;
 impl ServerConn {
     /// The server's binlog position as GTIDs, in its own notation; empty if it logs no GTIDs.
     pub async fn logged_gtids(&mut self) -> Result<String, ShardError> {
+        if !self.engine.has_binlog() {
+            return Ok(String::new());
+        }
         if Flavor::from_version(&self.version).mariadb {
             return self.global_variable("gtid_binlog_pos").await;
         }
@@ -38,7 +41,12 @@ impl ServerConn {
     /// Fails if `read_only` is on. The management account is exempt from that setting, and its writes on a
     /// demoted primary would be errant transactions.
     pub async fn require_writable(&mut self) -> Result<(), ShardError> {
-        if ["0", "OFF"].contains(&&*self.global_variable("read_only").await?) {
+        let is_writable = if self.engine.is_native() {
+            ["0", "OFF"].contains(&&*self.global_variable("read_only").await?)
+        } else {
+            self.engine_status().await?.is_writable
+        };
+        if is_writable {
             return Ok(());
         }
         let (shard, why) = (

@@ -31,6 +31,9 @@ impl ServerConn {
 
     /// Returns true if another thread of this account is waiting for a table metadata lock.
     pub async fn waits_for_table(&mut self, thread_id: u32) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(self.row_lock_waiters().await?.contains(&thread_id.into()));
+        }
         let sql = format!(
             "SELECT COUNT(*) FROM information_schema.processlist WHERE id = {thread_id} \
              AND state LIKE 'Waiting for table metadata lock%'"

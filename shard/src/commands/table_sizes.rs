@@ -1,5 +1,6 @@
 //! Table sizes from information_schema.TABLES.
 
+use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
@@ -22,6 +23,30 @@ impl ServerConn {
         columns: &[&str],
         raw: bool,
     ) -> Result<Vec<(TableName, Vec<u64>)>, ShardError> {
+        if !self.engine.is_native() {
+            let sizes = self
+                .ask_engine(EngineCommand::TableSizes, NO_ARGUMENTS)
+                .await?;
+            let of_table = |row: Vec<String>| {
+                let [database, table, rows, bytes, _] = &row[..] else {
+                    return None;
+                };
+                let value = |column: &&str| match *column {
+                    "TABLE_ROWS" => rows.parse().unwrap_or(0),
+                    "DATA_LENGTH" => bytes.parse().unwrap_or(0),
+                    _ => 0,
+                };
+                Some((
+                    TableName::new(database, table),
+                    columns.iter().map(value).collect(),
+                ))
+            };
+            return Ok(sizes
+                .into_iter()
+                .filter_map(of_table)
+                .filter(|(name, _)| tables.contains(&name))
+                .collect());
+        }
         let list = |part: fn(&TableName) -> &str| {
             let names = BTreeSet::from_iter(tables.iter().map(|t| quote_string(part(t), raw)));
             Vec::from_iter(names).join(", ")

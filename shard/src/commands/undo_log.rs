@@ -77,6 +77,9 @@ impl ServerConn {
 
     /// Lists the hexadecimal ids of transactions with a provisional commit on this shard.
     pub async fn provisional_branches(&mut self) -> Result<Vec<String>, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(Vec::new());
+        }
         let sql = "SELECT LOWER(HEX(gid)) FROM shardwright_sys.provisional";
         let rows = self.run(sql).await?.text_rows();
         let rows = rows.map_err(|e| self.broken(e))?;

@@ -41,9 +41,15 @@ impl ServerConn {
         next.read_only = begin.read_only.or(next.read_only);
         let next = Some(next).filter(|n| *n != NextTransaction::default());
         self.plan_transaction(next.as_ref(), None, &[]);
-        let start = format!("XA START {xid}");
+        let is_adapted = !self.engine.is_native();
+        let snapshot = if is_adapted && begin.snapshot {
+            " WITH CONSISTENT SNAPSHOT"
+        } else {
+            ""
+        };
+        let start = format!("XA START {xid}{snapshot}");
         self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
-        if begin.snapshot {
+        if begin.snapshot && !is_adapted {
             // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The
             // session's max_join_size and sql_select_limit must not prevent the read.
             let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
@@ -188,6 +194,9 @@ impl ServerConn {
     /// Returns true if InnoDB has a transaction without a connection that is older than `age_s` seconds,
     /// whether or not XA RECOVER lists it. Returns false if the account lacks PROCESS.
     pub async fn has_detached_transaction(&mut self, age_s: u64) -> Result<bool, ShardError> {
+        if !self.engine.is_native() {
+            return Ok(false);
+        }
         // The table uses the server's system time zone, regardless of the session's.
         let sql = format!(
             "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = 0 \

@@ -133,6 +133,7 @@ pub async fn check(port: u16, user: &str, password: &str) {
         password: password.into(),
         account: Default::default(),
         accounts: None,
+        adapter: None,
         term: Default::default(),
         tls: None,
         timeouts: Timeouts::connecting_within(Duration::from_secs(10)),

@@ -302,6 +302,7 @@ async fn shard_client_can_connect_to_a_proxy() {
         password: "".into(),
         account: Default::default(),
         accounts: None,
+        adapter: None,
         term: Default::default(),
         tls: None,
         timeouts: shard::Timeouts::connecting_within(std::time::Duration::from_secs(10)),

@@ -160,7 +160,11 @@ impl PurgeQueue {
             let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= every;
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
-            for (name, handle) in shards.all().iter().filter(|(_, h)| !h.health.is_down()) {
+            for (name, handle) in shards
+                .all()
+                .iter()
+                .filter(|(_, h)| h.login.engine().has_undo_log() && !h.health.is_down())
+            {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
                 match (
                     sweep(handle.privileged_login(), is_due, flushes).await,

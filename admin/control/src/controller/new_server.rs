@@ -2,6 +2,8 @@
 
 use super::{Controller, invalid};
 use admin_types::report::Severity;
+use admin_types::shard::PostgresShardRequest;
+use catalog::Change;
 use meta_client::MetaError;
 
 /// Validates a shard name, which appears in sharding rules and file names.
@@ -16,6 +18,21 @@ fn check_shard_name(name: &str) -> Result<(), MetaError> {
 }
 
 impl Controller {
+    /// Checks the servers of a PostgreSQL shard. Returns the change that records them, and notes.
+    pub(super) async fn admit_postgres(
+        &self,
+        request: PostgresShardRequest,
+        dry_run: bool,
+    ) -> Result<(Change, Vec<String>), MetaError> {
+        check_shard_name(&request.name)?;
+        let (command, notes) = self
+            .tasks
+            .admit_postgres(request, dry_run)
+            .await
+            .map_err(invalid)?;
+        Ok((Change::Catalog(command), notes))
+    }
+
     /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems
     /// become notes.
     pub(super) async fn validate_server(

@@ -303,7 +303,7 @@ async fn verify(
             .map_err(refused)?
             .into(),
     };
-    if let Some(spread) = TableDistribution::of(&table.placement) {
+    if let Some(spread) = TableDistribution::of(&cluster.catalog(), &table.placement) {
         check_no_dependents(name, spread, &mut infos).await?;
     }
     let (mut rows, mut next) = (0, None);

@@ -6,7 +6,6 @@ use admin_types::reshard::ExternalServerOptions;
 use catalog::external_server::Translation;
 use catalog::{Catalog, NewReshard, ShardId, Table, TableName};
 use rebalance::ddl::cross_engine::translate;
-use rebalance::model::affected_shards::shards_with;
 use schema::translate::{CollationMap, has_other_collation};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +43,7 @@ impl CrossEngineTables {
             if let Some(external) = external {
                 out.check_export((table, *external), &tables, choices.to_external)?;
             }
-            let from = shards_with(&table.placement, &catalog.shard_ids());
+            let from = catalog.shards_defining(&table.placement);
             let to = external.or_else(|| catalog.default_shard(Some(&table.name.database)));
             let route = from
                 .first()

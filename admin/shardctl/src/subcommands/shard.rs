@@ -1,5 +1,6 @@
 //! `shardctl shard`: adds, lists and removes shards and external servers, and replaces primaries.
 
+mod add;
 mod primary;
 
 use crate::CliResult;
@@ -7,7 +8,6 @@ use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{confirm, json, table};
 use crate::subcommands::reshard;
-use crate::summary::Summary;
 use admin_types::command::AdminCommand;
 use admin_types::reshard::{LimitChange, ReshardOperation};
 use admin_types::shard::ShardView;
@@ -29,29 +29,9 @@ pub(crate) enum Verb {
     /// An external server is of the other flavor (MySQL or MariaDB), and is used only to migrate tables.
     #[command(
         after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
-        legacy 10.0.0.20 --external"
+        legacy 10.0.0.20 --external\n  shardctl shard add pg1 10.0.0.31,10.0.0.32 --engine postgres"
     )]
-    Add {
-        /// Shard name.
-        name: String,
-        /// Host of the primary.
-        host: String,
-        /// Port of the primary.
-        #[arg(long, default_value_t = 3306)]
-        port: u16,
-        /// Add the server even if a check reports a critical finding.
-        #[arg(long)]
-        force: bool,
-        /// Add an external server: a MySQL server in a MariaDB cluster, or the reverse. Tables can be moved
-        /// from and to it, but are not served while they are on it.
-        #[arg(long)]
-        external: bool,
-        /// Do not wait for the job that copies the reference tables to a new shard.
-        #[arg(long)]
-        no_wait: bool,
-        #[command(flatten)]
-        options: ChangeOptions,
-    },
+    Add(add::AddArgs),
     /// Remove shards or external servers from the cluster, leaving the servers and their data in place.
     #[command(after_help = "Example:\n  shardctl shard remove s3 s4 --drain")]
     Remove {
@@ -96,31 +76,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             }
             show_shards(client, list)
         }
-        Verb::Add {
-            name,
-            host,
-            port,
-            force,
-            external,
-            no_wait,
-            options,
-        } => {
-            let command = AdminCommand::PutShard {
-                name: name.clone(),
-                host: host.clone(),
-                port: *port,
-                force: *force,
-                external: *external,
-            };
-            let known: Vec<ShardView> = client.get("/v1/shards").await?;
-            match known.iter().find(|s| s.name == *name) {
-                Some(shard) => change_address(client, command, shard, (host, *port), options).await,
-                None if *external || options.dry_run => {
-                    client.execute(command, options, None).await
-                }
-                None => add(client, command, name, !*no_wait, options).await,
-            }
-        }
+        Verb::Add(args) => add::run(client, args).await,
         Verb::Remove {
             names,
             drain,
@@ -141,57 +97,6 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 .await
         }
     }
-}
-
-async fn change_address(
-    client: &Client,
-    command: AdminCommand,
-    shard: &ShardView,
-    (host, port): (&str, u16),
-    options: &ChangeOptions,
-) -> CliResult {
-    let question = format!(
-        "This changes the address of shard {} from {}:{} to {host}:{port}; its data must already be there.",
-        shard.name, shard.host, shard.port
-    );
-    let summary = Summary::address_change(&shard.name, host, port);
-    client
-        .execute_as(summary, command, options, Some(&question))
-        .await
-}
-
-/// Adds a new shard, which exists only once a job has copied the reference tables to it, if there are any.
-async fn add(
-    client: &Client,
-    command: AdminCommand,
-    name: &str,
-    wait: bool,
-    options: &ChangeOptions,
-) -> CliResult {
-    let mut message = Summary::of(&command).message(false);
-    let response = client.submit(command, options, None).await?;
-    if client.format == Format::Table {
-        response.notes.iter().for_each(|n| println!("note: {n}"));
-    }
-    // Shards join one at a time.
-    let jobs = reshard::list(client).await?;
-    if let Some(job) = jobs.iter().find(|r| r.adds_shard).map(|r| r.job) {
-        let copying = format!("Job {job} is copying the reference tables to shard {name}");
-        if wait {
-            if client.format == Format::Table {
-                eprintln!("{copying}; it continues if you interrupt this command.");
-            }
-            reshard::wait_until_finished(client, job).await?;
-        } else {
-            message =
-                format!("{copying}, which can be used afterwards; see `shardctl reshard status`.");
-        }
-    }
-    if client.format == Format::Json {
-        return json(&response);
-    }
-    println!("{message}");
-    Ok(0)
 }
 
 /// Checks that all named shards can be removed, before any of them is.
@@ -307,11 +212,17 @@ fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {
             s.tables.to_string(),
             s.replicas.to_string(),
             s.failover.name().to_string(),
+            if s.postgres_database.is_some() {
+                "postgres"
+            } else {
+                "mysql"
+            }
+            .to_string(),
         ]
     };
     let rows = list.iter().map(row).collect();
     let head = [
-        "shard", "host", "port", "state", "tables", "replicas", "failover",
+        "shard", "host", "port", "state", "tables", "replicas", "failover", "engine",
     ];
     table(&head, rows);
     Ok(0)

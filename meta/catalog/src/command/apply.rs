@@ -27,6 +27,11 @@ impl Catalog {
     fn change(&mut self, command: &Command) -> Result<(), Rejected> {
         match command {
             Command::PutShard { name, host, port } => self.put_shard(name, host, *port)?,
+            Command::PutPostgresShard {
+                name,
+                primary,
+                servers,
+            } => self.put_postgres_shard(name, (&primary.0, primary.1), servers)?,
             Command::Instance(command) => self.change_instances(command)?,
             Command::EvacuateZone { zone, evacuated } => self.evacuate_zone(zone, *evacuated)?,
             Command::Leader(command) => self.apply_leader_command(command)?,
@@ -149,13 +154,30 @@ impl Catalog {
     fn put_shard(&mut self, name: &str, host: &str, port: u16) -> Result<(), Rejected> {
         let mut known = self.shards.values_mut().chain(self.joining.values_mut());
         if let Some(known) = known.find(|s| s.name == name) {
+            if known.postgres.is_some() {
+                return Err(Rejected::Invalid(format!(
+                    "{name} is a PostgreSQL shard: add --engine postgres"
+                )));
+            }
             return known.repoint(host, port);
         }
+        self.add_shard(name, (host, port), None)
+    }
+
+    pub(crate) fn add_shard(
+        &mut self,
+        name: &str,
+        address: (&str, u16),
+        postgres: Option<crate::PostgresServers>,
+    ) -> Result<(), Rejected> {
         self.check_new_shard()?;
         if self.external_server_named(name).is_some() {
             return Err(Rejected::Exists(format!("external server {name}")));
         }
-        let shard = self.with_new_ids(name, (host, port));
+        let shard = crate::Shard {
+            postgres,
+            ..self.with_new_ids(name, address)
+        };
         let id = shard.id;
         if self.start_join(&shard)? {
             self.joining.insert(id, shard)

@@ -117,6 +117,14 @@ impl Catalog {
             | InstanceCommand::SetZone { instance, .. } => self.find_instance(instance)?,
         };
         let mut shard = self.shard_mut(id)?.clone();
+        if !shard.engine().has_binlog() {
+            let why =
+                "replicates by itself: list its standbys in shardctl shard add --engine postgres";
+            return Err(Rejected::Invalid(format!(
+                "PostgreSQL shard {} {why}",
+                shard.name
+            )));
+        }
         shard.check_no_change()?;
         match command {
             InstanceCommand::Add {

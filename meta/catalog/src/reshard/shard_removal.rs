@@ -83,17 +83,25 @@ impl Catalog {
         self.shards.keys().next().copied()
     }
 
-    /// Returns the shards that are neither disabled nor leaving, or all shards if there is none. They receive
-    /// new tables and statements that any shard can run.
+    /// Returns the native shards that are neither disabled nor leaving, or all native shards if there is none.
+    /// They receive new tables and statements that any shard can run.
     pub fn open_shards(&self) -> impl Iterator<Item = ShardId> + Clone {
         let is_open = |s: &Shard| !s.disabled && !self.is_leaving(s.id);
-        let any = self.shards.values().any(is_open);
-        let open = self.shards.values().filter(move |s| !any || is_open(s));
+        let native = self.shards.values().filter(|s| s.engine().is_native());
+        let any = native.clone().any(is_open);
+        let open = native.filter(move |s| !any || is_open(s));
         open.map(|s| s.id)
     }
 
     pub(super) fn check_removable(&self, shard: ShardId) -> Result<(), Rejected> {
         let name = self.shard_name(shard);
+        if self.is_adapted(&Placement::Reference)
+            && self.dialect_shard().is_some_and(|s| s.id == shard)
+        {
+            return Err(invalid(format!(
+                "{name} is the dialect shard: remove the PostgreSQL shards first"
+            )));
+        }
         let mut others = self.shards.values().filter(|s| s.id != shard);
         if others.all(|s| s.disabled) {
             return Err(invalid(

@@ -76,7 +76,7 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         }
     }
     let mut executor = DdlExecutor::of(s);
-    let (first, others) = match run.catalog.shard_ids().split_first() {
+    let (first, others) = match run.catalog.native_shards().split_first() {
         Some((first, others)) => (*first, others.to_vec()),
         None => return Err(router::plan::no_shards().into()),
     };

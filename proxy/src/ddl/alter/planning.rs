@@ -117,7 +117,9 @@ impl DdlExecutor<'_> {
             AlterMethod::Small
         });
         let has_undo_logs = is_set_up_ahead(&catalog, self.worker.flavor.get());
-        if !(must_stay_online || has_undo_logs) || !self.client.ddl.changed.is_empty() {
+        let is_adapted = catalog.is_adapted(&table.placement);
+        if !(must_stay_online || has_undo_logs || is_adapted) || !self.client.ddl.changed.is_empty()
+        {
             return request.without_rebuild("it has already changed another table", unknown);
         }
         if !clauses.fits_empty_copy {
@@ -133,6 +135,12 @@ impl DdlExecutor<'_> {
                 return request.without_rebuild(&format!("a trial run failed: {error}"), unknown);
             }
         };
+        if is_adapted
+            && let Err(error) = schema::postgres::check_definition(&table.name, &probed.create)
+        {
+            lock.release().await;
+            return Err(error.into());
+        }
         let facts = AlterFacts {
             algorithm: probed.algorithm,
             may_diverge: shards.len() > 1 && can_fail(request, &probed),

@@ -61,6 +61,9 @@ impl DdlExecutor<'_> {
         probed: &ProbedAlter,
     ) -> Result<Result<NewReshard, String>, ExecError> {
         let (table, catalog) = (request.table, self.worker.catalog());
+        if catalog.is_adapted(&table.placement) {
+            return Ok(Err("tables on PostgreSQL are altered in place".to_string()));
+        }
         if let Some(lock @ ("SHARED" | "EXCLUSIVE")) = request.clauses.lock {
             return Ok(Err(format!("the statement has LOCK={lock}")));
         }

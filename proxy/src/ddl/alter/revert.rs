@@ -136,8 +136,9 @@ impl DdlExecutor<'_> {
     fn may_revert(&self, job: &ActiveJob) -> bool {
         let is_caused_by_data =
             |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_data_error(err));
-        let has_responded = |(_, p): &(ShardId, ShardProgress)| {
+        let has_responded = |(shard, p): &(ShardId, ShardProgress)| {
             matches!(p, ShardProgress::Done | ShardProgress::Failed(_))
+                || *p == ShardProgress::Pending && !self.worker.catalog().is_native(*shard)
         };
         let settings = &self.client.settings.all;
         let sees_warnings = ["max_error_count", "sql_notes"]

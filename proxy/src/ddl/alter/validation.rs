@@ -135,9 +135,14 @@ impl DdlExecutor<'_> {
         actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let shards = job.pending();
+        // PostgreSQL cannot go first. If it fails, the other shards are reverted.
+        let shards = Vec::from_iter(
+            job.pending()
+                .into_iter()
+                .filter(|shard| self.worker.catalog().is_native(*shard)),
+        );
         // This would wait for the session's own locks.
-        if shards.len() < 2 || self.is_under_locks() {
+        if job.pending().len() < 2 || self.is_under_locks() {
             return Ok(());
         }
         let keys: Vec<_> = actions

@@ -70,7 +70,10 @@ impl DdlExecutor<'_> {
         (objects, shards): (Vec<TableName>, &[ShardId]),
         related: Option<Vec<TableName>>,
     ) -> Result<ActiveJob, ExecError> {
-        let planned = self.planned_keys.as_ref();
+        let (planned, shards) = (
+            self.planned_keys.as_ref(),
+            &self.worker.catalog().with_dialect_shard(shards),
+        );
         let sent = planned.and_then(|keys| keys.client_statement(statement));
         let statement = sent.as_deref().unwrap_or(statement);
         // A database instead copies the default collation of one shard.
@@ -158,6 +161,10 @@ impl DdlExecutor<'_> {
             if job.shards[i].1 == ShardProgress::Done {
                 continue;
             }
+            // PostgreSQL copies the dialect shard's definition, which must have been changed.
+            if !job.failures.is_empty() && !self.worker.catalog().is_native(job.shards[i].0) {
+                break;
+            }
             let begun = job.has_begun();
             if (begun || job.is_parallel)
                 && let Some(responses) = self.run_on_remaining(job, i, sql).await?
@@ -165,6 +172,9 @@ impl DdlExecutor<'_> {
                 // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
                 for (i, response) in responses {
                     self.record_response(job, i, (response, sql)).await?;
+                }
+                if job.failures.is_empty() {
+                    continue;
                 }
                 break;
             }
@@ -201,8 +211,8 @@ impl DdlExecutor<'_> {
         Err(self.partial_failure(job))
     }
 
-    /// Runs the statement in parallel on the unfinished shards from index `from` on. Returns `None` if it has
-    /// to run on locking or pooled connections instead.
+    /// Runs the statement in parallel on the unfinished shards from index `from` on that have its engine.
+    /// Returns `None` if it has to run on locking or pooled connections instead.
     async fn run_on_remaining(
         &mut self,
         job: &ActiveJob,
@@ -213,7 +223,11 @@ impl DdlExecutor<'_> {
             return Ok(None);
         }
         let rest = job.shards.iter().enumerate().skip(from);
-        let rest = rest.filter(|(_, (_, progress))| *progress != ShardProgress::Done);
+        let catalog = self.worker.catalog();
+        let engine = catalog.engine_of(job.shards[from].0);
+        let rest = rest.filter(|(_, (shard, progress))| {
+            *progress != ShardProgress::Done && catalog.engine_of(*shard) == engine
+        });
         let mut logins = Vec::new();
         for (i, (shard, _)) in rest {
             let Some(login) = self.statement_login(*shard) else {

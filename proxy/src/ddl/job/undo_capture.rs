@@ -27,7 +27,10 @@ impl DdlExecutor<'_> {
         if tables.is_empty() {
             return Ok(());
         }
-        for (shard, _) in shards {
+        for (shard, _) in shards
+            .iter()
+            .filter(|(shard, _)| catalog.engine_of(*shard).has_undo_log())
+        {
             let name = catalog.shard_name(*shard);
             let Some((table, why)) = self.disable_undo_logs_on(name, &tables).await? else {
                 continue;

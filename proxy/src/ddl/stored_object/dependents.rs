@@ -91,7 +91,7 @@ impl DdlExecutor<'_> {
         name: &TableName,
     ) -> Result<(), ExecError> {
         let (shards, spread) = (
-            self.worker.catalog().shard_ids(),
+            self.worker.catalog().native_shards(),
             TableDistribution::Sharded,
         );
         let is_routine = |object: &StoredObject| object.routine_id().is_some();
@@ -107,6 +107,12 @@ impl DdlExecutor<'_> {
         matters: &dyn Fn(&StoredObject) -> bool,
     ) -> Result<(), ExecError> {
         let scope = SearchScope::from_catalog(&self.worker.catalog(), name);
+        let shards = Vec::from_iter(
+            shards
+                .iter()
+                .copied()
+                .filter(|shard| self.worker.catalog().is_native(*shard)),
+        );
         let queries = shards
             .iter()
             .map(|s| self.dependents_on(*s, name, spread, &scope));

@@ -138,7 +138,7 @@ impl DdlExecutor<'_> {
             Err(_) if names_placeholder_view(&catalog, id, run) => true,
             Err(why) => return Err(why.refusal(id).into()),
         };
-        for shard in catalog.shard_ids().into_iter().filter(|_| needs_proxy) {
+        for shard in catalog.native_shards().into_iter().filter(|_| needs_proxy) {
             let callers = sync.callers(shard, id).await?;
             sync.add_dependents(shard, callers).await?;
         }

@@ -61,7 +61,7 @@ impl DdlExecutor<'_> {
         let database = name.database.as_deref().or(self.client.database.name());
         let (database, name) = (database.map(str::to_string), name.name.clone());
         let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
-        let mut shards = self.worker.catalog().shard_ids();
+        let mut shards = self.worker.catalog().native_shards();
         shards.retain(|s| *s != default_shard);
         if uses_tables && verb != RoutineOperation::AlterOrDrop {
             for shard in shards {

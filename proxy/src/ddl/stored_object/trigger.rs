@@ -37,6 +37,12 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Opt
     }
     // The table named in CREATE TRIGGER comes last.
     let table = executor.find(&tables.pop()?)?;
+    if head.is_some() && run.catalog.is_adapted(&table.placement) {
+        return Some(Err(errors::PostgresError::NotOnPostgres {
+            what: "triggers".to_string(),
+        }
+        .into()));
+    }
     if !matches!(
         table.placement,
         Placement::Sharded(_) | Placement::Reference
@@ -151,7 +157,7 @@ impl DdlExecutor<'_> {
         let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
         for shard in run
             .catalog
-            .shard_ids()
+            .native_shards()
             .into_iter()
             .filter(|s| *s != default_shard)
         {

@@ -157,7 +157,20 @@ impl DdlExecutor<'_> {
             shards: vec![shard],
             rows: None,
         };
+        // PostgreSQL has no views of the cluster, so the dialect shard computes this one by a gather.
+        let is_adapted = |t: &Arc<Table>| {
+            t.placement != Placement::Reference && catalog.is_adapted(&t.placement)
+        };
+        let needs_gather = names.tables.iter().any(is_adapted);
         match names.common_placement() {
+            _ if needs_gather => {
+                let shard = shard_of_unsharded_tables(&catalog, &names)?
+                    .or(catalog.dialect_shard().map(|s| s.id));
+                return Ok(ViewLocation {
+                    shards: Vec::from_iter(shard),
+                    rows: Some(ViewRows::Gathered),
+                });
+            }
             CommonPlacement::OneShard(shard) => return Ok(one(shard)),
             CommonPlacement::NoTables => return Ok(one(default_shard)),
             CommonPlacement::Reference | CommonPlacement::Sharded(_) => {}
@@ -175,9 +188,11 @@ impl DdlExecutor<'_> {
         };
         let rows = ViewRows::of(ctx, super::definer::query_of_view(query, run))?;
         let shards = match rows {
-            ViewRows::Sharded(_) | ViewRows::Reference => catalog.shard_ids(),
+            ViewRows::Sharded(_) | ViewRows::Reference => catalog.native_shards(),
             // The view can only be created on a server that has all its tables.
-            ViewRows::Gathered => vec![shard_of_unsharded_tables(&names)?.unwrap_or(default_shard)],
+            ViewRows::Gathered => {
+                vec![shard_of_unsharded_tables(&catalog, &names)?.unwrap_or(default_shard)]
+            }
         };
         Ok(ViewLocation {
             shards,
@@ -235,12 +250,16 @@ impl DdlExecutor<'_> {
 }
 
 /// Returns the shard of the unsharded tables in `names`, if any; fails if they are on different shards.
-fn shard_of_unsharded_tables(names: &ReferencedTables) -> Result<Option<ShardId>, ExecError> {
+fn shard_of_unsharded_tables(
+    catalog: &catalog::Catalog,
+    names: &ReferencedTables,
+) -> Result<Option<ShardId>, ExecError> {
     let mut found: Option<(ShardId, &TableName)> = None;
     for t in &names.tables {
         let (Placement::Single(shard) | Placement::View(shard)) = t.placement else {
             continue;
         };
+        let shard = catalog.describing_shard(shard);
         match found {
             Some((other, name)) if other != shard => {
                 let table = name.to_string();

@@ -12,7 +12,7 @@ use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
 use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::plan::ddl::check::{check_definition, check_replaced};
-use router::plan::ddl::steps::JobStep;
+use router::plan::ddl::steps::{JobStep, shards_by};
 use router::plan::ddl::text::SchemaObject;
 use router::table_references::{CommonPlacement, referenced_tables};
 use schema::dependents::TableDistribution;
@@ -117,19 +117,16 @@ impl DdlExecutor<'_> {
         let mut job = self
             .start_job(&statement, vec![name.clone()], &shards)
             .await?;
-        self.check_dependents(&job, &name, target.spread(), &shards)
+        self.check_dependents(&job, &name, target.spread(&catalog), &shards)
             .await?;
         let mut is_new = !job.resumed;
         if is_new && t.if_not_exists {
             let found = self.shards_with_table(&name, &shards).await;
             is_new = found.as_ref().is_ok_and(Vec::is_empty);
-            if !is_new && (found.is_err() || target.spread().is_some()) {
+            if !is_new && (found.is_err() || target.spread(&catalog).is_some()) {
                 // The existing table's rows do not follow the rule. On the default shard it is usable as is.
                 self.abandon_job(&job).await?;
-                let default_shard = catalog
-                    .databases
-                    .get(&name.database)
-                    .map(|d| d.default_shard);
+                let default_shard = catalog.default_shard(Some(&name.database));
                 if !found?.into_iter().any(|shard| Some(shard) == default_shard) {
                     return Err(table_exists_error(&name).into());
                 }
@@ -304,9 +301,10 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(Vec<ShardId>, TargetPlacement), ExecError> {
         let catalog = self.worker.catalog();
-        let all = catalog.shard_ids();
-        let default_shard = catalog.default_shard(Some(&name.database));
-        let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
+        let shards = shards_by(&catalog, rule.as_ref(), name).unwrap_or_default();
+        let last = *shards.last().ok_or_else(router::plan::no_shards)?;
+        // An unsharded table is on the last of its shards; the dialect shard may come before it.
+        let unsharded = TargetPlacement::Fixed(Placement::Single(last));
         if let (Some(like), None) = (&t.like, &rule) {
             let (_, like) = self.table(like)?;
             let target = TargetPlacement::Fixed(like.placement.clone());
@@ -314,33 +312,23 @@ impl DdlExecutor<'_> {
         }
         let Some(rule) = rule else {
             if t.query.is_some() {
-                self.check_query_placement(default_shard, run)?;
+                self.check_query_placement(last, run)?;
             }
-            return Ok((
-                vec![default_shard],
-                TargetPlacement::Fixed(Placement::Single(default_shard)),
-            ));
+            return Ok((shards, unsharded));
         };
         if t.query.is_some() {
             let table = name.to_string();
             return Err(DdlError::SelectIntoSharded { table }.into());
         }
         self.check_shard_names(&rule.by)?;
-        if let ShardBy::Single { shard } = &rule.by {
-            let shard = match shard {
-                Some(n) => catalog.shard_named(n).map_or(default_shard, |s| s.id),
-                None => default_shard,
-            };
-            return Ok((
-                vec![shard],
-                TargetPlacement::Fixed(Placement::Single(shard)),
-            ));
+        if let ShardBy::Single { .. } = &rule.by {
+            return Ok((shards, unsharded));
         }
         router::plan::ddl::check::check_sequences(run.text, &run.lexed.tokens)?;
         if rule.by == ShardBy::Reference {
-            return Ok((all, TargetPlacement::Fixed(Placement::Reference)));
+            return Ok((shards, TargetPlacement::Fixed(Placement::Reference)));
         }
-        Ok((all, TargetPlacement::Rule(rule)))
+        Ok((shards, TargetPlacement::Rule(rule)))
     }
 
     fn check_query_placement(&self, default_shard: ShardId, run: Run<'_>) -> Result<(), ExecError> {
@@ -429,9 +417,9 @@ pub(crate) enum TargetPlacement {
 }
 
 impl TargetPlacement {
-    pub(crate) fn spread(&self) -> Option<TableDistribution> {
+    pub(crate) fn spread(&self, catalog: &catalog::Catalog) -> Option<TableDistribution> {
         match self {
-            TargetPlacement::Fixed(placement) => TableDistribution::of(placement),
+            TargetPlacement::Fixed(placement) => TableDistribution::of(catalog, placement),
             TargetPlacement::Rule(_) => Some(TableDistribution::Sharded),
         }
     }

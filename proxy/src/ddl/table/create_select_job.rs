@@ -58,7 +58,7 @@ impl DdlExecutor<'_> {
                 .start_job(&statement, vec![name.clone()], &shards)
                 .await?;
         }
-        self.check_dependents(&job, &name, target.spread(), &shards)
+        self.check_dependents(&job, &name, target.spread(&self.worker.catalog()), &shards)
             .await?;
         let create = async {
             // After this check, any table of this name on a shard belongs to the job and may be dropped.
@@ -197,7 +197,9 @@ impl PendingTable {
         let mut executor = DdlExecutor::of(s);
         let now = executor.worker.shared.meta.watch().borrow().clone();
         let has_it = |id| self.job.shards.iter().any(|(shard, _)| shard == id);
-        let mut all = now.shards.keys().chain(now.joining.keys());
+        let needs_it =
+            |id: &&_| now.is_native(**id) || self.table.placement == Placement::Reference;
+        let mut all = now.shards.keys().chain(now.joining.keys()).filter(needs_it);
         if !matches!(self.table.placement, Placement::Single(_)) && !all.all(has_it) {
             // A shard was added in the meantime and does not have the table.
             return Err(DdlError::JobCancelled.into());

@@ -205,7 +205,7 @@ impl DdlExecutor<'_> {
             return Err(self.exchange_in_doubt(&job, n));
         }
         for (name, placement) in placements {
-            let spread = TableDistribution::of(placement);
+            let spread = TableDistribution::of(&self.worker.catalog(), placement);
             self.check_dependents(&job, name, spread, &step.shards)
                 .await?;
         }

@@ -42,7 +42,7 @@ impl DdlExecutor<'_> {
             .initial_catalog
             .databases
             .get(&name.database)
-            .map(|d| d.default_shard);
+            .map(|d| self.initial_catalog.describing_shard(d.default_shard));
         let Some(default_shard) = default_shard.filter(|_| self.worker.flavor.get().mariadb) else {
             return Ok(false);
         };

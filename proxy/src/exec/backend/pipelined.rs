@@ -45,6 +45,7 @@ pub(crate) fn pipeline(
             .as_ref()
             .is_some_and(|r| r.added_warnings > 0)
         || f.access != Access::Read
+        || !run.catalog.is_native(shard)
         || !run.plan.flags.is_shareable()
         || run
             .bound

@@ -19,9 +19,14 @@ use sql::{Lexed, Statement};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How often a buffered statement checks whether the buffering has expired.
 const EXPIRY_POLL: Duration = Duration::from_millis(250);
+
+/// How many restorations of undo logs do not count toward a statement's time limit. Each attempt at a cutover
+/// is followed by one, so a statement that spans two attempts would otherwise time out.
+const FREE_RESTORES: u32 = 4;
 
 /// A statement replanned against a catalog in which none of its tables is buffered.
 pub(crate) struct Replanned {
@@ -125,6 +130,7 @@ pub(crate) async fn wait_for_cutover(
     let mut updates = worker.shared.meta.watch();
     let (session, client) = (&*s, &s.client);
     let opened = async {
+        let (mut deadline, mut restores) = (Instant::now() + Duration::from_millis(limit_ms), 0);
         loop {
             let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
@@ -135,9 +141,14 @@ pub(crate) async fn wait_for_cutover(
             if moved.is_none_or(|m| !m.is_buffering()) {
                 if let Some(log) = moved.and_then(|m| worker.pending_undo_log(m))
                     && may_keep_tables(session, &plan.statement)
+                    && Instant::now() < deadline
                 {
-                    let patience = Duration::from_millis(limit_ms / 2);
+                    let (began, patience) = (Instant::now(), Duration::from_millis(limit_ms / 2));
                     worker.restore_after_cutover(&log, patience).await;
+                    restores += 1;
+                    if restores <= FREE_RESTORES {
+                        deadline += began.elapsed();
+                    }
                     continue;
                 }
                 return Ok(Replanned {
@@ -146,18 +157,18 @@ pub(crate) async fn wait_for_cutover(
                     lexed,
                 });
             }
+            if Instant::now() >= deadline {
+                let (table, waited_ms) = (moving.table(), limit_ms);
+                return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());
+            }
             // The buffering for an ALTER TABLE can expire without a new catalog.
-            if let Ok(Err(_)) = tokio::time::timeout(EXPIRY_POLL, updates.changed()).await {
+            let until = deadline.min(Instant::now() + EXPIRY_POLL);
+            if let Ok(Err(_)) = tokio::time::timeout_at(until, updates.changed()).await {
                 return Err(ExecError::Gone);
             }
         }
     };
-    let limited = tokio::time::timeout(Duration::from_millis(limit_ms), opened);
-    let Ok(replanned) = cancellable(&worker, &s.io, &client.info, limited).await? else {
-        let (table, waited_ms) = (moving.table(), limit_ms);
-        return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());
-    };
-    let replanned = replanned?;
+    let replanned = cancellable(&worker, &s.io, &client.info, opened).await??;
     // A transaction that starts with this statement starts at the new epoch.
     s.branches.note_epoch(replanned.catalog.epoch);
     if let Some(moving) = &replanned.plan.resharding {

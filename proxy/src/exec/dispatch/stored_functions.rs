@@ -83,7 +83,7 @@ async fn load_routine(
 ) -> Result<Option<StoredFunction>, ExecError> {
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
-    for shard in catalog.shard_ids() {
+    for shard in catalog.native_shards() {
         let mut lease = own_lease(s, shard).await?;
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);

@@ -6,7 +6,6 @@
 mod column_metadata;
 mod contention;
 pub(crate) mod decimal;
-mod double_text;
 mod drain;
 mod fold;
 mod gap_locks;

@@ -99,8 +99,15 @@ fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<Shard
     let name = database.map(|d| TableName::new(d, table.table.name.clone()));
     let known = name.and_then(|n| run.catalog.tables.get(&n).cloned());
     Ok(match known.map(|t| t.placement.clone()) {
+        // A writer of a reference table starts on the first shard, so its copies on PostgreSQL need no lock.
+        Some(placement)
+            if placement != Placement::Reference && run.catalog.is_adapted(&placement) =>
+        {
+            let what = "LOCK TABLES (mysqldump needs --single-transaction)".to_string();
+            return Err(errors::PostgresError::NotOnPostgres { what }.into());
+        }
         Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],
-        Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.shard_ids(),
+        Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.native_shards(),
         // A temporary table, or a missing table that the server will report.
         None => vec![default_shard(s, run.catalog)?],
     })

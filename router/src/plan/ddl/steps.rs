@@ -18,11 +18,9 @@ pub struct JobStep {
 
 /// Every shard that has the table's definition.
 pub fn shards_of(catalog: &Catalog, table: &Table) -> Vec<ShardId> {
-    match &table.placement {
-        Placement::Single(s) | Placement::View(s) => vec![*s],
-        // A sharded table is defined on every shard, so that partitions can move.
-        Placement::Reference | Placement::Sharded(_) => catalog.shard_ids(),
-    }
+    let mut shards = catalog.shards_defining(&table.placement);
+    shards.retain(|shard| !table.is_view() || catalog.is_native(*shard));
+    shards
 }
 
 /// The shard of an unsharded table with a foreign key to one of `tables`. Only that shard can reject a change
@@ -31,25 +29,40 @@ pub fn referencing_table_shard(catalog: &Catalog, tables: &[TableName]) -> Optio
     catalog.tables.values().find_map(|t| {
         let mut keys = t.definition.foreign_keys.iter();
         match t.placement {
-            Placement::Single(shard) if keys.any(|k| tables.contains(&k.table)) => Some(shard),
+            Placement::Single(shard) if keys.any(|k| tables.contains(&k.table)) => {
+                Some(catalog.describing_shard(shard))
+            }
             _ => None,
         }
     })
 }
 
 /// The shards on which a new table is created under `rule`.
-pub(crate) fn shards_by(
-    catalog: &Catalog,
-    rule: Option<&Rule>,
-    default_shard: ShardId,
-) -> Vec<ShardId> {
-    match rule.map(|r| &r.by) {
-        None | Some(ShardBy::Single { shard: None }) => vec![default_shard],
-        Some(ShardBy::Single { shard: Some(name) }) => {
-            vec![catalog.shard_named(name).map_or(default_shard, |s| s.id)]
+pub fn shards_by(catalog: &Catalog, rule: Option<&Rule>, name: &TableName) -> Option<Vec<ShardId>> {
+    let named = |by: &ShardBy| {
+        Vec::from_iter(
+            by.shard_names()
+                .filter_map(|name| Some(catalog.shard_named(name)?.id)),
+        )
+    };
+    let default_shard = catalog.unsharded_tables_shard(Some(&name.database))?;
+    let Some(rule) = rule else {
+        return Some(catalog.with_dialect_shard(&[default_shard]));
+    };
+    let model = rule.with.as_ref().and_then(|with| {
+        catalog.table(
+            with.database.as_deref().unwrap_or(&name.database),
+            &with.name,
+        )
+    });
+    Some(match (&rule.by, model) {
+        (ShardBy::Single { .. }, _) => {
+            catalog.with_dialect_shard(&[named(&rule.by).pop().unwrap_or(default_shard)])
         }
-        Some(_) => catalog.shard_ids(),
-    }
+        (ShardBy::Reference, _) => catalog.shards_defining(&Placement::Reference),
+        (_, Some(model)) if model.sharding().is_some() => catalog.shards_defining(&model.placement),
+        (by, _) => catalog.native_shards_and(&named(by)),
+    })
 }
 
 /// The step that drops one table.

@@ -244,7 +244,9 @@ pub fn shard_of_table(catalog: &Catalog, database: &str, table: &str) -> Result<
         Some(Placement::Sharded(s)) => s.shards().first().copied(),
         _ => None,
     };
-    let or_default = of_table.or_else(|| catalog.default_shard(Some(database)));
+    let or_default = of_table
+        .map(|s| catalog.describing_shard(s))
+        .or_else(|| catalog.default_shard(Some(database)));
     or_default.ok_or_else(no_shards)
 }
 
@@ -267,7 +269,10 @@ fn others(catalog: &Catalog, db: Option<&str>, default_shard: ShardId) -> Vec<Sh
             }
             Placement::Reference => None,
         };
-        out.extend(away.filter(|s| !out.contains(s)));
+        out.extend(
+            away.map(|s| catalog.describing_shard(s))
+                .filter(|s| *s != default_shard && !out.contains(s)),
+        );
     }
     out
 }

@@ -39,6 +39,7 @@ impl Account<'_> {
             password: self.password.into(),
             account: Default::default(),
             accounts: None,
+            adapter: None,
             term: Default::default(),
             tls: None,
             timeouts: Timeouts::connecting_within(Duration::from_secs(10)),

@@ -2,7 +2,7 @@
 
 use super::decimal::Decimal;
 use super::group::Aggregation;
-use super::value::{ColumnReader, DECIMALS_FLOATING, Value};
+use super::value::{ColumnReader, Value};
 use crate::session::ExecError;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;
@@ -12,6 +12,7 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
+use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
 /// MariaDB compares some floating-point columns as if they had 31 decimals.

@@ -7,11 +7,10 @@ use std::cmp::Ordering;
 use wire::Malformed;
 use wire::cells::RowShape;
 use wire::column::{ResultColumn, column_type as t};
+use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
 pub(super) const UNSIGNED: u16 = 0x20;
-/// A column with at least this many decimals is floating-point.
-pub(super) const DECIMALS_FLOATING: u8 = 31;
 
 /// A decoded, comparable value.
 #[derive(Debug, Clone, PartialEq)]

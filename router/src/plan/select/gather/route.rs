@@ -199,7 +199,12 @@ impl Gather {
         }
         let has_rows = |t: &&GatherTableRoute, s: &ShardId| t.shards.contains(s);
         let count = |s: &ShardId| tables.iter().filter(|t| has_rows(t, s)).count();
-        let gather_shard = all.iter().rev().max_by_key(|s| count(s)).copied();
+        let gather_shard = all
+            .iter()
+            .rev()
+            .filter(|s| cx.catalog.is_native(**s))
+            .max_by_key(|s| count(s))
+            .copied();
         let gather_shard = self.place.or(gather_shard).unwrap_or(any);
         if !self.searches.can_push_down(&cx.args) {
             let (why, block) = (self.why.clone(), full_text::NOT_PUSHED_DOWN.to_string());

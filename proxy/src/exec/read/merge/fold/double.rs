@@ -2,12 +2,12 @@
 //! any other formula gives different last digits.
 
 use super::row::FoldError;
-use crate::exec::read::merge::double_text;
-use crate::exec::read::merge::value::{ColumnReader, DECIMALS_FLOATING, Value};
+use crate::exec::read::merge::value::{ColumnReader, Value};
 use errors::ReadError;
 use router::plan::select::merge::{FoldedDouble, Statistic};
 use wire::cells::RowShape;
 use wire::column::column_type as t;
+use wire::double_text::{self, DECIMALS_FLOATING};
 use wire::resultset::RowFormat;
 
 /// The largest exponent for which a power of ten is exact in a double.

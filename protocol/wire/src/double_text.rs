@@ -1,13 +1,14 @@
 //! Formats floating-point numbers as a server does in the text protocol.
 
-use super::value::DECIMALS_FLOATING;
+/// A column with at least this many `decimals` has no fixed number of them.
+pub const DECIMALS_FLOATING: u8 = 31;
 
 /// Limit for notation without an exponent: at most this many digits in an integer, and one fewer zeros
 /// between the decimal point and the first significant digit.
 const PLAIN_DIGITS_MAX: i32 = 15;
 
 /// Formats a finite number for a column with `decimals` fractional digits.
-pub(super) fn text(number: f64, decimals: u8) -> String {
+pub fn text(number: f64, decimals: u8) -> String {
     let sign = if number.is_sign_negative() { "-" } else { "" };
     let (digits, point) = shortest(number.abs());
     let fraction_digits = digits.len() as i32 - point;

@@ -1,0 +1,367 @@
+//! Selects the rows that an untranslated statement needs on the dialect shard. Every condition that can be
+//! translated is pushed down, so the result is a superset of the rows that matter.
+
+use crate::apply::row_items;
+use crate::argument::Execution;
+use crate::names::quote_table;
+use crate::syntax::{Expr, Lock, Parser, Part, Relation, Select, Statement};
+use crate::translate::{Query, Scope, Translator};
+use crate::{Obstacle, Table};
+use catalog::TableName;
+use sql::{ObjectName, Op};
+use std::ops::Range;
+use std::rc::Rc;
+
+/// Functions that are no aggregates, and so do not keep a LIMIT from being pushed down.
+const SCALAR_FUNCTIONS: &str = "ABS AS BINARY CAST CHAR COALESCE COLLATION CONCAT CONCAT_WS CONVERT DATE \
+    DATE_FORMAT HEX IF IFNULL JSON_EXTRACT JSON_UNQUOTE LEFT LENGTH LOWER NOW ROUND RTRIM SUBSTRING TRIM UPPER \
+    WEIGHT_STRING";
+
+/// The rows to copy for a statement.
+#[derive(Debug)]
+pub struct Gather {
+    /// Each table, with true if the statement may change it.
+    pub tables: Vec<(Rc<Table>, bool)>,
+    /// Reads all rows in one snapshot. Its columns are the position in `tables`, the ctid, and an array of
+    /// the values in stored text.
+    pub query: Query,
+}
+
+/// A table name in a statement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mention {
+    /// The table.
+    pub name: TableName,
+    /// False for an identifier in unknown syntax, which may be anything else.
+    pub is_certain: bool,
+}
+
+fn qualified(execution: &Execution<'_>, name: &ObjectName) -> Option<TableName> {
+    let database = name
+        .database
+        .as_ref()
+        .or(execution.settings.database.as_ref())?;
+    Some(TableName::new(database, &name.name))
+}
+
+/// Returns the names in unknown syntax that may be tables.
+fn possible_tables(execution: &Execution<'_>, tokens: Range<usize>) -> Vec<TableName> {
+    let p = Parser::new(execution.text, execution.tokens).within(tokens.clone());
+    if tokens.start > 0 && !p.contains("SELECT TABLE") {
+        return Vec::new();
+    }
+    let name = |at: usize| sql::ident::name_of(execution.text, execution.tokens[at]);
+    let is_dot = |at: usize| p.within(at..execution.tokens.len()).is_op(Op::Dot);
+    let table = |at: usize| {
+        let database = if at >= 2 && is_dot(at - 1) {
+            Some(name(at - 2)?)
+        } else {
+            None
+        };
+        qualified(
+            execution,
+            &ObjectName {
+                database,
+                name: name(at).filter(|_| !is_dot(at + 1))?,
+            },
+        )
+    };
+    tokens.filter_map(table).collect()
+}
+
+/// Returns every table that the statement may name.
+pub fn mentions(execution: &Execution<'_>, statement: &Statement) -> Vec<Mention> {
+    let (mut certain, mut possible) = (Vec::new(), Vec::new());
+    if let Statement::Insert(insert) = statement {
+        certain.extend(qualified(execution, &insert.table));
+    }
+    for part in statement.parts() {
+        match part {
+            Part::Unknown(tokens) => possible.extend(possible_tables(execution, tokens)),
+            Part::Block(block) => {
+                certain.extend(
+                    block
+                        .sources
+                        .iter()
+                        .filter_map(|source| match &source.relation {
+                            Relation::Table(name) => qualified(execution, name),
+                            Relation::Derived(_) => None,
+                        }),
+                )
+            }
+        }
+    }
+    let mut all = Vec::from_iter(certain.iter().chain(&possible).cloned());
+    all.sort();
+    all.dedup();
+    all.into_iter()
+        .map(|name| Mention {
+            is_certain: certain.contains(&name),
+            name,
+        })
+        .collect()
+}
+
+/// Returns true if the statement may lock rows.
+pub fn takes_locks(execution: &Execution<'_>, statement: &Statement) -> bool {
+    let locks = |part: &Part<'_>| match part {
+        Part::Block(block) => block.lock.is_some(),
+        Part::Unknown(tokens) => unknown_lock(execution, tokens.clone()).is_some(),
+    };
+    statement.is_write() || statement.parts().iter().any(locks)
+}
+
+fn unknown_lock(execution: &Execution<'_>, tokens: Range<usize>) -> Option<Lock> {
+    let p = Parser::new(execution.text, execution.tokens);
+    let has = |words: &str| tokens.clone().any(|at| p.within(at..tokens.end).eat(words));
+    let wait = [" NOWAIT", " SKIP LOCKED"]
+        .into_iter()
+        .find(|words| has(words.trim_start()));
+    let locks = has("FOR UPDATE") || has("FOR SHARE") || has("SHARE MODE");
+    locks.then(|| Lock {
+        wait: wait.unwrap_or_default(),
+        ..Lock::EXCLUSIVE
+    })
+}
+
+/// The rows of a table that one of its occurrences needs.
+struct Need {
+    condition: String,
+    /// ORDER BY and LIMIT, if they can be pushed down.
+    limit: Option<String>,
+    /// True if the condition is the block's whole condition.
+    is_exact: bool,
+    lock: Option<Lock>,
+    is_target: bool,
+}
+
+impl Need {
+    fn all_rows(lock: Option<Lock>, is_target: bool) -> Self {
+        Self {
+            condition: "true".to_string(),
+            limit: None,
+            is_exact: false,
+            lock,
+            is_target,
+        }
+    }
+}
+
+impl Translator<'_> {
+    /// Returns the rows that the block needs of its source `own`, which has the alias `r`. They must join
+    /// the tables that no outer join can leave out.
+    fn need(&mut self, block: &Select, own: usize) -> Need {
+        let (mut scope, mut others, mut conjuncts) = (Scope::default(), Vec::new(), Vec::new());
+        let own_source = &block.sources[own];
+        for (n, source) in block
+            .sources
+            .iter()
+            .enumerate()
+            .filter(|(n, s)| *n == own || !s.is_left_join)
+        {
+            let table = match &source.relation {
+                Relation::Table(name) => self.table(name).ok(),
+                Relation::Derived(_) => None,
+            };
+            let alias = if n == own {
+                "r".to_string()
+            } else {
+                self.new_alias()
+            };
+            scope.relations.extend(
+                table
+                    .iter()
+                    .map(|table| self.visible(table, source.alias.as_ref(), &alias)),
+            );
+            others.extend(
+                table
+                    .filter(|_| n != own)
+                    .map(|table| format!("{} {alias}", quote_table(&table.name))),
+            );
+            conjuncts.extend(
+                source
+                    .on
+                    .iter()
+                    .flat_map(Expr::conjuncts)
+                    .map(|c| (c, n == own)),
+            );
+        }
+        conjuncts.extend(
+            block
+                .filter
+                .iter()
+                .flat_map(Expr::conjuncts)
+                .map(|c| (c, false)),
+        );
+        // Only its own ON clause may remove rows of an outer-joined table: without them it would be NULL.
+        let mut preserved = scope.clone();
+        let position = block.sources[..own]
+            .iter()
+            .filter(|s| !s.is_left_join && self.is_stored(&s.relation))
+            .count();
+        if own_source.is_left_join {
+            preserved.relations.remove(position);
+        }
+        let mut conditions = Vec::new();
+        for (conjunct, is_own_join) in &conjuncts {
+            let bound = self.bindings.len();
+            self.scopes = vec![if *is_own_join { &scope } else { &preserved }.clone()];
+            match self.condition(conjunct) {
+                Ok(condition) => conditions.push(condition),
+                Err(_) => self.bindings.truncate(bound),
+            }
+        }
+        let is_exact = block.sources.len() == 1 && conditions.len() == conjuncts.len();
+        let mut condition = if conditions.is_empty() {
+            "true".to_string()
+        } else {
+            conditions.join(" AND ")
+        };
+        if !others.is_empty() {
+            condition = format!(
+                "EXISTS (SELECT FROM {} WHERE {condition})",
+                others.join(", ")
+            );
+        }
+        self.scopes = vec![scope];
+        let bound = self.bindings.len();
+        let limit = is_exact.then(|| self.pushed_limit(block)).flatten();
+        if limit.is_none() {
+            self.bindings.truncate(bound);
+        }
+        Need {
+            condition,
+            limit,
+            is_exact,
+            lock: block.lock,
+            is_target: false,
+        }
+    }
+
+    fn is_stored(&self, relation: &Relation) -> bool {
+        matches!(relation, Relation::Table(name) if self.table(name).is_ok())
+    }
+
+    /// Returns the ORDER BY and LIMIT of a block whose result has one row per row of its table.
+    fn pushed_limit(&mut self, block: &Select) -> Option<String> {
+        let p = Parser::new(self.execution.text, self.execution.tokens);
+        let items = &block.item_tokens;
+        let is_scalar = |at: usize| {
+            let p = p.within(at..items.end);
+            let opens = p.kind(1) == Some(sql::TokenKind::Op(Op::LParen));
+            !p.is_any("OVER")
+                && (!opens
+                    || p.is_any(SCALAR_FUNCTIONS)
+                    || matches!(p.kind(0), Some(sql::TokenKind::Op(_))))
+        };
+        let is_plain = !(block.is_distinct || block.counts_rows || block.is_operand)
+            && block.group.is_empty()
+            && block.having.is_none();
+        (is_plain && items.clone().all(is_scalar)).then_some(())?;
+        let count = self.count(block.limit?).ok()?;
+        let offset = block
+            .offset
+            .map_or(Ok("0".to_string()), |offset| self.count(offset))
+            .ok()?;
+        Some(format!(
+            "{} LIMIT {count} + {offset}",
+            self.row_order_by(block).ok()?
+        ))
+    }
+
+    fn needs(&mut self, statement: &Statement, table: &Rc<Table>) -> Vec<Need> {
+        let (execution, mut needs) = (self.execution, Vec::new());
+        if matches!(statement, Statement::Insert(insert) if self.table(&insert.table).is_ok_and(|t| Rc::ptr_eq(&t, table)))
+        {
+            needs.push(Need {
+                condition: "false".to_string(),
+                ..Need::all_rows(None, true)
+            });
+        }
+        for (n, part) in statement.parts().into_iter().enumerate() {
+            let is_target =
+                n == 0 && statement.is_write() && !matches!(statement, Statement::Insert(_));
+            match part {
+                Part::Unknown(tokens)
+                    if possible_tables(execution, tokens.clone()).contains(&table.name) =>
+                {
+                    needs.push(Need::all_rows(unknown_lock(execution, tokens), is_target));
+                }
+                Part::Unknown(_) => {}
+                Part::Block(block) => {
+                    for (own, source) in block.sources.iter().enumerate() {
+                        if matches!(&source.relation, Relation::Table(name) if self.table(name).is_ok_and(|t| Rc::ptr_eq(&t, table)))
+                        {
+                            needs.push(Need {
+                                is_target,
+                                ..self.need(block, own)
+                            });
+                        }
+                    }
+                }
+            }
+        }
+        needs
+    }
+}
+
+/// Plans the copy of `tables`, which are those of [`mentions`] that PostgreSQL holds.
+///
+/// # Errors
+/// The statement has SKIP LOCKED, and more rows would be locked than it asks for.
+pub fn plan(
+    execution: &Execution<'_>,
+    statement: &Statement,
+    tables: &[Rc<Table>],
+) -> Result<Gather, Obstacle> {
+    let mut t = Translator::new(execution, tables, true);
+    let (mut reads, mut copied) = (Vec::new(), Vec::new());
+    for (n, table) in tables.iter().enumerate() {
+        let needs = t.needs(statement, table);
+        let is_target = needs.iter().any(|need| need.is_target);
+        // "FOR UPDATE" sorts after "FOR SHARE".
+        let lock = needs
+            .iter()
+            .filter_map(|need| need.lock)
+            .max_by_key(|lock| lock.mode);
+        let lock = if is_target {
+            Some(Lock::EXCLUSIVE)
+        } else {
+            lock
+        };
+        let only = needs.first().filter(|_| needs.len() == 1);
+        if lock.is_some_and(|lock| lock.wait.contains("SKIP"))
+            && !only.is_some_and(|need| need.is_exact)
+        {
+            return Err("SKIP LOCKED in a statement that is not translated".into());
+        }
+        let key = table.primary_key_of("r");
+        let order = match only.and_then(|need| need.limit.clone()) {
+            Some(limit) => limit,
+            None if key.is_empty() => String::new(),
+            None => format!(" ORDER BY {}", key.join(", ")),
+        };
+        let conditions = Vec::from_iter(
+            needs
+                .iter()
+                .map(|need| need.condition.as_str())
+                .chain(["false"]),
+        );
+        reads.push(format!(
+            "SELECT * FROM (SELECT '{n}'::text, {} FROM {} r WHERE {} AND ({}){order}{}) g",
+            row_items(table),
+            quote_table(&table.name),
+            table.version_check(),
+            conditions.join(" OR "),
+            lock.map_or(String::new(), |lock| format!(
+                " {} OF r{}",
+                lock.mode, lock.wait
+            ))
+        ));
+        copied.push((table.clone(), is_target));
+    }
+    Ok(Gather {
+        tables: copied,
+        query: t.query(reads.join(" UNION ALL ")),
+    })
+}

@@ -1,0 +1,90 @@
+//! Translates the statements of the allow-list. Literals become parameters, so that one translation serves
+//! all statements with the same digest.
+
+mod block;
+mod expression;
+mod function;
+mod scope;
+mod types;
+mod write;
+
+pub use scope::{Binding, Query};
+pub(crate) use scope::{Scope, Translator};
+
+use crate::argument::Execution;
+use crate::insert::InsertPlan;
+use crate::rows::Output;
+use crate::syntax::Statement;
+use crate::{Obstacle, Table};
+use std::ops::Range;
+use std::rc::Rc;
+
+/// What PostgreSQL runs for a statement.
+#[derive(Debug, Clone)]
+pub enum Translation {
+    /// A query whose columns are stored text.
+    Select(Query, Vec<Output>),
+    /// A query that updates rows, and returns the numbers of matched and of changed rows as text.
+    Update(Query),
+    /// A DELETE.
+    Delete(Query),
+    /// An INSERT of constants.
+    Insert(InsertPlan),
+}
+
+/// The parts of a statement's text on which a translation or its result columns depend.
+#[derive(Debug, Clone, Default)]
+pub struct Pins(Vec<(Range<usize>, Vec<u8>)>);
+
+fn text_of<'a>(execution: &Execution<'a>, tokens: &Range<usize>) -> &'a [u8] {
+    let tokens = execution.tokens.get(tokens.clone()).unwrap_or_default();
+    let ends = tokens.first().zip(tokens.last());
+    ends.map_or(&[], |(first, last)| {
+        &execution.text[first.range().start..last.range().end]
+    })
+}
+
+impl Pins {
+    /// Returns true if the translation is also valid for this execution, which has the same digest.
+    pub fn hold_for(&self, execution: &Execution<'_>) -> bool {
+        self.0
+            .iter()
+            .all(|(tokens, text)| text_of(execution, tokens) == text)
+    }
+}
+
+/// Translates a statement that names only `tables`.
+///
+/// # Errors
+/// The statement is not in the allow-list for these types.
+pub fn translate(
+    execution: &Execution<'_>,
+    statement: &Statement,
+    tables: &[Rc<Table>],
+) -> Result<(Translation, Pins), Obstacle> {
+    let mut t = Translator::new(execution, tables, false);
+    let translation = match statement {
+        _ if execution.settings.is_unusual => return Err("this sql_mode or session setting".into()),
+        Statement::Select(block) => {
+            let (sql, outputs) = t.result(block)?;
+            Translation::Select(t.query(sql), outputs)
+        }
+        Statement::Update(block, columns) => {
+            let sql = t.update(block, columns)?;
+            Translation::Update(t.query(sql))
+        }
+        Statement::Delete(block, false) => {
+            let sql = t.delete(block)?;
+            Translation::Delete(t.query(sql))
+        }
+        Statement::Insert(insert) => {
+            Translation::Insert(InsertPlan::of(execution, insert, t.table(&insert.table)?)?)
+        }
+        Statement::Delete(_, true) | Statement::Unknown { .. } => return Err("this syntax".into()),
+    };
+    let pins = t
+        .pinned
+        .iter()
+        .map(|tokens| (tokens.clone(), text_of(execution, tokens).to_vec()));
+    Ok((translation, Pins(pins.collect())))
+}

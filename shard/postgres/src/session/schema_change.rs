@@ -1,0 +1,579 @@
+//! Schema changes. The dialect shard has already applied a client's statement to its own table of that name, so
+//! the table in PostgreSQL is given the definition found there, in one transaction.
+
+use super::Session;
+use super::definitions::{counter_of, is_internal};
+use crate::failure::{Outcome, unsupported};
+use crate::plans;
+use crate::request::Request;
+use crate::responder::Reply;
+use catalog::{SameName, TableName};
+use errors::{ClientError, MetadataError, NameError};
+use postgres_sql::Table;
+use postgres_sql::ddl::{self, Alteration, Index};
+use postgres_sql::names::{digest, hex, literal, quote, quote_table, stored, unhex};
+use postgres_sql::table::ForeignKey;
+use sql::cursor::Cursor;
+use sql::ddl::{CreateTable, Ddl};
+use sql::{Lexed, Op};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
+
+/// The database of the shadow tables. Resharding names it in every ALTER TABLE of its own.
+const MOVE_DATABASE: &str = "shardwright_move";
+
+/// Returns a suffix that no other name has.
+pub(super) fn unique() -> String {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    digest(&format!(
+        "{:?} {} {}",
+        SystemTime::now(),
+        std::process::id(),
+        COUNT.fetch_add(1, Ordering::Relaxed)
+    ))
+}
+
+impl Session {
+    pub(super) async fn change_schema(
+        &mut self,
+        request: &Request<'_>,
+        lexed: &Lexed,
+    ) -> Outcome<Reply> {
+        let c = Cursor::new(request.text, &lexed.tokens, self.variables.settings.mode);
+        let verb =
+            String::from_utf8_lossy(c.peek().map_or(&[], |token| c.bytes(token))).to_uppercase();
+        let ddl = sql::ddl::parse(c)
+            .and_then(Result::ok)
+            .ok_or_else(|| unsupported(format!("this {verb} statement")))?;
+        if let Some(done) = self.change_temporary_table(request, lexed, &ddl).await {
+            return done;
+        }
+        if let Ddl::Maintain(tables) = &ddl {
+            let note = "PostgreSQL maintains the table itself";
+            let row = |name| {
+                Ok(vec![
+                    self.full_name(name)?.to_string(),
+                    verb.to_lowercase(),
+                    "note".into(),
+                    note.into(),
+                ])
+            };
+            return Ok(Reply::table(
+                &["Table", "Op", "Msg_type", "Msg_text"],
+                tables.iter().map(row).collect::<Outcome<_>>()?,
+            ));
+        }
+        if !self.is_privileged() {
+            return Err(unsupported(format!("this {verb} statement")));
+        }
+        self.conditions = Some(Vec::new());
+        let wait_s = if sql::ddl::has_nowait(c) {
+            Some(0)
+        } else {
+            sql::ddl::lock_wait_seconds(c).map(u64::from)
+        };
+        self.begin_as_owner(wait_s.unwrap_or(self.variables.lock_wait_s[1]))
+            .await?;
+        self.apply_ddl(&ddl, c, request).await?;
+        plans::forget_all();
+        // As on a MySQL server, this also ends LOCK TABLES.
+        self.backend.end("COMMIT").await.map(|()| Reply::done())
+    }
+
+    /// Starts a transaction with the privileges of the tables' owner, unless LOCK TABLES has started one.
+    pub(super) async fn begin_as_owner(&mut self, lock_wait_s: u64) -> Outcome {
+        self.backend
+            .configure(&self.variables.for_server(lock_wait_s, 0))
+            .await?;
+        self.backend.begin_implicit().await?;
+        self.backend
+            .run("SET LOCAL ROLE shardwright_owner")
+            .await
+            .map(drop)
+    }
+
+    /// Runs a statement on the proxy's temporary tables; `None` if it is about other tables.
+    async fn change_temporary_table(
+        &mut self,
+        request: &Request<'_>,
+        lexed: &Lexed,
+        ddl: &Ddl,
+    ) -> Option<Outcome<Reply>> {
+        match ddl {
+            Ddl::CreateTable(create) if create.temporary => {
+                let name = self.full_name(&create.table).ok()?;
+                let done = if create.query.is_some() {
+                    self.on_tables(request, lexed).await
+                } else {
+                    self.pass(request).await
+                };
+                self.temporary_tables.extend(
+                    (done.is_ok() && !self.temporary_tables.contains(&name)).then_some(name),
+                );
+                Some(done)
+            }
+            Ddl::DropTable {
+                tables,
+                temporary: true,
+                ..
+            } => {
+                let names =
+                    Vec::from_iter(tables.iter().filter_map(|name| self.full_name(name).ok()));
+                let done = self.pass(request).await;
+                self.temporary_tables.retain(|name| !names.contains(name));
+                Some(done)
+            }
+            Ddl::AlterTable { table, .. }
+            | Ddl::CreateIndex { table, .. }
+            | Ddl::Truncate(table) => {
+                let is_temporary = self.temporary_tables.contains(&self.full_name(table).ok()?);
+                if is_temporary {
+                    Some(self.pass(request).await)
+                } else {
+                    None
+                }
+            }
+            _ => None,
+        }
+    }
+
+    async fn apply_ddl(&mut self, ddl: &Ddl, mut c: Cursor<'_>, request: &Request<'_>) -> Outcome {
+        match ddl {
+            Ddl::CreateTable(create) => self.create_table(create, request.text).await?,
+            Ddl::DropTable {
+                tables, if_exists, ..
+            } => {
+                for name in tables {
+                    let name = self.full_name(name)?;
+                    match self.find_definition(&name).await? {
+                        Some(table) => self.drop_table(&table).await?,
+                        None if *if_exists => {}
+                        None => {
+                            return Err(ClientError::from(NameError::UnknownTables {
+                                tables: name.to_string(),
+                            })
+                            .into());
+                        }
+                    }
+                }
+            }
+            Ddl::AlterTable { table, .. } => {
+                while !c.at_end() && !c.eat("TABLE") {
+                    c.next();
+                }
+                c.eat_all(&["IF", "EXISTS"]);
+                c.object_name();
+                let is_own = self.is_manager()
+                    && String::from_utf8_lossy(request.text).contains(MOVE_DATABASE);
+                let name = self.full_name(table)?;
+                if is_own {
+                    self.alter_moving_table(&name, c).await?
+                } else {
+                    self.alter_table(&name, Alteration::of(c)).await?
+                }
+            }
+            Ddl::CreateIndex { table, .. } | Ddl::DropIndex(table) => {
+                self.alter_table(&self.full_name(table)?, Alteration::default())
+                    .await?
+            }
+            Ddl::RenameTable { pairs, .. } => {
+                for (from, to) in pairs {
+                    self.rename_table(&self.full_name(from)?, &self.full_name(to)?)
+                        .await?;
+                }
+            }
+            Ddl::Truncate(name) => self.truncate(&self.full_name(name)?).await?,
+            Ddl::CreateDatabase { name, .. } if name == MOVE_DATABASE => {
+                // Temporary tables need their database.
+                self.dialect
+                    .session()
+                    .run(&format!("CREATE DATABASE IF NOT EXISTS {MOVE_DATABASE}"))
+                    .await?;
+                self.backend.run(&ddl::create_schema(name)).await?;
+            }
+            Ddl::DropDatabase { name, .. } => drop(
+                self.backend
+                    .run(&format!("DROP SCHEMA IF EXISTS {} CASCADE", quote(name)))
+                    .await?,
+            ),
+            Ddl::Routine(_) if sql::ddl::trigger(c).is_some() && c.is_word("CREATE") => {
+                return Err(unsupported("triggers"));
+            }
+            // These exist on the dialect shard. A schema is created with its first table.
+            Ddl::CreateDatabase { .. }
+            | Ddl::AlterDatabase(_)
+            | Ddl::CreateView { .. }
+            | Ddl::DropView { .. }
+            | Ddl::Routine(_)
+            | Ddl::Maintain(_) => {}
+        }
+        Ok(())
+    }
+
+    async fn create_table(&mut self, create: &CreateTable, text: &[u8]) -> Outcome {
+        let (name, restore) = (
+            self.full_name(&create.table)?,
+            &self.variables.clone().restore,
+        );
+        if create.query.is_some() {
+            return Err(unsupported("CREATE TABLE ... SELECT"));
+        }
+        match self.find_definition(&name).await? {
+            Some(_) if create.if_not_exists => return Ok(()),
+            Some(old) if create.or_replace => self.drop_table(&old).await?,
+            Some(_) => {
+                return Err(ClientError::from(MetadataError::ObjectExists {
+                    what: format!("Table {name}"),
+                })
+                .into());
+            }
+            None => {}
+        }
+        if is_internal(&name) {
+            let text = String::from_utf8_lossy(text);
+            let body = schema::show_create::table_body(&text);
+            let collation = if name.database == MOVE_DATABASE {
+                ""
+            } else {
+                " COLLATE=utf8mb4_bin"
+            };
+            let create = format!("CREATE TEMPORARY TABLE {} {body}{collation}", name.quoted());
+            self.dialect.create(restore, &name, &create);
+        }
+        let table = self.dialect.definition(restore, &name).await?;
+        self.backend.run(&ddl::create_table(&table)).await?;
+        self.complete(&table).await
+    }
+
+    async fn drop_table(&mut self, table: &Table) -> Outcome {
+        // The dialect shard has checked the foreign keys that refer to it.
+        self.backend
+            .run(&format!("DROP TABLE {} CASCADE", quote_table(&table.name)))
+            .await
+            .map(drop)
+    }
+
+    async fn truncate(&mut self, name: &TableName) -> Outcome {
+        self.definition(name).await?;
+        let is_referenced = self
+            .children_of(name)
+            .await?
+            .iter()
+            .any(|child| child.name != *name);
+        let (table, counter) = (quote_table(name), counter_of(&literal(&quote_table(name))));
+        // Such a table is truncated only with foreign key checks off, which PostgreSQL honors only in DELETE.
+        let verb = if is_referenced {
+            "DELETE FROM"
+        } else {
+            "TRUNCATE"
+        };
+        self.backend
+            .run(&format!("{verb} {table}; SELECT setval({counter}, 0)"))
+            .await
+            .map(drop)
+    }
+
+    /// Changes the foreign keys in the stored definitions of the children of `parent`.
+    async fn update_children(
+        &mut self,
+        parent: &TableName,
+        change: impl Fn(&mut ForeignKey),
+    ) -> Outcome {
+        for mut child in self.children_of(parent).await? {
+            let retract = ddl::retract(&child);
+            child
+                .foreign_keys
+                .iter_mut()
+                .filter(|key| key.parent == *parent)
+                .for_each(&change);
+            self.backend.run(&(retract + &ddl::publish(&child))).await?;
+        }
+        Ok(())
+    }
+
+    async fn rename_table(&mut self, from: &TableName, to: &TableName) -> Outcome {
+        self.definition(from).await?;
+        if self.find_definition(to).await?.is_some() {
+            return Err(ClientError::from(MetadataError::ObjectExists {
+                what: format!("Table {to}"),
+            })
+            .into());
+        }
+        self.update_children(from, |key| key.parent = to.clone())
+            .await?;
+        // The table must not meet one of its old name in the new schema.
+        let passing = format!("shardwright_{}", unique());
+        let [old, new] = [from, to].map(|name| quote(&name.database));
+        let sql = format!(
+            "ALTER TABLE {} RENAME TO {passing}; {} ALTER TABLE {old}.{passing} SET SCHEMA {new}; \
+             ALTER TABLE {new}.{passing} RENAME TO {}",
+            quote_table(from),
+            ddl::create_schema(&to.database),
+            quote(&to.table)
+        );
+        self.backend.run(&sql).await.map(drop)
+    }
+
+    async fn alter_table(&mut self, name: &TableName, alteration: Alteration) -> Outcome {
+        let mut name = name.clone();
+        if let Some(to) = alteration
+            .new_name
+            .as_ref()
+            .map(|to| self.full_name(to))
+            .transpose()?
+            .filter(|to| *to != name)
+        {
+            self.rename_table(&name, &to).await?;
+            name = to;
+        }
+        // The dialect shard is asked first: its clients may hold locks there while they wait for this table.
+        let new = self
+            .dialect
+            .definition(&self.variables.clone().restore, &name)
+            .await?;
+        let changes_columns = self.definition(&name).await?.columns != new.columns;
+        let mode = if changes_columns {
+            "ACCESS EXCLUSIVE"
+        } else {
+            "SHARE ROW EXCLUSIVE"
+        };
+        self.backend
+            .run(&format!("LOCK TABLE {} IN {mode} MODE", quote_table(&name)))
+            .await?;
+        if !alteration.renamed.is_empty() {
+            let rename = |column: &mut String| {
+                let found = alteration
+                    .renamed
+                    .iter()
+                    .find(|(from, _)| from.is_name(column));
+                found.into_iter().for_each(|(_, to)| column.clone_from(to));
+            };
+            self.update_children(&name, |key| key.referenced.iter_mut().for_each(rename))
+                .await?;
+        }
+        let old = self.definition(&name).await?;
+        self.backend.run(&ddl::retract(&old)).await?;
+        self.drop_constraints(&old, &new, &alteration).await?;
+        self.change_columns(&old, &new, &alteration.origins(&old, &new))
+            .await?;
+        self.complete(&new).await
+    }
+
+    /// Applies one of resharding's statements, which set the counter, or add and drop foreign keys.
+    async fn alter_moving_table(&mut self, name: &TableName, mut c: Cursor<'_>) -> Outcome {
+        let old = self.definition(name).await?;
+        let mut new = old.clone();
+        let unknown = || unsupported("this ALTER TABLE of a shadow table");
+        while !c.at_end() {
+            if c.eat_all(&["DROP", "FOREIGN", "KEY"]) {
+                let dropped = c.spelling().ok_or_else(unknown)?;
+                new.foreign_keys.retain(|key| key.name != dropped);
+            } else if c.eat("ADD") {
+                new.foreign_keys
+                    .push(ForeignKey::parse(&mut c, &name.database).ok_or_else(unknown)?);
+            } else if c.eat("AUTO_INCREMENT") && c.eat_op(Op::Eq) {
+                let value = c
+                    .next()
+                    .and_then(|token| std::str::from_utf8(c.bytes(token)).ok()?.parse().ok());
+                new.next_id = value.ok_or_else(unknown)?;
+            } else {
+                return Err(unknown());
+            }
+            c.eat_op(Op::Comma);
+        }
+        new.check().map_err(unsupported)?;
+        self.backend.run(&ddl::retract(&old)).await?;
+        self.drop_constraints(&old, &new, &Alteration::default())
+            .await?;
+        self.complete(&new).await
+    }
+
+    async fn index_names(&mut self, table: &TableName) -> Outcome<Vec<String>> {
+        let sql = "SELECT relname FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid";
+        let names = self
+            .backend
+            .run(&format!(
+                "{sql} = {}::regclass",
+                literal(&quote_table(table))
+            ))
+            .await?;
+        Ok(names
+            .into_iter()
+            .flatten()
+            .filter(|name| ddl::is_own_index(name))
+            .collect())
+    }
+
+    /// Drops the foreign keys and indexes that `new` lacks, or whose columns now mean other ones.
+    async fn drop_constraints(
+        &mut self,
+        old: &Table,
+        new: &Table,
+        alteration: &Alteration,
+    ) -> Outcome {
+        let (table, mut sql) = (quote_table(&old.name), String::new());
+        for key in old
+            .foreign_keys
+            .iter()
+            .filter(|key| !new.foreign_keys.contains(key))
+        {
+            sql += &format!(
+                "ALTER TABLE {table} DROP CONSTRAINT IF EXISTS {};",
+                quote(&key.name)
+            );
+        }
+        let is_renamed = |column: usize| {
+            alteration
+                .renamed
+                .iter()
+                .any(|(from, to)| from != to && to.is_name(&new.columns[column].name))
+        };
+        let kept = new
+            .keys
+            .iter()
+            .filter(|key| !key.parts.iter().any(|part| is_renamed(part.column)));
+        let kept = Vec::from_iter(kept.filter_map(|key| Some(Index::of(new, key)?.name_prefix())));
+        for name in self
+            .index_names(&old.name)
+            .await?
+            .iter()
+            .filter(|name| !kept.iter().any(|prefix| name.starts_with(prefix)))
+        {
+            sql += &format!("DROP INDEX {}.{name} CASCADE;", quote(&old.name.database));
+        }
+        self.backend.run(&sql).await.map(drop)
+    }
+
+    /// Gives a table with the right columns its indexes, counter and foreign keys, and stores its definition.
+    async fn complete(&mut self, table: &Table) -> Outcome {
+        self.define_collations(table).await?;
+        let (name, mut existing, mut sql) = (
+            quote_table(&table.name),
+            self.index_names(&table.name).await?,
+            String::new(),
+        );
+        for index in Index::all(table) {
+            if !existing
+                .iter()
+                .any(|name| name.starts_with(&index.name_prefix()))
+            {
+                sql += &index.create(table, &unique());
+                existing.push(index.name_prefix());
+            }
+        }
+        self.backend.run(&(sql + &ddl::publish(table))).await?;
+        let counter = self
+            .backend
+            .value(&format!("SELECT {}", counter_of(&literal(&name))))
+            .await?;
+        match (
+            table.auto_increment(),
+            counter.filter(|counter| !counter.is_empty()),
+        ) {
+            (Some(column), counter) => {
+                let mut lowest = table.next_id;
+                if counter.is_none() {
+                    self.backend
+                        .run(&ddl::create_sequence(table, column, &unique()))
+                        .await?;
+                    let sql = format!(
+                        "SELECT greatest(max({}), 0) + 1::numeric FROM {name}",
+                        table.columns[column].quoted()
+                    );
+                    lowest = lowest.max(
+                        self.backend
+                            .value(&sql)
+                            .await?
+                            .and_then(|next| next.parse().ok())
+                            .unwrap_or(0),
+                    );
+                }
+                self.advance_ids(&table.name, None, 0, lowest).await?;
+            }
+            (None, Some(counter)) => drop(
+                self.backend
+                    .run(&format!("DROP SEQUENCE {counter}"))
+                    .await?,
+            ),
+            (None, None) => {}
+        }
+        self.add_foreign_keys(table, self.variables.checks_foreign_keys)
+            .await?;
+        // A child may be older than its parent, as in a dump, or have lost its key with the parent's index.
+        for child in self.children_of(&table.name).await? {
+            self.add_foreign_keys(&child, false).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the foreign keys that PostgreSQL lacks and whose parents exist.
+    async fn add_foreign_keys(&mut self, child: &Table, validates: bool) -> Outcome {
+        let sql = format!(
+            "SELECT conname FROM pg_constraint WHERE conrelid = {}::regclass",
+            literal(&quote_table(&child.name))
+        );
+        let existing = self.backend.run(&sql).await?;
+        for key in child
+            .foreign_keys
+            .iter()
+            .filter(|key| !existing.contains(&vec![stored(&key.name)]))
+        {
+            match self.find_definition(&key.parent).await? {
+                Some(parent) => drop(
+                    self.backend
+                        .run(&ddl::add_foreign_key(child, key, &parent, validates))
+                        .await?,
+                ),
+                None if validates => {
+                    return Err(unsupported(format!(
+                        "the foreign key {} to {}, which is not on that shard",
+                        key.name, key.parent
+                    )));
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the key functions of the table's collations, from the dialect shard's weights.
+    async fn define_collations(&mut self, table: &Table) -> Outcome {
+        let mut collations = Vec::from_iter(table.collations());
+        collations.dedup();
+        for collation in collations {
+            let exists = format!(
+                "SELECT to_regprocedure({}) IS NOT NULL",
+                literal(&collation.key("text"))
+            );
+            if self.backend.value(&exists).await?.as_deref() == Some("t") {
+                continue;
+            }
+            let charset = collation.name.split('_').next().unwrap_or_default();
+            let characters = format!(
+                "CONVERT(_utf8mb4 x'{}' USING {charset})",
+                hex(collation.repertoire().as_bytes())
+            );
+            let sql = format!(
+                "SELECT HEX(WEIGHT_STRING({characters} COLLATE {}))",
+                collation.name
+            );
+            let rows = self
+                .dialect
+                .copying(&self.variables.restore)
+                .run(&sql)
+                .await?
+                .text_rows()?;
+            let weights = rows
+                .iter()
+                .flatten()
+                .next()
+                .and_then(|digits| unhex(digits.as_bytes()));
+            let functions = weights.and_then(|weights| collation.functions(&weights));
+            let functions = functions.ok_or_else(|| {
+                unsupported(format!("the collation {} of this server", collation.name))
+            })?;
+            self.backend.run(&format!("SELECT pg_advisory_xact_lock(hashtextextended('shardwright setup', 0)); {functions}")).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,435 @@
+//! Decides where a statement runs. Only known kinds of statements reach the dialect shard, because its tables
+//! of the same names have other rows, or none.
+
+use super::Session;
+use super::definitions::{is_internal, no_such_table};
+use super::gathered::Attempt;
+use crate::failure::{Failure, Outcome, unsupported};
+use crate::plans::{self, Plan, PlanContext};
+use crate::request::Request;
+use crate::responder::Reply;
+use crate::variables::Variables;
+use catalog::Placement;
+use chrono::{DateTime, NaiveDateTime};
+use postgres_sql::argument::Execution;
+use postgres_sql::gather::{mentions, takes_locks};
+use postgres_sql::names::{literal, quote_table};
+use postgres_sql::rows::RowEncoder;
+use postgres_sql::syntax::{self, SimpleRows};
+use postgres_sql::translate::{Pins, Translation, translate};
+use postgres_sql::{Obstacle, Table};
+use sql::cursor::Cursor;
+use sql::{Lexed, Op};
+use std::rc::Rc;
+use std::time::{SystemTime, UNIX_EPOCH};
+use wire::column::ResultColumn;
+use wire::command::prepare::Prepared;
+
+/// How often a statement is planned again because one of its tables has changed.
+const REPLANS_MAX: u32 = 3;
+/// The first words of statements that may read or write rows.
+const DATA_VERBS: [&str; 10] = [
+    "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO", "CHECKSUM",
+];
+
+fn has_word(c: Cursor<'_>, word: &str) -> bool {
+    (0..c.rest().len()).any(|n| c.is_word_at(n, word))
+}
+
+fn utc(seconds: f64) -> NaiveDateTime {
+    DateTime::from_timestamp_micros((seconds * 1e6).round() as i64)
+        .unwrap_or_default()
+        .naive_utc()
+}
+
+impl Session {
+    /// Reads the session's variables if they may have changed.
+    pub(super) async fn refresh_variables(&mut self) -> Outcome<u64> {
+        if let Some(context) = self.context {
+            return Ok(context);
+        }
+        let flavor = self.dialect.flavor;
+        self.variables = Rc::new(Variables::read(self.dialect.session(), flavor).await?);
+        if self.is_clock_changed {
+            self.fixed_time = self.dialect.session().clock().await?.parse().ok().map(utc);
+            self.is_clock_changed = false;
+        }
+        let (shard, user) = (self.login.shard.clone(), self.login.user.clone());
+        let context = PlanContext {
+            shard,
+            user,
+            class: self.class,
+            variables: Variables::clone(&self.variables),
+        };
+        Ok(*self.context.insert(context.number()))
+    }
+
+    async fn lex(&mut self, text: &[u8]) -> Outcome<Lexed> {
+        let first = text
+            .trim_ascii_start()
+            .split(|b| !b.is_ascii_alphabetic())
+            .next()
+            .unwrap_or_default();
+        // Reading the variables would cost these a round trip each, and replace the warnings.
+        let is_simple = ["SET", "USE", "SHOW", "COMMIT", "ROLLBACK", "XA"]
+            .iter()
+            .any(|word| first == word.as_bytes());
+        if !is_simple || text.contains(&b'\\') || text.contains(&b'"') {
+            self.refresh_variables().await?;
+        }
+        match Lexed::new(text, self.variables.settings.mode, self.dialect.flavor) {
+            Ok(lexed) if lexed.has_undecoded_names => {
+                Err(unsupported("names that are not in UTF-8"))
+            }
+            Ok(lexed) => Ok(lexed),
+            Err(error) => self
+                .dialect
+                .describe(text)
+                .await
+                .and(Err(unsupported(error))),
+        }
+    }
+
+    pub(super) async fn statement(&mut self, request: &Request<'_>) -> Outcome<Reply> {
+        let lexed = self.lex(request.text).await?;
+        let mut c = Cursor::new(request.text, &lexed.tokens, self.variables.settings.mode);
+        let is_set = c.is_word("SET");
+        if DATA_VERBS.iter().any(|verb| c.is_word(verb)) || c.is_op(Op::LParen) {
+            return self.on_tables(request, &lexed).await;
+        }
+        if let Some(done) = self.control_transaction(c).await {
+            return done;
+        }
+        if is_set || c.is_word("USE") {
+            let done = if has_word(c, "SELECT") || c.is_word_at(1, "STATEMENT") {
+                self.on_tables(request, &lexed).await
+            } else {
+                self.pass(request).await
+            };
+            self.context = None;
+            self.is_clock_changed |= request
+                .text
+                .windows(9)
+                .any(|w| w.eq_ignore_ascii_case(b"timestamp"));
+            return done;
+        }
+        if c.eat("KILL") {
+            return self.kill(c).await;
+        }
+        if let Some(conditions) = self
+            .conditions
+            .as_ref()
+            .filter(|_| c.is_word_at(1, "WARNINGS"))
+        {
+            let rows = conditions
+                .iter()
+                .map(|c| vec![c.level.clone(), c.code.clone(), c.message.clone()]);
+            return Ok(Reply::table(&["Level", "Code", "Message"], rows.collect()));
+        }
+        if self.is_manager() && c.eat_all(&["SHOW", "CREATE", "TABLE"]) {
+            self.refresh_variables().await?;
+            let name = self.full_name(&c.object_name().ok_or_else(|| unsupported("this name"))?)?;
+            if !self.temporary_tables.contains(&name)
+                && let Some(table) = self.find_definition(&name).await?
+            {
+                let create = format!(
+                    "CREATE TABLE {} {}",
+                    sql::ident::quote_name(&name.table),
+                    table.body()
+                );
+                return Ok(Reply::table(
+                    &["Table", "Create Table"],
+                    vec![vec![name.table, create]],
+                ));
+            }
+            return if is_internal(&name) {
+                Err(no_such_table(&name).into())
+            } else {
+                self.pass(request).await
+            };
+        }
+        let explains = ["EXPLAIN", "DESCRIBE", "DESC"]
+            .iter()
+            .any(|verb| c.is_word(verb));
+        let explained = (1..c.rest().len())
+            .find(|n| explains && DATA_VERBS.iter().any(|verb| c.is_word_at(*n, verb)));
+        match explained {
+            Some(at) => Box::pin(self.explain(request, lexed.tokens[at].range().start)).await,
+            None if explains || c.is_word("SHOW") => self.pass(request).await,
+            None => Box::pin(self.change_schema(request, &lexed)).await,
+        }
+    }
+
+    /// Runs a statement that names no table of this shard on the dialect shard.
+    pub(super) async fn pass(&mut self, request: &Request<'_>) -> Outcome<Reply> {
+        let status = self.status();
+        let reply = self
+            .dialect
+            .relay(request, &mut self.responder, status, true)
+            .await?;
+        if matches!(&reply, Reply::Ok(ok) if ok.warnings > 0)
+            || matches!(&reply, Reply::Rows(_, end) if end.warnings > 0)
+        {
+            self.conditions = None;
+        }
+        Ok(reply)
+    }
+
+    /// Validates a statement on `tables`, and returns its parameters and result columns.
+    async fn describe(&mut self, text: &[u8], tables: &[Rc<Table>]) -> Outcome<Prepared> {
+        // Temporary tables would hide a client's lack of privileges.
+        for table in tables.iter().filter(|_| self.login.accounts.is_none()) {
+            self.dialect.create(
+                &self.variables.restore,
+                &table.name,
+                &table.temporary_table(None),
+            );
+        }
+        self.dialect.describe(text).await
+    }
+
+    /// Like [`Self::describe`], for COM_STMT_PREPARE.
+    pub(super) async fn describe_text(&mut self, text: &[u8]) -> Outcome<Prepared> {
+        self.refresh_variables().await?;
+        let (lexed, variables) = (self.lex(text).await?, self.variables.clone());
+        let execution = self.execution(text, &lexed, &[], &variables);
+        let mut tables = Vec::new();
+        if self.is_manager() {
+            tables = self
+                .tables_of(mentions(&execution, &syntax::parse(&execution)))
+                .await?
+                .0;
+        }
+        self.describe(text, &tables).await
+    }
+
+    pub(super) fn execution<'a>(
+        &self,
+        text: &'a [u8],
+        lexed: &'a Lexed,
+        parameters: &'a [(usize, postgres_sql::argument::Argument<'a>)],
+        variables: &'a Variables,
+    ) -> Execution<'a> {
+        let running = || {
+            utc(SystemTime::now()
+                .duration_since(UNIX_EPOCH)
+                .unwrap_or_default()
+                .as_secs_f64())
+        };
+        Execution {
+            text,
+            tokens: &lexed.tokens,
+            parameters,
+            settings: &variables.settings,
+            now: self.fixed_time.unwrap_or_else(running),
+        }
+    }
+
+    /// Plans a statement; `None` if it names no table of this shard.
+    pub(super) async fn plan(&mut self, execution: &Execution<'_>) -> Outcome<Option<Plan>> {
+        let statement = syntax::parse(execution);
+        let (tables, missing) = self.tables_of(mentions(execution, &statement)).await?;
+        if let Some(name) = missing {
+            self.describe(execution.text, &tables).await?;
+            return Err(if is_internal(&name) {
+                no_such_table(&name).into()
+            } else {
+                unsupported(format!(
+                    "a statement on {name}, which is a view or is not stored there"
+                ))
+            });
+        }
+        if tables.is_empty() {
+            return Ok(None);
+        }
+        let described = self.describe(execution.text, &tables).await?;
+        let columns: Vec<_> = described
+            .columns
+            .iter()
+            .map(|c| ResultColumn::decode(c))
+            .collect::<Result<_, _>>()?;
+        let (mut pins, results) = (Pins::default(), self.variables.results);
+        let translation =
+            translate(execution, &statement, &tables).and_then(|(translation, own)| {
+                pins = own;
+                let Translation::Select(_, outputs) = &translation else {
+                    return Ok((translation, None));
+                };
+                let encoder = RowEncoder::new(columns, outputs, results)
+                    .ok_or("the type of a result column")?;
+                Ok((translation, Some(encoder)))
+            });
+        Ok(Some(Plan {
+            tables,
+            translation,
+            pins,
+            is_write: statement.is_write(),
+            takes_locks: takes_locks(execution, &statement),
+        }))
+    }
+
+    /// Returns the cached plan for the statement's digest, or plans it.
+    async fn cached_plan(
+        &mut self,
+        execution: &Execution<'_>,
+        lexed: &Lexed,
+        rows: Option<&SimpleRows>,
+    ) -> Outcome<Option<Rc<Plan>>> {
+        let (context, epoch) = (self.refresh_variables().await?, self.catalog.borrow().epoch);
+        let mut key = [context.to_le_bytes(), epoch.to_le_bytes()].concat();
+        match rows.map(|rows| {
+            (
+                lexed.tokens[rows.tokens.start].range().start,
+                lexed.tokens[rows.tokens.end - 1].range().end,
+            )
+        }) {
+            // The rows are converted at every execution.
+            Some((start, end)) => {
+                key.extend([&[1], &execution.text[..start], &[0], &execution.text[end..]].concat())
+            }
+            None => {
+                key.push(0);
+                key.extend(&lexed.key);
+                key.extend(
+                    execution
+                        .parameters
+                        .iter()
+                        .map(|(_, argument)| argument.class()),
+                );
+            }
+        }
+        let is_shared = self.temporary_tables.is_empty();
+        if let Some(plan) =
+            plans::plan(&key).filter(|plan| is_shared && plan.pins.hold_for(execution))
+        {
+            return Ok(Some(plan));
+        }
+        let plan = Box::pin(self.plan(execution)).await?.map(Rc::new);
+        if let Some(plan) = plan.as_ref().filter(|_| is_shared) {
+            plans::put_plan(key, plan);
+        }
+        Ok(plan)
+    }
+
+    /// Runs a statement that may read or write rows.
+    pub(super) async fn on_tables(
+        &mut self,
+        request: &Request<'_>,
+        lexed: &Lexed,
+    ) -> Outcome<Reply> {
+        self.refresh_variables().await?;
+        let variables = self.variables.clone();
+        let arguments = request.arguments(&lexed.tokens, variables.settings.charset)?;
+        let execution = self.execution(request.text, lexed, &arguments, &variables);
+        let (rows, mark, mut replans) = (syntax::simple_rows(&execution), self.responder.mark(), 0);
+        loop {
+            let Some(plan) = self.cached_plan(&execution, lexed, rows.as_ref()).await? else {
+                return self.pass(request).await;
+            };
+            let was_open = self.backend.is_in_transaction();
+            match self
+                .run_plan(request, &execution, &plan, rows.as_ref())
+                .await
+            {
+                Err(failure)
+                    if failure.is_outdated()
+                        && replans < REPLANS_MAX
+                        && self.responder.rewind(mark) =>
+                {
+                    self.backend.undo_statement(&failure).await?;
+                    self.dialect.clean_up(&variables.restore).await?;
+                    plans::forget_all();
+                    if was_open != self.backend.is_in_transaction() {
+                        return Err(failure);
+                    }
+                    replans += 1;
+                }
+                done => {
+                    self.forget_next_transaction();
+                    return done;
+                }
+            }
+        }
+    }
+
+    async fn run_plan(
+        &mut self,
+        request: &Request<'_>,
+        execution: &Execution<'_>,
+        plan: &Plan,
+        rows: Option<&SimpleRows>,
+    ) -> Outcome<Reply> {
+        let is_own = self.is_manager() || plan.tables.iter().all(|table| is_internal(&table.name));
+        self.admit(plan.is_write, plan.takes_locks, is_own)?;
+        self.conditions = Some(Vec::new());
+        let (mark, was_open, mut attempt) = (
+            self.responder.mark(),
+            self.backend.is_in_transaction(),
+            Attempt::default(),
+        );
+        self.prepare_server(plan).await?;
+        let why = match &plan.translation {
+            Err(why) => why.clone(),
+            Ok((translation, encoder)) => match self
+                .run_translated(
+                    request,
+                    execution,
+                    (translation, encoder.as_ref()),
+                    (rows, &mut attempt),
+                )
+                .await
+            {
+                Err(failure)
+                    if failure.needs_dialect()
+                        && !failure.is_outdated()
+                        && self.responder.rewind(mark) =>
+                {
+                    tracing::debug!(?failure, "a translated statement runs on the dialect shard");
+                    self.backend.undo_statement(&failure).await?;
+                    if was_open != self.backend.is_in_transaction() {
+                        return Err(failure);
+                    }
+                    self.prepare_server(plan).await?;
+                    match failure {
+                        Failure::Declined(why) => why,
+                        _ => Obstacle::from("a value that PostgreSQL has refused"),
+                    }
+                }
+                done => return done,
+            },
+        };
+        Box::pin(self.run_gathered(request, execution, plan, (attempt, why))).await
+    }
+
+    /// Applies the session's timeouts. A writer of a reference table also waits for the rows that it would see
+    /// on the other shards, or the copies would diverge.
+    async fn prepare_server(&mut self, plan: &Plan) -> Outcome {
+        let timeout_ms = self.variables.timeout_ms[usize::from(!plan.is_write)];
+        self.backend
+            .configure(
+                &self
+                    .variables
+                    .for_server(self.variables.lock_wait_s[0], timeout_ms),
+            )
+            .await?;
+        if !plan.takes_locks {
+            return Ok(());
+        }
+        let catalog = self.catalog.borrow().clone();
+        for table in &plan.tables {
+            if catalog
+                .tables
+                .get(&table.name)
+                .is_some_and(|t| t.placement == Placement::Reference)
+            {
+                self.backend
+                    .run(&format!(
+                        "SELECT shardwright_sys.await_prepared({})",
+                        literal(&quote_table(&table.name))
+                    ))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+-- Runs as the management account, in one transaction. It must be safe to repeat.
+SELECT pg_advisory_xact_lock(hashtextextended('shardwright setup', 0));
+DO $$
+DECLARE
+  name text;
+BEGIN
+  FOREACH name IN ARRAY ARRAY['shardwright_rows', 'shardwright_owner'] LOOP
+    IF to_regrole(name) IS NULL THEN
+      EXECUTE format('CREATE ROLE %I NOLOGIN', name);
+    END IF;
+    EXECUTE format('GRANT %I TO SESSION_USER', name);
+  END LOOP;
+  EXECUTE format('GRANT CREATE ON DATABASE %I TO shardwright_owner', current_database());
+END $$;
+GRANT shardwright_rows TO shardwright_owner;
+-- Turning foreign key checks off needs this setting.
+GRANT SET ON PARAMETER session_replication_role TO shardwright_rows;
+SET LOCAL ROLE shardwright_owner;
+CREATE SCHEMA IF NOT EXISTS shardwright_sys;
+GRANT USAGE ON SCHEMA shardwright_sys TO shardwright_rows;
+CREATE SEQUENCE IF NOT EXISTS shardwright_sys.change_position;
+GRANT USAGE ON shardwright_sys.change_position TO shardwright_rows;
+
+-- These fail where a MySQL server would report an error or a warning. The statement then runs there.
+CREATE OR REPLACE FUNCTION shardwright_sys.within(n numeric, low numeric, high numeric) RETURNS numeric
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
+BEGIN
+  IF n NOT BETWEEN low AND high THEN RAISE numeric_value_out_of_range; END IF;
+  RETURN n;
+END $$;
+CREATE OR REPLACE FUNCTION shardwright_sys.unrounded(n numeric, scale int) RETURNS numeric
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
+BEGIN
+  IF n <> round(n, scale) THEN RAISE numeric_value_out_of_range; END IF;
+  RETURN n;
+END $$;
+CREATE OR REPLACE FUNCTION shardwright_sys.fitting(s text, length bigint) RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
+BEGIN
+  IF char_length(s) > length THEN RAISE string_data_right_truncation; END IF;
+  RETURN s;
+END $$;
+
+-- The aggregate `first` returns the first value that is not NULL.
+CREATE OR REPLACE FUNCTION shardwright_sys.first_of(a anyelement, b anyelement) RETURNS anyelement
+LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE AS 'SELECT a';
+CREATE OR REPLACE AGGREGATE shardwright_sys.first(anyelement) (
+  SFUNC = shardwright_sys.first_of, STYPE = anyelement, PARALLEL = SAFE
+);
+
+-- Returns a table's next AUTO_INCREMENT value. Unless that differs from `expected`, reserves `count` values
+-- and raises the counter to `lowest`. Like a sequence, the counter is not transactional.
+CREATE OR REPLACE FUNCTION shardwright_sys.advance_ids(counter regclass, expected bigint, count bigint, lowest bigint)
+RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  next bigint := pg_sequence_last_value(counter) + 1;
+BEGIN
+  IF count > 0 OR lowest > next THEN
+    BEGIN
+      PERFORM pg_advisory_xact_lock(counter::oid::int, 0);
+      next := pg_sequence_last_value(counter) + 1;
+      IF expected IS NULL OR expected = next THEN
+        PERFORM setval(counter, greatest(next + count, lowest) - 1);
+      END IF;
+      -- Only a rollback releases the lock before the transaction ends.
+      RAISE SQLSTATE 'SW001';
+    EXCEPTION WHEN SQLSTATE 'SW001' THEN
+    END;
+  END IF;
+  RETURN next;
+END $$;
+
+-- Waits for the transactions that have changed a table and are prepared by now. InnoDB makes a writer wait
+-- for their new rows, which PostgreSQL would skip although other shards have committed them.
+CREATE OR REPLACE FUNCTION shardwright_sys.await_prepared(target regclass) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  waiting text[];
+  deadline timestamptz := clock_timestamp() + current_setting('lock_timeout')::interval;
+BEGIN
+  LOOP
+    waiting := ARRAY(
+      SELECT virtualtransaction FROM pg_locks
+      WHERE pid IS NULL AND relation = target AND mode = 'RowExclusiveLock'
+        AND (waiting IS NULL OR virtualtransaction = ANY(waiting)));
+    EXIT WHEN cardinality(waiting) = 0;
+    IF clock_timestamp() > deadline THEN RAISE lock_not_available; END IF;
+    PERFORM pg_sleep(0.002);
+  END LOOP;
+END $$;

@@ -1,0 +1,18 @@
+//! Checks whether a PostgreSQL shard can hold a table.
+
+use catalog::TableName;
+use errors::PostgresError;
+
+/// Checks a definition as SHOW CREATE TABLE prints it after the table's name.
+///
+/// # Errors
+/// Names the first column, key or option that PostgreSQL cannot represent exactly.
+pub fn check_definition(
+    name: &TableName,
+    body: &str,
+) -> Result<postgres_sql::Table, PostgresError> {
+    let create = format!("CREATE TABLE `t` {}", body.trim_start());
+    postgres_sql::Table::parse(name, &create).map_err(|why| PostgresError::NotOnPostgres {
+        what: why.to_string(),
+    })
+}
