@@ -54,6 +54,7 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
+postgres       all corpora, random statements and commit faults on PostgreSQL shards
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
 package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
@@ -66,7 +67,7 @@ mysql-9        the same"
 soak_part() {
   local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
-    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: ;;
+    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
     compensating)
       SHARDWRIGHT_TRANSACTION_MODE=compensating \
         run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: \
@@ -89,6 +90,7 @@ soak_part() {
         on_mysql 8.4 mysql::backups ;;
     simulation)
       SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
+    postgres) run "$1" "--test it" postgres:: --show-output ;;
     compare)
       tests/compare/benchmarks.sh "$target/benchmarks" || return
       for shards in 1 2 4 7; do

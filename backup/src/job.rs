@@ -6,6 +6,7 @@ mod context;
 mod cut;
 mod manifest_writer;
 mod physical;
+mod postgres;
 mod recorder;
 mod schedule;
 mod segment;

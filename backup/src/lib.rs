@@ -14,6 +14,7 @@ pub mod job;
 pub mod maintenance;
 pub mod manifest;
 pub mod overview;
+pub mod postgres;
 mod progress;
 pub mod repository;
 pub mod restore;

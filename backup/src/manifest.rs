@@ -31,6 +31,9 @@ pub struct BaseCopy {
     pub instance: String,
     /// The GTIDs that the copy contains; `None` if the restored server reports them.
     pub position: Option<String>,
+    /// True for an archive of pg_dump. It is the state at the restore point, so no binlog follows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_postgres: bool,
     /// The content, in order.
     pub files: Vec<StoredFile>,
 }

@@ -6,6 +6,7 @@
 mod handoff;
 mod loader;
 mod metadata_only;
+mod postgres_target;
 mod target;
 
 pub use handoff::import_metadata;
@@ -20,6 +21,7 @@ use catalog::{ShardId, State};
 use chrono::{DateTime, NaiveDateTime};
 use futures_util::future::try_join_all;
 use ha::InstanceLogin;
+use postgres_target::PostgresTarget;
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
@@ -47,6 +49,8 @@ pub fn parse_time(text: &str) -> Result<u64, String> {
 pub struct RestoreServers {
     /// An account with all privileges on each of them.
     pub login: InstanceLogin,
+    /// The management account on those that run PostgreSQL.
+    pub postgres_login: Option<InstanceLogin>,
     /// The host and port for each shard, by name.
     pub addresses: BTreeMap<String, (String, u16)>,
 }
@@ -73,6 +77,8 @@ pub struct RestoredShard {
     pub backup: String,
     /// How that copy was made.
     pub method: BackupMethod,
+    /// True if the shard needs a PostgreSQL server.
+    pub is_postgres: bool,
     /// The stored size of the copy and the binlogs.
     pub bytes: u64,
     /// The transactions of the restore point.
@@ -166,6 +172,7 @@ impl ClusterRestore {
                 name: part.name.clone(),
                 backup: chain.backup.to_string(),
                 method: base_of(chain)?.method,
+                is_postgres: base_of(chain)?.is_postgres,
                 bytes: chain
                     .parts
                     .iter()
@@ -211,18 +218,8 @@ impl ClusterRestore {
         let (plan, mut report) = (self.plan()?, self.report()?);
         let mut state = self.read_state(plan.point).await?;
         let addresses = assign(plan.point, servers)?;
-        let mut targets = Vec::new();
-        for (id, chain) in &plan.shards {
-            let source = (&state.catalog, *id, plan.manifest.mariadb);
-            let target = RestoreTarget::check(
-                &servers.login,
-                &addresses[id],
-                source,
-                (chain.backup, base_of(chain)?),
-            );
-            targets.push(target.await?);
-        }
-        target::check_distinct(&mut targets).await?;
+        let (mut targets, postgres) =
+            check_targets(&plan, &state.catalog, servers, &addresses).await?;
         if dry_run {
             return Ok(report);
         }
@@ -230,19 +227,28 @@ impl ClusterRestore {
         progress.expect_bytes(report.shards.iter().map(|shard| shard.bytes).sum());
         let loads = targets
             .iter_mut()
-            .zip(plan.shards.values())
+            .zip(
+                plan.shards
+                    .iter()
+                    .filter(|(id, _)| state.catalog.is_native(**id))
+                    .map(|(_, chain)| chain),
+            )
             .map(async |(target, chain)| {
                 let loaded =
                     loader::load(&self.repository, (chain, base_of(chain)?), target, progress)
                         .await;
                 loaded.map_err(|error| error.on(&target.label))
             });
-        let loaded = try_join_all(loads).await;
+        let dumps = postgres
+            .iter()
+            .map(|target| target.load(&self.repository, &state.catalog, progress));
+        let loaded = tokio::try_join!(try_join_all(loads), try_join_all(dumps));
         for target in &targets {
             target.reset_globals().await;
         }
         report.notes = loaded
             .map_err(|error| self.explain(error, plan.point))?
+            .0
             .concat();
         progress.begin("finishing");
         report.notes.extend(losses(&state));
@@ -250,18 +256,9 @@ impl ClusterRestore {
         aws_lc_rs::rand::fill(&mut name).map_err(failed)?;
         state.relocate(codec::hex(&name), &addresses);
         state.catalog.backups.restored_ms = Some(report.point_ms);
-        for target in &mut targets {
-            handoff::raise_sequences(&mut target.conn, &mut state).await?;
-        }
-        for target in &mut targets {
-            let finished = target.finish(&state).await;
-            report
-                .notes
-                .extend(finished.map_err(|error| error.on(&target.label))?);
-        }
-        for target in &mut targets {
-            target.release().await?;
-        }
+        report
+            .notes
+            .extend(hand_over(&mut targets, &postgres, &mut state).await?);
         Ok(report)
     }
 
@@ -306,6 +303,71 @@ impl ClusterRestore {
         }
         Ok(())
     }
+}
+
+/// Connects to the server of each shard, and checks that it may be overwritten.
+async fn check_targets<'m>(
+    plan: &PointPlan<'m>,
+    catalog: &catalog::Catalog,
+    servers: &RestoreServers,
+    addresses: &BTreeMap<ShardId, (String, u16)>,
+) -> Result<(Vec<RestoreTarget>, Vec<PostgresTarget<'m>>), BackupError> {
+    let (mut targets, mut postgres) = (Vec::new(), Vec::new());
+    for (id, chain) in &plan.shards {
+        let (address, base) = (&addresses[id], base_of(chain)?);
+        if let Some(shard) = catalog.shards.get(id).filter(|_| base.is_postgres) {
+            let database = |id| Some(&catalog.shards.get(id)?.postgres.as_ref()?.database);
+            if addresses.iter().any(|(other, same)| {
+                other != id && same == address && database(other) == database(id)
+            }) {
+                return refused(format!(
+                    "the server of shard {} is given for another shard too",
+                    shard.name
+                ));
+            }
+            postgres.push(
+                PostgresTarget::check(servers.postgres_login.as_ref(), address, shard, base)
+                    .await?,
+            );
+        } else {
+            let source = (catalog, *id, plan.manifest.mariadb);
+            targets.push(
+                RestoreTarget::check(&servers.login, address, source, (chain.backup, base)).await?,
+            );
+        }
+    }
+    target::check_distinct(&mut targets).await?;
+    Ok((targets, postgres))
+}
+
+/// Gives the loaded servers to the cluster of `state`, and returns notes.
+async fn hand_over(
+    targets: &mut [RestoreTarget],
+    postgres: &[PostgresTarget<'_>],
+    state: &mut State,
+) -> Result<Vec<String>, BackupError> {
+    let mut notes = Vec::new();
+    for target in postgres {
+        target.raise_sequences(state).await;
+    }
+    for target in targets.iter_mut() {
+        handoff::raise_sequences(&mut target.conn, state).await?;
+    }
+    for target in targets.iter_mut() {
+        notes.extend(
+            target
+                .finish(state)
+                .await
+                .map_err(|error| error.on(&target.label))?,
+        );
+    }
+    for target in postgres {
+        target.release(&state.catalog.cluster).await?;
+    }
+    for target in targets {
+        target.release().await?;
+    }
+    Ok(notes)
 }
 
 /// Returns the address of each of the point's shards.

@@ -61,6 +61,16 @@ pub(super) fn account(dir: &Path) -> Option<PostgresConfig> {
     })
 }
 
+/// Like [`account`], with the password.
+pub(super) fn login(dir: &Path) -> Result<ha::InstanceLogin> {
+    let password = token::read(&dir.join(PASSWORD_FILE))?;
+    Ok(ha::InstanceLogin {
+        user: OWNER.to_string(),
+        password,
+        tls_ca: None,
+    })
+}
+
 /// Prepares a program of PostgreSQL, which refuses to run as root. `setpriv` then runs it as `nobody`, still
 /// able to reach a directory below root's home.
 fn command(program: &str) -> Result<Command> {
@@ -161,13 +171,18 @@ fn install(dir: &Path, server: &Path) -> Result<()> {
 
 /// Starts at least `count` servers, reusing those that are running, and waits until they accept connections.
 pub(super) fn start(dir: &Path, count: u16, print_line: fn(&str)) -> Result<Vec<Server>> {
-    let count = usize::from(count).max(server_dirs(dir).len());
-    (1..=count)
-        .map(|n| start_one(dir, format!("pg{n}"), print_line))
+    let names = server_dirs(dir)
+        .into_iter()
+        .filter_map(|server| Some(server.file_name()?.to_str()?.to_string()));
+    let names =
+        std::collections::BTreeSet::from_iter(names.chain((1..=count).map(|n| format!("pg{n}"))));
+    names
+        .into_iter()
+        .map(|name| start_one(dir, name, print_line))
         .collect()
 }
 
-fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Result<Server> {
+pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Result<Server> {
     let server = dir.join("postgres").join(&name);
     let (data, saved) = (server.join("data"), port_in(&server.join("port")));
     if let (Some(_), Some(port)) = (pid_of(&server), saved) {

@@ -1,5 +1,6 @@
 //! `quickstart --restore`: starts new servers and restores a backup onto them.
 
+use super::postgres;
 use super::servers::{self, NAME_FILE};
 use crate::cli::{QuickstartArgs, print_line};
 use anyhow::{Result, bail};
@@ -44,9 +45,18 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
             "the backup is physical: restore it with shardctl backup extract and shardctl restore"
         );
     }
+    let (adapted, native): (Vec<_>, Vec<_>) =
+        planned.shards.iter().partition(|shard| shard.is_postgres);
+    let args = &postgres::with_isolation_level(
+        &QuickstartArgs {
+            postgres: adapted.len().try_into()?,
+            ..args.clone()
+        },
+        dir,
+    );
     let started = servers::start(
         dir,
-        planned.shards.len().try_into()?,
+        native.len().try_into()?,
         &args.shard_option,
         print_line,
     )?;
@@ -55,9 +65,17 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
             user: "root".to_string(),
             ..Default::default()
         },
+        postgres_login: None,
         addresses: Default::default(),
     };
-    for (server, shard) in started.iter().zip(&planned.shards) {
+    for shard in adapted {
+        let port = postgres::start_one(dir, shard.name.clone(), print_line)?.port;
+        targets
+            .addresses
+            .insert(shard.name.clone(), ("127.0.0.1".to_string(), port));
+        targets.postgres_login = Some(postgres::login(dir)?);
+    }
+    for (server, shard) in started.iter().zip(native) {
         std::fs::write(server.number.dir(dir).join(NAME_FILE), &shard.name)?;
         targets
             .addresses

@@ -311,7 +311,11 @@ async fn serve(
     })?;
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
-    let logins = control::instance_logins(&config.shards, config.new_shards.as_ref());
+    let logins = control::instance_logins(
+        &config.shards,
+        config.new_shards.as_ref(),
+        (config.postgres.as_ref(), service.handle()),
+    );
     let cluster = Arc::new(cluster(
         (logins, config.postgres),
         &proxy.shared,

@@ -15,14 +15,28 @@ const SHARDS: u16 = 3;
 
 /// Starts a cluster, declares the rules of the application `name`, and runs its driver.
 async fn drive(name: &str) -> Cluster {
-    let installed = std::env::var("SHARDWRIGHT_APPLICATIONS");
-    let installed = installed.expect("run make soak PARTS=applications");
-    let (cluster, work) = (Cluster::start(name, SHARDS, &[]), TestDir::new(name));
+    let cluster = Cluster::start(name, SHARDS, &[]);
     let rules = std::fs::read_to_string(format!("{DRIVERS}/{name}/rules.sql")).unwrap();
     let mut c = connect(cluster.port).await;
     let create = format!("CREATE DATABASE {name}");
     c.query_drop(create).await.unwrap();
     c.query_drop(&rules).await.unwrap();
+    run_driver(&cluster, name);
+    let words = rules.split_whitespace();
+    let tables = Vec::from_iter(words.filter(|w| w.starts_with(&format!("{name}."))));
+    assert!(tables.len() >= 3, "{tables:?}");
+    for table in tables {
+        assert_spread(&cluster, table).await;
+    }
+    cluster
+}
+
+fn run_driver(cluster: &Cluster, name: &str) {
+    let installed = std::env::var("SHARDWRIGHT_APPLICATIONS");
+    let (installed, work) = (
+        installed.expect("run make soak PARTS=applications"),
+        TestDir::new(name),
+    );
     let out = Command::new("python3")
         .arg(format!("{DRIVERS}/{name}/driver.py"))
         .envs([("PYTHONPATH", DRIVERS), ("APPLICATIONS", &installed)])
@@ -37,13 +51,6 @@ async fn drive(name: &str) -> Cluster {
         out.status.success() && text.contains("all fine"),
         "{name}:\n{text}\n{errors}"
     );
-    let words = rules.split_whitespace();
-    let tables = Vec::from_iter(words.filter(|w| w.starts_with(&format!("{name}."))));
-    assert!(tables.len() >= 3, "{tables:?}");
-    for table in tables {
-        assert_spread(&cluster, table).await;
-    }
-    cluster
 }
 
 /// Checks on the servers themselves that several of them store rows of `table`, and that no row is on two.
@@ -92,6 +99,24 @@ async fn mediawiki_installs_and_works() {
 #[tokio::test]
 async fn django_auth_installs_and_works() {
     runs_without_refusals("django").await;
+}
+
+#[tokio::test]
+async fn django_auth_installs_and_works_on_postgresql() {
+    let rules = std::fs::read_to_string(format!("{DRIVERS}/django/rules.sql")).unwrap();
+    // Unsharded, and then sharded.
+    for rules in ["", &rules] {
+        let cluster = Cluster::start("django-postgres", 1, &["--postgres", "2"]);
+        let mut c = connect(cluster.port).await;
+        for sql in ["CREATE DATABASE django"]
+            .into_iter()
+            .chain(rules.lines().filter(|line| !line.starts_with("--")))
+        {
+            c.query_drop(crate::postgres::placed(sql)).await.unwrap();
+        }
+        run_driver(&cluster, "django");
+        cluster.stop();
+    }
 }
 
 /// These tools also try statements for a single server, and continue when they are refused.

@@ -14,6 +14,7 @@ mod locking;
 #[cfg(feature = "mysql-server")]
 mod mysql;
 mod operation;
+mod postgres;
 mod query;
 mod reshard;
 mod schema_change;

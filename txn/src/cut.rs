@@ -14,4 +14,4 @@ mod positions;
 pub use coordinator::{CutCoordinator, CutScope, CutWindow};
 pub use error::CutError;
 pub use membership::ProxyMembership;
-pub use positions::PositionReader;
+pub use positions::{CutPositions, PositionReader};

@@ -179,6 +179,10 @@ pub(crate) async fn start(
     let command = Command::StartBackupJob(job.clone());
     catalog.apply(&command)?;
     let checked = async {
+        if matches!(&job.task, BackupTask::Schedule(schedule) if schedule.point_interval_ms.is_some())
+        {
+            backup::postgres::check_archivable(&catalog)?;
+        }
         match &job.task {
             BackupTask::Create { options, .. }
             | BackupTask::Schedule(BackupSchedule { options, .. }) => {

@@ -119,6 +119,7 @@ fn read_password(text: &str, file: Option<&Path>) -> Result<String, CredentialsE
 pub fn instance_logins(
     accounts: &[ShardConfig],
     new_shards: Option<&ShardConfig>,
+    (postgres, meta): (Option<&PostgresConfig>, Arc<dyn meta_client::MetaService>),
 ) -> ha::LoginSource {
     let login = |config: &ShardConfig| {
         let login = config.privileged_login(Timeouts::default());
@@ -136,7 +137,20 @@ pub fn instance_logins(
         .collect();
     let missing = || Err("this proxy has no account for the shard".to_string());
     let default = new_shards.map_or_else(missing, login);
-    Arc::new(move |shard| by_name.get(shard).unwrap_or(&default).clone())
+    let postgres = postgres.map_or_else(missing, |config| login(&config.account("", ("", 0))));
+    Arc::new(move |shard| {
+        let is_native = meta
+            .watch()
+            .borrow()
+            .shard_named(shard)
+            .is_none_or(|known| known.engine().is_native());
+        if is_native {
+            by_name.get(shard).unwrap_or(&default)
+        } else {
+            &postgres
+        }
+        .clone()
+    })
 }
 
 impl ShardConfig {

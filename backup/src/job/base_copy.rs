@@ -109,6 +109,7 @@ pub(super) async fn take(
         method,
         instance: instance.name.clone(),
         position: position.map(|gtids| gtids.to_string()),
+        is_postgres: false,
         files: chunks.finish().await?,
     })
 }

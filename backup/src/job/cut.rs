@@ -5,7 +5,7 @@ use crate::error::{BackupError, failed};
 use catalog::{Catalog, JobState, Rejected, ShardId};
 use meta_client::MetaError;
 use meta_client::clock::now_ms;
-use shard::GtidSet;
+use shard::{GtidSet, ServerConn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(super) struct ClusterCut {
     pub time_ms: u64,
     pub catalog: Arc<Catalog>,
     pub gtids: BTreeMap<ShardId, GtidSet>,
+    /// The exported snapshots of the PostgreSQL shards.
+    pub snapshots: BTreeMap<ShardId, (String, ServerConn)>,
 }
 
 pub(super) async fn take(
@@ -44,7 +46,7 @@ pub(super) async fn take(
         {
             why = "a cutover is in progress";
         } else if !has_ddl || attempt >= DDL_ATTEMPTS {
-            let gtids = reader
+            let positions = reader
                 .read(&catalog)
                 .await
                 .map_err(|e| failed(format!("no consistent cut: {e}")))?;
@@ -55,7 +57,8 @@ pub(super) async fn take(
                     return Ok(ClusterCut {
                         time_ms,
                         catalog,
-                        gtids,
+                        gtids: positions.gtids,
+                        snapshots: positions.snapshots,
                     });
                 }
                 Err(MetaError::Rejected(Rejected::Epoch { .. })) => {

@@ -4,7 +4,7 @@ use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::cut::{self, ClusterCut};
 use super::manifest_writer::{FileWriter, ManifestWriter};
 use super::segment::BinlogTail;
-use super::{base_copy, physical, settings};
+use super::{base_copy, physical, postgres, settings};
 use crate::error::{BackupError, failed};
 use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
 use catalog::backup::BackupMethod;
@@ -86,6 +86,9 @@ impl<'c> Recorder<'c> {
         writer: &mut ManifestWriter<'_>,
     ) -> Result<RestorePoint, BackupError> {
         let cut = self.cut_after_base_copies(&writer.files).await?;
+        if !writer.manifest.is_backup() {
+            crate::postgres::check_archivable(&cut.catalog)?;
+        }
         self.tracks.retain(|id, _| cut.gtids.contains_key(id));
         let (cx, files, cut) = (self.cx, &writer.files, &cut);
         let parts = self.tracks.iter_mut().map(async |(id, track)| {
@@ -96,7 +99,12 @@ impl<'c> Recorder<'c> {
                 part.map_err(|error| error.on(&format!("shard {name}")))?,
             ))
         });
-        let shards = try_join_all(parts).await?.into_iter().collect();
+        let dumps = cut
+            .snapshots
+            .keys()
+            .map(|shard| postgres::dump(cx, cut, *shard, files));
+        let (logged, dumped) = tokio::try_join!(try_join_all(parts), try_join_all(dumps))?;
+        let shards = logged.into_iter().chain(dumped).collect();
         let state = match writer
             .manifest
             .points
@@ -127,7 +135,7 @@ impl<'c> Recorder<'c> {
                 catalog
                     .shards
                     .values()
-                    .filter(|s| !self.tracks.contains_key(&s.id)),
+                    .filter(|s| s.engine().has_binlog() && !self.tracks.contains_key(&s.id)),
             );
             for shard in &new {
                 let prepared =

@@ -129,6 +129,7 @@ impl ScheduleRun<'_> {
                 )?)
             }
         };
+        crate::postgres::check_archivable(&self.cx.shared.catalog())?;
         let point = recorder.record(writer).await?;
         writer.publish(point).await
     }

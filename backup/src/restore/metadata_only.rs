@@ -24,6 +24,10 @@ pub(super) async fn recover(
 ) -> Result<(), BackupError> {
     let mut primaries = Vec::new();
     for (shard, part) in state.catalog.shards.values().zip(point.shards.values()) {
+        // Every schema change of a PostgreSQL shard is in the dialect shard's binlog too.
+        if !shard.engine().has_binlog() {
+            continue;
+        }
         let (host, port) = shard.primary().address();
         let checked = async {
             let mut conn = connect(login, (host, port)).await?;

@@ -43,8 +43,12 @@ impl State {
             let (host, port) = addresses.get(id).cloned().unwrap_or_default();
             // Transaction ids contain the term.
             let (disabled, term) = (shard.disabled, shard.term);
+            let mut postgres = shard.postgres.take();
+            postgres.iter_mut().for_each(|servers| {
+                (servers.hosts, servers.is_synchronous) = (vec![(host.clone(), port)], false)
+            });
             *shard = Shard::new(*id, &shard.name, shard.primary().id, (&host, port));
-            (shard.disabled, shard.term) = (disabled, term);
+            (shard.disabled, shard.term, shard.postgres) = (disabled, term, postgres);
         }
         let external = std::mem::take(&mut catalog.external_servers);
         let is_external = |id: &ShardId| external.contains_key(id);

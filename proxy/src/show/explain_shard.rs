@@ -10,11 +10,13 @@ use crate::exec::dispatch::{plan_choice, replica_read};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
+use catalog::Placement;
 use errors::ReadError;
 use router::plan::explain::explain_tree;
 use router::plan::select::strategy::PlanChoice;
 use router::statement_flags::is_word;
 use router::{Access, Plan, PlannedStatement, Refusal};
+use shard::ShardError;
 use sql::{Lexed, Statement};
 use wire::resultset::ResultSet;
 
@@ -56,6 +58,9 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     for (item, value) in explain_tree(ctx, &planned, &cx) {
         set.row([item, value]);
     }
+    if let Some(line) = translation(s, &planned, text, run).await? {
+        set.row(line);
+    }
     let reads = replica_read::preference(s, &planned, (text, &lexed.tokens));
     if !reads.is_primary() {
         set.row(["read preference".to_string(), reads.to_string()]);
@@ -64,6 +69,53 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
         set.row(["advice".to_string(), advice]);
     }
     Ok(send_result(s, &set, run))
+}
+
+/// Returns the row that shows how a PostgreSQL shard would run the statement, if one has its rows.
+async fn translation(
+    s: &Session,
+    planned: &PlannedStatement,
+    text: &[u8],
+    run: Run<'_>,
+) -> Result<Option<[String; 2]>, ExecError> {
+    let tables = planned
+        .tables
+        .iter()
+        .filter_map(|name| run.catalog.tables.get(name));
+    let shards = tables
+        .filter(|t| t.placement != Placement::Reference)
+        .flat_map(|t| run.catalog.shards_defining(&t.placement));
+    let is_on_rows = matches!(
+        planned.statement,
+        Statement::Query | Statement::Insert(_) | Statement::Update | Statement::Delete
+    );
+    let Some(shard) = shards
+        .into_iter()
+        .find(|shard| is_on_rows && !run.catalog.is_native(*shard))
+    else {
+        return Ok(None);
+    };
+    let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
+    let mut lease = s
+        .worker
+        .ready_pool(shard)
+        .await?
+        .lease(s.client.class, settings, database)
+        .await?;
+    let conn = lease.conn()?;
+    conn.use_session(settings, database).await?;
+    let (item, value) = match conn
+        .explain_translation(&String::from_utf8_lossy(text))
+        .await
+    {
+        Ok(Ok(sql)) => ("postgresql sql", sql),
+        Ok(Err(why)) => ("not translated", why),
+        Err(ShardError::Server { err, .. }) => {
+            ("not translated", format!("as a whole: {}", err.message))
+        }
+        Err(lost) => return Err(lost.into()),
+    };
+    Ok(Some([item.to_string(), value]))
 }
 
 /// Runs a query, discards its rows, and sends a row for each operator.

@@ -41,7 +41,9 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
             shard.primary().host.clone(),
             shard.primary().port.to_string(),
             state,
-            detail.version,
+            detail
+                .engine
+                .map_or(detail.version, |engine| engine.version),
             total.to_string(),
             idle.to_string(),
             waiting.to_string(),

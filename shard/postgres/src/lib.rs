@@ -9,6 +9,7 @@ mod adapter;
 mod backend;
 pub mod check;
 mod dialect;
+pub mod dump;
 mod failure;
 mod plans;
 mod request;

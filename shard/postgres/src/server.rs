@@ -20,7 +20,7 @@ const OPTIONS: &str = "-c DateStyle=ISO,YMD -c IntervalStyle=postgres -c TimeZon
 
 /// Creates the roles and functions that all proxies share. `shardwright_owner` owns the tables, and every
 /// session acts as `shardwright_rows`, so that any proxy can resolve another's prepared transaction.
-pub(crate) const SETUP: &str = include_str!("setup.sql");
+pub(crate) const SETUP: &str = concat!(include_str!("roles.sql"), include_str!("setup.sql"));
 
 /// A connection to a PostgreSQL server.
 pub(crate) struct Connection {

@@ -1,20 +1,4 @@
--- Runs as the management account, in one transaction. It must be safe to repeat.
-SELECT pg_advisory_xact_lock(hashtextextended('shardwright setup', 0));
-DO $$
-DECLARE
-  name text;
-BEGIN
-  FOREACH name IN ARRAY ARRAY['shardwright_rows', 'shardwright_owner'] LOOP
-    IF to_regrole(name) IS NULL THEN
-      EXECUTE format('CREATE ROLE %I NOLOGIN', name);
-    END IF;
-    EXECUTE format('GRANT %I TO SESSION_USER', name);
-  END LOOP;
-  EXECUTE format('GRANT CREATE ON DATABASE %I TO shardwright_owner', current_database());
-END $$;
-GRANT shardwright_rows TO shardwright_owner;
--- Turning foreign key checks off needs this setting.
-GRANT SET ON PARAMETER session_replication_role TO shardwright_rows;
+-- Follows roles.sql, in its transaction. It must be safe to repeat.
 SET LOCAL ROLE shardwright_owner;
 CREATE SCHEMA IF NOT EXISTS shardwright_sys;
 GRANT USAGE ON SCHEMA shardwright_sys TO shardwright_rows;
@@ -53,21 +37,21 @@ CREATE OR REPLACE AGGREGATE shardwright_sys.first(anyelement) (
 CREATE OR REPLACE FUNCTION shardwright_sys.advance_ids(counter regclass, expected bigint, count bigint, lowest bigint)
 RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
-  next bigint := pg_sequence_last_value(counter) + 1;
+  next_id bigint := pg_sequence_last_value(counter) + 1;
 BEGIN
-  IF count > 0 OR lowest > next THEN
+  IF count > 0 OR lowest > next_id THEN
     BEGIN
       PERFORM pg_advisory_xact_lock(counter::oid::int, 0);
-      next := pg_sequence_last_value(counter) + 1;
-      IF expected IS NULL OR expected = next THEN
-        PERFORM setval(counter, greatest(next + count, lowest) - 1);
+      next_id := pg_sequence_last_value(counter) + 1;
+      IF expected IS NULL OR expected = next_id THEN
+        PERFORM setval(counter, greatest(next_id + count, lowest) - 1);
       END IF;
       -- Only a rollback releases the lock before the transaction ends.
       RAISE SQLSTATE 'SW001';
     EXCEPTION WHEN SQLSTATE 'SW001' THEN
     END;
   END IF;
-  RETURN next;
+  RETURN next_id;
 END $$;
 
 -- Waits for the transactions that have changed a table and are prepared by now. InnoDB makes a writer wait

@@ -59,7 +59,7 @@ impl TableSizes {
         let all = stream::iter(catalog.shards.values()).map(of_shard);
         let found = all
             .buffer_unordered(CONCURRENCY)
-            .filter_map(async |found| found);
+            .filter_map(std::future::ready);
         TableSizes(found.collect().await)
     }
 }

@@ -209,6 +209,8 @@ impl ManagementConn {
         for (privileges, table) in [
             ("SELECT, INSERT, DELETE", "branch"),
             ("SELECT", "provisional"),
+            // For statements on a PostgreSQL shard's system tables that are not translated.
+            ("CREATE TEMPORARY TABLES", "*"),
         ] {
             let sql = format!("GRANT {privileges} ON shardwright_sys.{table} TO {account}");
             self.conn.run(&sql).await?;

@@ -53,13 +53,15 @@ pub enum EngineCommand {
     ForgetChanges,
     /// Starts a read-only transaction, and returns the name under which others can use its snapshot.
     ExportSnapshot,
+    /// Gives a table a new definition as an ALTER TABLE statement would, and rolls that back.
+    TryAlter,
 }
 
 impl EngineCommand {
     /// Decodes the body of a command: its number, and the arguments, each after a NUL.
     pub fn decode(body: &[u8]) -> Option<(Self, Vec<&str>)> {
         use EngineCommand::*;
-        const ALL: [EngineCommand; 20] = [
+        const ALL: [EngineCommand; 21] = [
             Status,
             LockWaits,
             Activity,
@@ -80,6 +82,7 @@ impl EngineCommand {
             ReadChanges,
             ForgetChanges,
             ExportSnapshot,
+            TryAlter,
         ];
         let (number, arguments) = body.split_first()?;
         let command = ALL.into_iter().find(|command| *command as u8 == *number)?;
@@ -153,6 +156,21 @@ impl ServerConn {
             }),
             _ => Err(self.broken("the status of the server is incomplete")),
         }
+    }
+
+    /// Returns the SQL into which an adapter translates a statement, or why it does not.
+    pub async fn explain_translation(
+        &mut self,
+        statement: &str,
+    ) -> Result<Result<String, String>, ShardError> {
+        let rows = self.run(&format!("EXPLAIN {statement}")).await?.text_rows();
+        let mut row = rows.map_err(|e| self.broken(e))?.pop().unwrap_or_default();
+        let text = row.pop().unwrap_or_default();
+        Ok(if row.get(1).is_some_and(|kind| kind == "TRANSLATED") {
+            Ok(text)
+        } else {
+            Err(text)
+        })
     }
 
     /// Plans a statement without a result set before the next request.

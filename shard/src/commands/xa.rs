@@ -124,8 +124,12 @@ impl ServerConn {
     /// atomically. If a decision already exists, nothing commits.
     pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
         self.unplan_all();
-        let decision = decision(gid, "committed");
-        self.plan_as_committer(Section::Request, &decision, None);
+        let decision = self.decision_statement(gid, "committed");
+        if self.engine.is_native() {
+            self.plan_as_committer(Section::Request, &decision, None);
+        } else {
+            self.plan_statement(&decision);
+        }
         self.put_commit().await?;
         self.flush().await
     }
@@ -133,7 +137,10 @@ impl ServerConn {
     /// Records an abort decision unless the coordinator has already decided. Returns true if the transaction
     /// committed. Waits for an in-flight COMMIT.
     pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<bool, ShardError> {
-        match self.run_internal(&decision(gid, "aborted")).await {
+        match self
+            .run_internal(&self.decision_statement(gid, "aborted"))
+            .await
+        {
             Ok(_) => Ok(false),
             Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
                 let decided = self.decision(gid).await?;
@@ -231,12 +238,16 @@ impl ServerConn {
         let response = self.run_internal(&sql).await?;
         Ok(response.ok.map_or(0, |ok| ok.affected_rows))
     }
-}
 
-fn decision(gid: &str, state: &str) -> String {
-    // Use SYSDATE(), because the client can override NOW().
-    format!(
-        "INSERT INTO shardwright_sys.branch (gid, state, decided) \
-         VALUES (X'{gid}', '{state}', SYSDATE())"
-    )
+    fn decision_statement(&self, gid: &str, state: &str) -> String {
+        if !self.engine.is_native() {
+            // The adapter's own statement needs no privilege, and no session setting affects it.
+            return format!("XA DECIDE '{gid}', '{state}'");
+        }
+        // Use SYSDATE(), because the client can override NOW().
+        format!(
+            "INSERT INTO shardwright_sys.branch (gid, state, decided) \
+             VALUES (X'{gid}', '{state}', SYSDATE())"
+        )
+    }
 }

@@ -20,7 +20,7 @@ mod semi_sync;
 pub mod server_assumptions;
 mod steps;
 pub mod testbed;
-mod tpcc;
+pub mod tpcc;
 mod transfers;
 mod unique_values;
 mod xa_and_replicas;

@@ -89,6 +89,8 @@ struct DiffTest {
     /// The writes since the last comparison of all table contents.
     writes: Vec<String>,
     database: String,
+    /// Rewrites the statements that create the database and its tables.
+    place: fn(&str) -> String,
     /// Every statement except reads that both sides have run, and whether it was prepared. Replaying them
     /// reproduces the current rows.
     history: Vec<(Sql, bool)>,
@@ -114,7 +116,10 @@ impl Response {
 
     /// Error 1526 (no partition for a row) counts as a refusal, because the plain server has no partitions.
     fn is_refusal(&self) -> bool {
-        matches!(self.seen, Seen::Error(1235 | 1526, ..))
+        matches!(
+            self.seen,
+            Seen::Error(1235 | 1526 | crate::postgres::NOT_ON_POSTGRES, ..)
+        )
     }
 
     fn error(&self) -> Option<u16> {
@@ -134,7 +139,11 @@ impl Response {
 }
 
 impl DiffTest {
-    async fn start(name: &str, seed: u64, ours: Conn, theirs: Conn) -> DiffTest {
+    async fn start(
+        (name, seed): (&str, u64),
+        (ours, theirs): (Conn, Conn),
+        place: fn(&str) -> String,
+    ) -> DiffTest {
         let mut test = DiffTest {
             seed,
             ours,
@@ -145,6 +154,7 @@ impl DiffTest {
             writes: Vec::new(),
             database: format!("{name}{seed}"),
             history: Vec::new(),
+            place,
         };
         test.create_tables().await;
         test
@@ -152,10 +162,11 @@ impl DiffTest {
 
     async fn create_tables(&mut self) {
         for verb in ["CREATE DATABASE", "USE"] {
-            self.both(&format!("{verb} {}", self.database)).await;
+            self.both(&(self.place)(&format!("{verb} {}", self.database)))
+                .await;
         }
         for t in &TABLES {
-            self.both(&t.create()).await;
+            self.both(&(self.place)(&t.create())).await;
         }
         self.both("SET @v = 5").await;
         self.both(SETTINGS[self.seed as usize % SETTINGS.len()])
@@ -344,7 +355,16 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
 /// Runs the random statements of one seed on a proxy and on a server. Returns the numbers of compared and of
 /// refused statements.
 pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
-    let mut test = DiffTest::start("random", seed, ours, theirs).await;
+    compare_placed(("random", seed), (ours, theirs), str::to_string).await
+}
+
+/// Like [`compare`], in a database whose name starts with `name`, and with the tables where `place` puts them.
+pub async fn compare_placed(
+    (name, seed): (&str, u64),
+    conns: (Conn, Conn),
+    place: fn(&str) -> String,
+) -> (usize, usize) {
+    let mut test = DiffTest::start((name, seed), conns, place).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
         let sql = if n < 3 * TABLES.len() {
@@ -394,7 +414,7 @@ async fn random_statements_agree() {
 /// Creates and fills the tables on the shared proxy and on the plain server.
 async fn filled(name: &str, seed: u64) -> (DiffTest, Grammar) {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
-    let mut test = DiffTest::start(name, seed, ours.await, theirs.await).await;
+    let mut test = DiffTest::start((name, seed), (ours.await, theirs.await), str::to_string).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for table in TABLES.iter().cycle().take(3 * TABLES.len()) {
         test.run(&grammar.initial_rows(table), false).await;

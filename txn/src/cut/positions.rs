@@ -10,7 +10,8 @@ use futures_util::future::try_join_all;
 use meta_client::MetaService;
 use peers::Peers;
 use peers::call::TableBits;
-use shard::{GtidSet, ServerConn, ShardDirectory, ShardError};
+use shard::commands::engine::NO_ARGUMENTS;
+use shard::{EngineCommand, GtidSet, ServerConn, ShardDirectory, ShardError};
 use sql::Flavor;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -23,6 +24,15 @@ const ATTEMPTS: u32 = 8;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Connections are closed after this time without use, as are those to a removed shard.
 const IDLE_TIME: Duration = Duration::from_secs(60);
+
+/// The state of all shards at a cut.
+#[derive(Default)]
+pub struct CutPositions {
+    /// The GTIDs of the shards with a binlog.
+    pub gtids: BTreeMap<ShardId, GtidSet>,
+    /// The name of each other shard's exported snapshot, and the connection that keeps it alive.
+    pub snapshots: BTreeMap<ShardId, (String, ServerConn)>,
+}
 
 /// Reads GTID sets at cuts, and keeps its connections between reads. Needs a local runtime.
 pub struct PositionReader {
@@ -50,10 +60,7 @@ impl PositionReader {
     ///
     /// # Errors
     /// The reason why the last of a few attempts failed.
-    pub async fn read(
-        &mut self,
-        catalog: &Catalog,
-    ) -> Result<BTreeMap<ShardId, GtidSet>, CutError> {
+    pub async fn read(&mut self, catalog: &Catalog) -> Result<CutPositions, CutError> {
         self.cuts.close_idle(IDLE_TIME);
         for _ in 1..ATTEMPTS {
             if let Ok(positions) = self.attempt(catalog).await {
@@ -64,22 +71,39 @@ impl PositionReader {
         self.attempt(catalog).await
     }
 
-    async fn attempt(&self, catalog: &Catalog) -> Result<BTreeMap<ShardId, GtidSet>, CutError> {
+    async fn attempt(&self, catalog: &Catalog) -> Result<CutPositions, CutError> {
         let scope = CutScope {
             tables: TableBits::ALL,
             shards: catalog.shard_ids(),
         };
         let mut conns = self.cuts.conns.take_all(catalog, &scope.shards).await?;
         let positions = self.read_at_cut(&scope, &mut conns).await;
-        self.cuts.conns.put_all(conns);
-        Ok(scope.shards.into_iter().zip(positions?).collect())
+        let (logged, exporting): (ShardConns, ShardConns) = conns
+            .into_iter()
+            .partition(|(_, conn)| conn.engine.has_binlog());
+        self.cuts.conns.put_all(logged);
+        let (mut out, mut exporting) = (CutPositions::default(), exporting);
+        for (shard, position) in scope.shards.into_iter().zip(positions?) {
+            match exporting.remove(&shard) {
+                Some(conn) => drop(out.snapshots.insert(shard, (position, conn))),
+                None => drop(
+                    out.gtids.insert(
+                        shard,
+                        position
+                            .parse()
+                            .map_err(|e| CutError::Shard(format!("{e}")))?,
+                    ),
+                ),
+            }
+        }
+        Ok(out)
     }
 
     async fn read_at_cut(
         &self,
         scope: &CutScope,
         conns: &mut ShardConns,
-    ) -> Result<Vec<GtidSet>, CutError> {
+    ) -> Result<Vec<String>, CutError> {
         let window = self.cuts.open(scope).await?;
         let reading = try_join_all(conns.values_mut().map(position));
         let positions = tokio::time::timeout(self.hold, reading).await;
@@ -90,14 +114,19 @@ impl PositionReader {
 }
 
 /// Returns all GTIDs that the server has logged; on MariaDB, the last one of each domain and server id.
-async fn position(conn: &mut ServerConn) -> Result<GtidSet, ShardError> {
+/// Without a binlog, exports a snapshot and returns its name.
+async fn position(conn: &mut ServerConn) -> Result<String, ShardError> {
+    if !conn.engine.has_binlog() {
+        return Ok(conn
+            .engine_values(EngineCommand::ExportSnapshot, NO_ARGUMENTS)
+            .await?
+            .concat());
+    }
     let sql = if Flavor::from_version(&conn.version).mariadb {
         "SELECT CONCAT(@@global.gtid_binlog_state) LIMIT 1"
     } else {
         "SELECT @@global.gtid_executed LIMIT 1"
     };
     let rows = conn.run(sql).await?.text_rows();
-    let text = rows.map_err(|e| conn.broken(e))?.concat().concat();
-    text.parse::<GtidSet>()
-        .map_err(|e| conn.broken(e.to_string()))
+    Ok(rows.map_err(|e| conn.broken(e))?.concat().concat())
 }

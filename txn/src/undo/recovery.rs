@@ -37,6 +37,9 @@ pub(crate) type Found = (Xid, Option<String>);
 
 /// Lists the provisional branches of a shard.
 pub(crate) async fn list(conn: &mut ServerConn, shard: ShardId) -> Result<Vec<Found>, ShardError> {
+    if !conn.engine.has_undo_log() {
+        return Ok(Vec::new());
+    }
     let sql = "SELECT HEX(gid), COALESCE(obstacle, '') FROM shardwright_sys.provisional";
     let result = conn.run(sql).await?;
     let rows = result.text_rows().map_err(|e| conn.broken(e))?;

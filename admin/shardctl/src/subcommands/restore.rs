@@ -41,6 +41,12 @@ pub(crate) struct RestoreArgs {
     /// The file with that account's password.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// The management account on the servers for PostgreSQL shards, which owns their empty database.
+    #[arg(long, value_name = "USER")]
+    postgres_user: Option<String>,
+    /// The file with that account's password.
+    #[arg(long, value_name = "FILE", requires = "postgres_user")]
+    postgres_password_file: Option<PathBuf>,
     /// PEM file with the CA of the servers' certificates. Setting it makes TLS required.
     #[arg(long, value_name = "FILE")]
     shard_tls_ca: Option<PathBuf>,
@@ -73,18 +79,17 @@ fn parse_server(text: &str) -> Result<(String, (String, u16)), String> {
     ))
 }
 
-fn login(args: &RestoreArgs) -> Result<InstanceLogin, CliError> {
+fn login(
+    args: &RestoreArgs,
+    user: &str,
+    password_file: Option<&PathBuf>,
+) -> Result<InstanceLogin, CliError> {
     let read = |path: &PathBuf| {
         std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))
     };
-    let password = args
-        .password_file
-        .as_ref()
-        .map(read)
-        .transpose()?
-        .unwrap_or_default();
+    let password = password_file.map(read).transpose()?.unwrap_or_default();
     Ok(InstanceLogin {
-        user: args.user.clone(),
+        user: user.to_string(),
         password: password.trim_end_matches(['\r', '\n']).to_string(),
         tls_ca: args.shard_tls_ca.clone(),
     })
@@ -97,7 +102,15 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
         .or(args.backup.clone().map(PointChoice::Backup));
     let repository = Repository::open(&destination(&args.from, &args.key_file)?).await?;
     let restore = ClusterRestore::open(repository, choice.unwrap_or(PointChoice::Latest)).await?;
-    let (mut report, login) = (restore.report()?, login(args)?);
+    let postgres_login = args
+        .postgres_user
+        .as_ref()
+        .map(|user| login(args, user, args.postgres_password_file.as_ref()))
+        .transpose()?;
+    let (mut report, login) = (
+        restore.report()?,
+        login(args, &args.user, args.password_file.as_ref())?,
+    );
     let point = UtcTimestamp(report.point_ms);
     if args.metadata_only {
         let question = format!("Users, privileges and settings go back to {point}.");
@@ -108,7 +121,11 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
     } else if !args.dry_run || !args.shard.is_empty() {
         let addresses = args.shard.iter().cloned().collect();
         let (servers, progress) = (
-            RestoreServers { login, addresses },
+            RestoreServers {
+                login,
+                postgres_login,
+                addresses,
+            },
             TransferProgress::new(0),
         );
         report = ByteBar::new(format)

@@ -2,6 +2,7 @@
 //! (docs/decisions/schema-changes.md).
 
 use crate::ddl::DdlExecutor;
+use crate::ddl::alter::revert::is_revertible;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -16,7 +17,7 @@ use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
 use schema::alter_probe::{ProbeOutcome, ProbedAlter, drop_copy, probe};
 use schema::definition_change::{DefinitionChange, retained_columns};
 use schema::size::current_table_size;
-use shard::ShardError;
+use shard::{EngineCommand, ShardError};
 use sql::ddl::{AlterAction, AlterClauses};
 use txn::undo::policy::is_set_up_ahead;
 
@@ -136,10 +137,10 @@ impl DdlExecutor<'_> {
             }
         };
         if is_adapted
-            && let Err(error) = schema::postgres::check_definition(&table.name, &probed.create)
+            && let Err(error) = self.validate_on_postgres(request, &probed).await
         {
             lock.release().await;
-            return Err(error.into());
+            return Err(error);
         }
         let facts = AlterFacts {
             algorithm: probed.algorithm,
@@ -160,6 +161,38 @@ impl DdlExecutor<'_> {
         }
         lock.release().await;
         Ok(AlterPlan::OnShards(plan))
+    }
+
+    /// Checks that PostgreSQL can hold the new definition. Its shards come last, so a statement that the rows
+    /// may not fit is tried there first, unless the other shards could revert it.
+    async fn validate_on_postgres(
+        &self,
+        request: AlterRequest<'_>,
+        probed: &ProbedAlter,
+    ) -> Result<(), ExecError> {
+        let (name, catalog) = (&request.table.name, self.worker.catalog());
+        schema::postgres::check_definition(name, &probed.create)?;
+        if is_revertible(request.actions, request.run) || !can_fail(request, probed) {
+            return Ok(());
+        }
+        let arguments = [
+            &*name.database,
+            &name.table,
+            &probed.create,
+            &String::from_utf8_lossy(request.run.text),
+        ];
+        for shard in self
+            .shards_of(request.table)
+            .into_iter()
+            .filter(|shard| !catalog.is_native(*shard))
+        {
+            let trial = async {
+                let mut conn = self.connect_for_ddl(&self.ddl_login(shard)?).await?;
+                conn.ask_engine(EngineCommand::TryAlter, &arguments).await
+            };
+            cancellable(&self.worker, self.io, &self.client.info, trial).await??;
+        }
+        Ok(())
     }
 
     /// Plans a statement that cannot be tried on an empty copy of its table.

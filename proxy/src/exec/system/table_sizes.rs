@@ -3,7 +3,7 @@
 
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, ShardId, TableName};
+use catalog::{Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::table_sizes::{SIZE_COLUMNS, TotalSizes};
 use shard::{ServerConn, ShardError};
@@ -15,13 +15,15 @@ pub(crate) async fn totals(
     catalog: &Catalog,
     tables: &[TableName],
 ) -> Result<TotalSizes, ExecError> {
-    let shards_of = |name: &TableName| {
-        let sharding = catalog
-            .tables
-            .get(name)
-            .filter(|t| !t.is_view())
-            .and_then(|t| t.sharding());
-        sharding.map_or(&[][..], |s| s.shards())
+    let shards_of = |name: &TableName| match catalog
+        .tables
+        .get(name)
+        .filter(|t| !t.is_view())
+        .map(|t| &t.placement)
+    {
+        Some(Placement::Sharded(sharding)) => sharding.shards(),
+        Some(Placement::Single(shard)) if !catalog.is_native(*shard) => std::slice::from_ref(shard),
+        _ => &[],
     };
     let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
     let (raw, columns) = (

@@ -92,6 +92,25 @@ impl Translator<'_> {
             ("ABS", kind @ (Type::Decimal { .. } | Type::Double), _) => {
                 (format!("abs({sql})"), kind)
             }
+            ("HEX", kind @ (Type::Bytes | Type::Text(_)), _) => {
+                let bytes = match kind {
+                    Type::Text(own) if own.name.starts_with("utf8") => {
+                        format!("convert_to({sql}, 'UTF8')")
+                    }
+                    Type::Bytes => sql,
+                    _ => return Err(unsupported(name)),
+                };
+                let collation = self
+                    .execution
+                    .settings
+                    .collation
+                    .clone()
+                    .ok_or_else(|| unsupported(name))?;
+                (
+                    format!("(upper(encode({bytes}, 'hex') COLLATE \"C\"))"),
+                    Type::Text(collation),
+                )
+            }
             ("CHAR_LENGTH", Type::Text(_), _) => (format!("char_length({sql})"), Type::SIGNED),
             ("DATE", Type::Date | Type::DateTime { .. }, _) => {
                 (format!("({sql}::date)"), Type::Date)

@@ -42,6 +42,11 @@ impl Planner<'_> {
         }
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
+            (Statement::Load(load), CommonPlacement::OneShard(s))
+                if !self.ctx.catalog.is_native(s) =>
+            {
+                self.staged_load(load)?
+            }
             (_, CommonPlacement::OneShard(s)) if self.routes_unparsed(statement) => {
                 self.forward(statement, Target::Fixed(s))
             }

@@ -196,7 +196,10 @@ impl Planner<'_> {
         let others = others(catalog, database, default_shard);
         let has_sharded = |d: &&str| {
             let mut tables = catalog.tables.values();
-            tables.any(|t| t.name.database == *d && t.sharding().is_some())
+            tables.any(|t| {
+                t.name.database == *d
+                    && (t.sharding().is_some() || catalog.is_adapted(&t.placement))
+            })
         };
         let sizes_of = database.filter(|_| self.second_word_is(b"TABLE"));
         let sizes_of = sizes_of.filter(has_sharded).map(str::to_string);

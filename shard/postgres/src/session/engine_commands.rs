@@ -139,6 +139,10 @@ impl Session {
                     .await?
             }
             (C::ForgetChanges, [log, ids @ ..]) => self.forget_changes(log, ids).await.map(none)?,
+            (C::TryAlter, [database, table, body, statement]) => self
+                .try_alter(&TableName::new(*database, *table), body, statement)
+                .await
+                .map(none)?,
             (C::ExportSnapshot, []) => self.backend.export_snapshot().await?,
             (command, arguments) => self.manage_accounts(command, arguments).await?,
         };

@@ -33,6 +33,16 @@ pub(super) fn unique() -> String {
     ))
 }
 
+/// Skips to the clauses of an ALTER TABLE.
+fn after_table_name(mut c: Cursor<'_>) -> Cursor<'_> {
+    while !c.at_end() && !c.eat("TABLE") {
+        c.next();
+    }
+    c.eat_all(&["IF", "EXISTS"]);
+    c.object_name();
+    c
+}
+
 impl Session {
     pub(super) async fn change_schema(
         &mut self,
@@ -137,7 +147,7 @@ impl Session {
         }
     }
 
-    async fn apply_ddl(&mut self, ddl: &Ddl, mut c: Cursor<'_>, request: &Request<'_>) -> Outcome {
+    async fn apply_ddl(&mut self, ddl: &Ddl, c: Cursor<'_>, request: &Request<'_>) -> Outcome {
         match ddl {
             Ddl::CreateTable(create) => self.create_table(create, request.text).await?,
             Ddl::DropTable {
@@ -158,11 +168,7 @@ impl Session {
                 }
             }
             Ddl::AlterTable { table, .. } => {
-                while !c.at_end() && !c.eat("TABLE") {
-                    c.next();
-                }
-                c.eat_all(&["IF", "EXISTS"]);
-                c.object_name();
+                let c = after_table_name(c);
                 let is_own = self.is_manager()
                     && String::from_utf8_lossy(request.text).contains(MOVE_DATABASE);
                 let name = self.full_name(table)?;
@@ -331,6 +337,32 @@ impl Session {
             .dialect
             .definition(&self.variables.clone().restore, &name)
             .await?;
+        self.redefine(new, alteration).await
+    }
+
+    /// Checks that the rows fit the definition `body`, which `statement` will give the table.
+    pub(super) async fn try_alter(
+        &mut self,
+        name: &TableName,
+        body: &str,
+        statement: &str,
+    ) -> Outcome {
+        self.refresh_variables().await?;
+        let mode = self.variables.settings.mode;
+        let lexed =
+            Lexed::new(statement.as_bytes(), mode, self.dialect.flavor).map_err(unsupported)?;
+        let clauses = after_table_name(Cursor::new(statement.as_bytes(), &lexed.tokens, mode));
+        self.begin_as_owner(self.variables.lock_wait_s[1]).await?;
+        self.redefine(
+            Table::parse(name, body).map_err(unsupported)?,
+            Alteration::of(clauses),
+        )
+        .await?;
+        self.backend.end("ROLLBACK").await
+    }
+
+    async fn redefine(&mut self, new: Table, alteration: Alteration) -> Outcome {
+        let name = new.name.clone();
         let changes_columns = self.definition(&name).await?.columns != new.columns;
         let mode = if changes_columns {
             "ACCESS EXCLUSIVE"

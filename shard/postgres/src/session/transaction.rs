@@ -1,6 +1,7 @@
 //! Transactions, savepoints and XA branches. A branch is a prepared transaction in PostgreSQL.
 
 use super::Session;
+use crate::backend::Sql;
 use crate::failure::{Failure, Outcome, unsupported};
 use crate::responder::Reply;
 use catalog::TableName;
@@ -119,6 +120,8 @@ impl Session {
             self.begin(c).await
         } else if c.eat_all(&["XA", "RECOVER"]) {
             return Some(self.prepared_branches().await);
+        } else if c.eat_all(&["XA", "DECIDE"]) {
+            self.decide(c).await
         } else if c.eat("XA") {
             self.end_branch(c).await
         } else if c.eat("SAVEPOINT") {
@@ -215,6 +218,20 @@ impl Session {
             &columns,
             names.iter().flatten().filter_map(row).collect(),
         ))
+    }
+
+    /// Records the coordinator's decision on a distributed transaction: its id in hexadecimal, and the state.
+    async fn decide(&mut self, mut c: Cursor<'_>) -> Outcome {
+        let values = [
+            c.string(),
+            c.eat_op(Op::Comma).then(|| c.string()).flatten(),
+        ];
+        let sql = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
+                   VALUES (decode($1, 'hex'), $2, date_trunc('second', clock_timestamp()))";
+        self.backend
+            .query(Sql::Internal(sql), &values)
+            .await
+            .map(drop)
     }
 
     async fn end_branch(&mut self, mut c: Cursor<'_>) -> Outcome {

@@ -27,7 +27,7 @@ const TABLES: [&str; 7] = [
 ];
 
 /// Queries that count consistency violations on one shard.
-const CONDITIONS: [&str; 4] = [
+pub const CONDITIONS: [&str; 4] = [
     "SELECT COUNT(*) FROM warehouse AS x \
      WHERE ytd <> (SELECT SUM(ytd) FROM district AS y WHERE y.w = x.w)",
     "SELECT COUNT(*) FROM district AS x WHERE next_o - 1 <> \
@@ -40,7 +40,7 @@ const CONDITIONS: [&str; 4] = [
 
 /// Pairs of sums that must be equal across all shards: ordered quantity and stock consumed; payments received
 /// and payments made.
-const SUMS: [[&str; 2]; 2] = [
+pub const SUMS: [[&str; 2]; 2] = [
     [
         "SELECT CAST(COALESCE(SUM(quantity), 0) AS SIGNED) FROM order_line",
         "SELECT CAST(SUM(ytd) AS SIGNED) FROM stock",
@@ -51,10 +51,15 @@ const SUMS: [[&str; 2]; 2] = [
     ],
 ];
 
-async fn load(bed: &Testbed) {
+/// Returns the statements that create and fill the tables. `shards` follows the sharding key.
+pub fn schema(shards: &str) -> Vec<String> {
     let mut all = Vec::new();
     for (i, table) in TABLES.iter().enumerate() {
-        let with = if i == 0 { "" } else { " WITH bank.warehouse" };
+        let with = if i == 0 {
+            shards
+        } else {
+            " WITH bank.warehouse"
+        };
         all.push(format!("CREATE TABLE {table} SHARD BY HASH (w){with}"));
     }
     for w in 1..=WAREHOUSES {
@@ -67,7 +72,7 @@ async fn load(bed: &Testbed) {
         let items: Vec<String> = items.collect();
         all.push(format!("INSERT INTO stock VALUES {}", items.join(", ")));
     }
-    bed.set_up(&all).await;
+    all
 }
 
 async fn payment(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
@@ -126,7 +131,8 @@ async fn new_order(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
     c.query_drop("COMMIT").await
 }
 
-async fn client(port: u16, number: u64) -> u32 {
+/// Runs a client's transactions, and returns how many have committed.
+pub async fn client(port: u16, number: u64) -> u32 {
     let Some(mut c) = log_in(port).await else {
         return 0;
     };
@@ -177,7 +183,7 @@ async fn warehouses_stay_consistent_on_three_shards_without_xa() {
 }
 
 async fn order_and_pay(mut bed: Testbed) {
-    load(&bed).await;
+    bed.set_up(&schema("")).await;
     let (survivor, mut committed) = (bed.proxy(), 0);
     for round in 0..(2 * rounds()).max(4) {
         let victim = bed.proxy();

@@ -1,0 +1,112 @@
+//! The corpora and the random statements, with their tables on PostgreSQL, beside one MariaDB server.
+
+use super::{NOT_ON_POSTGRES, placed, shared};
+use crate::harness::cluster::{connect, plain};
+use crate::harness::tier::by_tier;
+use crate::query::compare::{Seen, see};
+use crate::query::random;
+use crate::query::schemas::script::has_order;
+use mysql_async::Params;
+
+/// The corpora that `make test` runs.
+const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
+/// These need other servers, or are about stored programs, which cannot use tables on PostgreSQL.
+const OTHERS: [&str; 2] = ["mysql", "name_case"];
+
+/// Runs a corpus on both sides. Returns the differences, and the numbers of compared and refused statements.
+async fn compare(name: &str) -> (Vec<String>, usize, usize) {
+    let text = std::fs::read_to_string(format!(
+        "{}/tests/compare/{name}.sql",
+        env!("CARGO_MANIFEST_DIR")
+    ))
+    .unwrap();
+    let (mut ours, mut theirs) = (
+        connect(shared().port).await,
+        connect(plain().shard_port).await,
+    );
+    let start =
+        format!("CREATE DATABASE pg_{name}\nUSE pg_{name}\nSET tx_isolation = 'READ-COMMITTED'");
+    let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
+    for line in start
+        .lines()
+        .chain(text.lines())
+        .map(str::trim)
+        .filter(|l| !l.is_empty() && !l.starts_with("--"))
+    {
+        let sql = placed(line.trim_start_matches("sorted: "));
+        let is_read = sql.to_ascii_lowercase().starts_with("select");
+        let sorted = line.starts_with("sorted: ") || !has_order(&sql);
+        for prepared in [false, true].into_iter().take(1 + usize::from(is_read)) {
+            let seen = see(&mut ours, &sql, prepared, Params::Empty, sorted).await;
+            if let Seen::Error(NOT_ON_POSTGRES | 1235, _, why) = &seen {
+                println!("refused: {sql}\n  {why}");
+                refused += 1;
+                continue;
+            }
+            let expected = see(&mut theirs, &sql, prepared, Params::Empty, sorted).await;
+            compared += 1;
+            let agree = match (&seen, &expected) {
+                (Seen::Error(a, ..), Seen::Error(b, ..)) => a == b,
+                _ => seen.normalized() == expected.normalized(),
+            };
+            different.extend((!agree).then(|| {
+                format!(
+                    "{name}: {sql}\n  ours:   {}\n  theirs: {}",
+                    seen.shown(),
+                    expected.shown()
+                )
+            }));
+        }
+    }
+    (different, compared, refused)
+}
+
+#[tokio::test]
+async fn corpora_agree() {
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compare")).unwrap();
+    let names = files.filter_map(|file| {
+        Some(
+            file.ok()?
+                .file_name()
+                .to_str()?
+                .strip_suffix(".sql")?
+                .to_string(),
+        )
+    });
+    let names = names.filter(|name| by_tier(QUICK.contains(&&**name), !OTHERS.contains(&&**name)));
+    let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
+    for name in names {
+        let found = compare(&name).await;
+        different.extend(found.0);
+        (compared, refused) = (compared + found.1, refused + found.2);
+    }
+    println!("{compared} statements compared, {refused} refused");
+    assert!(
+        different.is_empty(),
+        "{} differ:\n{}",
+        different.len(),
+        different.join("\n")
+    );
+    assert!(
+        refused * 10 < compared,
+        "{compared} compared, {refused} refused"
+    );
+}
+
+#[tokio::test]
+async fn random_statements_agree() {
+    let (mut compared, mut refused) = (0, 0);
+    for seed in random::seeds_or(by_tier(6..8, 6..12)) {
+        let (ours, theirs) = (
+            connect(shared().port).await,
+            connect(plain().shard_port).await,
+        );
+        let one = random::compare_placed(("pg_random", seed), (ours, theirs), placed).await;
+        (compared, refused) = (compared + one.0, refused + one.1);
+    }
+    println!("{compared} statements compared, {refused} refused");
+    assert!(
+        compared > 3 * refused,
+        "{compared} compared, {refused} refused"
+    );
+}

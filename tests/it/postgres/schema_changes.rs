@@ -1,0 +1,142 @@
+//! Schema changes of tables on PostgreSQL, and what is refused there.
+
+use super::{NOT_ON_POSTGRES, database, psql, shared, shown};
+use crate::harness::cluster::error_of;
+use crate::operation::shardctl::{ctl_ok, refused};
+use crate::schema_change::stored_objects::run;
+
+#[tokio::test]
+async fn alter_table_keeps_the_rows_or_changes_nothing() {
+    let mut c = database(shared(), "altered").await;
+    for (t, rule) in [
+        ("one", ""),
+        ("many", "SHARD BY HASH (id) ON (s1, pg1, pg2)"),
+    ] {
+        let create = format!("CREATE TABLE {t} (id INT PRIMARY KEY, a VARCHAR(9), b INT) {rule}");
+        let fill = format!(
+            "INSERT INTO {t} SELECT seq, CONCAT(seq, '.5'), IF(seq = 9, NULL, 1) FROM seq_1_to_12"
+        );
+        run(&mut c, &[&create, &fill]).await;
+        let before = shown(&mut c, &format!("SHOW CREATE TABLE {t}")).await;
+        for clauses in [
+            "MODIFY b INT NOT NULL",
+            "CHANGE a c VARCHAR(3), DROP b",
+            "ADD CHECK (id < 12)",
+            "ADD FULLTEXT (a)",
+        ] {
+            let (code, text) = error_of(&mut c, &format!("ALTER TABLE {t} {clauses}")).await;
+            assert_ne!(code, 1105, "{clauses}: {text}");
+            assert_eq!(
+                shown(&mut c, &format!("SHOW CREATE TABLE {t}")).await,
+                before,
+                "{clauses}"
+            );
+        }
+        let alter = format!(
+            "ALTER TABLE {t} CHANGE a c DECIMAL(5,2), DROP b, ADD b CHAR(2) NOT NULL DEFAULT 'x' FIRST"
+        );
+        run(
+            &mut c,
+            &[
+                &alter,
+                &format!("CREATE INDEX i ON {t} (c)"),
+                &format!("RENAME TABLE {t} TO {t}2"),
+            ],
+        )
+        .await;
+        assert_eq!(
+            shown(
+                &mut c,
+                &format!("SELECT * FROM {t}2 WHERE c > 11 ORDER BY id")
+            )
+            .await,
+            "x,11,11.50;x,12,12.50"
+        );
+    }
+    assert_eq!(
+        psql(shared(), "pg1", "SELECT sum(c) FROM altered.one2"),
+        "84.00"
+    );
+    run(&mut c, &["TRUNCATE one2", "DROP TABLE many2"]).await;
+    assert_eq!(
+        psql(
+            shared(),
+            "pg1",
+            "SELECT count(*), to_regclass('altered.many2') FROM altered.one2"
+        ),
+        "0|"
+    );
+}
+
+#[tokio::test]
+async fn what_postgresql_cannot_hold_is_refused() {
+    let mut c = database(shared(), "unfit").await;
+    run(
+        &mut c,
+        &[
+            "CREATE TABLE t (id INT PRIMARY KEY, d DATE, s TEXT)",
+            "SET sql_mode = ''",
+        ],
+    )
+    .await;
+    for sql in [
+        "INSERT INTO t (id, d) VALUES (1, '0000-00-00')",
+        "INSERT INTO t (id, s) VALUES (1, 'a\\0b')",
+        "CREATE TABLE g (id INT PRIMARY KEY, p POINT)",
+        "CREATE TRIGGER x BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 1",
+        "LOCK TABLES t READ",
+    ] {
+        assert_eq!(error_of(&mut c, sql).await.0, NOT_ON_POSTGRES, "{sql}");
+    }
+    // The dialect shard has the table too, without its rows.
+    assert_eq!(
+        error_of(
+            &mut c,
+            "CREATE FUNCTION f() RETURNS INT RETURN (SELECT COUNT(*) FROM t)"
+        )
+        .await
+        .0,
+        1235
+    );
+    run(
+        &mut c,
+        &[
+            "CREATE PROCEDURE early() SELECT * FROM late",
+            "CREATE TABLE late (id INT)",
+        ],
+    )
+    .await;
+    assert_eq!(error_of(&mut c, "CALL early()").await.0, 1235);
+    assert_eq!(shown(&mut c, "SHOW TABLES").await, "late;t");
+    assert_eq!(shown(&mut c, "SELECT COUNT(*) FROM t").await, "0");
+}
+
+#[test]
+fn adding_a_shard_lists_all_that_is_wrong() {
+    psql(
+        shared(),
+        "pg2",
+        "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0",
+    );
+    let host = format!("127.0.0.1:{}", super::port_of(shared(), "pg2"));
+    let add = [
+        "shard",
+        "add",
+        "pg3",
+        &host,
+        "--engine",
+        "postgres",
+        "--database",
+        "latin",
+    ];
+    for why in ["is not UTF8", "does not own the database"] {
+        refused(shared(), &add, why);
+    }
+    refused(shared(), &add[..6], "already has tables");
+    refused(
+        shared(),
+        &["shard", "switchover", "pg1", "--yes"],
+        "PostgreSQL",
+    );
+    assert!(ctl_ok(shared(), &["shard", "list"]).contains("postgres"));
+}

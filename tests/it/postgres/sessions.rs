@@ -1,0 +1,160 @@
+//! Privileges, isolation, locks, KILL and EXPLAIN SHARD on PostgreSQL shards.
+
+use super::{database, psql, shared, shown};
+use crate::harness::cluster::{connect, connect_as, error_of};
+use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+/// Creates the table `p` on PostgreSQL and `m` on MariaDB, each with one row, and opens two sessions.
+async fn two_sessions(name: &str) -> (Conn, Conn) {
+    let (mut a, mut b) = (database(shared(), name).await, connect(shared().port).await);
+    let tables = [
+        "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
+        "CREATE TABLE m (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",
+    ];
+    run(&mut a, &tables).await;
+    run(
+        &mut b,
+        &[
+            &format!("USE {name}"),
+            "INSERT INTO p VALUES (1, 0)",
+            "INSERT INTO m VALUES (1, 0)",
+        ],
+    )
+    .await;
+    (a, b)
+}
+
+async fn until_blocked(database: &str) {
+    let sql = format!(
+        "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%\"{database}\".%'"
+    );
+    eventually("a statement waits for a lock", async || {
+        psql(shared(), "pg1", &sql) == "1"
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn users_have_only_their_privileges() {
+    let (mut root, _) = two_sessions("granted").await;
+    run(
+        &mut root,
+        &[
+            "CREATE USER pg_reader IDENTIFIED BY 'pw'",
+            "GRANT SELECT (id) ON granted.p TO pg_reader",
+        ],
+    )
+    .await;
+    let mut c = connect_as(shared().port, "pg_reader", "pw").await;
+    // Root has cached the plans.
+    for sql in [
+        "SELECT v FROM granted.p",
+        "SELECT LOWER(v) FROM granted.p",
+        "UPDATE granted.p SET v = 1",
+        "DELETE FROM granted.p WHERE id = 2",
+    ] {
+        root.query_drop(sql).await.unwrap();
+        assert!(
+            [1142, 1143].contains(&error_of(&mut c, sql).await.0),
+            "{sql}"
+        );
+    }
+    assert_eq!(shown(&mut c, "SELECT id FROM granted.p").await, "1");
+    assert_eq!(shown(&mut c, "SELECT LOWER(id) FROM granted.p").await, "1");
+    assert_eq!(
+        psql(
+            shared(),
+            "pg1",
+            "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'shardwright%' AND rolsuper"
+        ),
+        "0"
+    );
+}
+
+#[tokio::test]
+async fn repeatable_read_has_snapshots_but_no_writes() {
+    let (mut a, mut b) = two_sessions("isolated").await;
+    run(
+        &mut a,
+        &[
+            "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+            "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+        ],
+    )
+    .await;
+    run(
+        &mut b,
+        &[
+            "BEGIN",
+            "UPDATE p SET v = 1",
+            "UPDATE m SET v = 1",
+            "COMMIT",
+        ],
+    )
+    .await;
+    assert_eq!(shown(&mut a, "SELECT p.v, m.v FROM p, m").await, "0,0");
+    let (code, text) = error_of(&mut a, "UPDATE p SET v = 2").await;
+    assert!(code == 1235 && text.contains("READ COMMITTED"), "{text}");
+}
+
+#[tokio::test]
+async fn a_deadlock_across_the_engines_has_one_victim() {
+    let (mut a, mut b) = two_sessions("deadlocked").await;
+    run(&mut a, &["BEGIN", "UPDATE p SET v = v + 1"]).await;
+    run(&mut b, &["BEGIN", "UPDATE m SET v = v + 1"]).await;
+    let results = tokio::join!(
+        a.query_drop("UPDATE m SET v = v + 1"),
+        b.query_drop("UPDATE p SET v = v + 1")
+    );
+    let errors = Vec::from_iter([results.0, results.1].into_iter().filter_map(Result::err));
+    assert!(
+        matches!(&errors[..], [mysql_async::Error::Server(e)] if e.code == 1213),
+        "{errors:?}"
+    );
+    run(&mut a, &["COMMIT"]).await;
+    run(&mut b, &["COMMIT"]).await;
+    assert_eq!(shown(&mut a, "SELECT p.v, m.v FROM p, m").await, "1,1");
+}
+
+#[tokio::test]
+async fn kill_and_lock_timeouts_end_only_the_statement() {
+    let (mut a, mut b) = two_sessions("killed").await;
+    run(&mut a, &["BEGIN", "UPDATE p SET v = 1"]).await;
+    run(&mut b, &["BEGIN", "INSERT INTO p VALUES (2, 0)"]).await;
+    let kill = format!("KILL QUERY {}", b.id());
+    let killer = async {
+        until_blocked("killed").await;
+        a.query_drop(kill).await.unwrap();
+    };
+    assert_eq!(
+        tokio::join!(error_of(&mut b, "UPDATE p SET v = 5"), killer)
+            .0
+            .0,
+        1317
+    );
+    run(&mut b, &["SET innodb_lock_wait_timeout = 1"]).await;
+    assert_eq!(error_of(&mut b, "SELECT * FROM p FOR UPDATE").await.0, 1205);
+    run(&mut b, &["COMMIT"]).await;
+    assert_eq!(
+        shown(&mut a, "SELECT * FROM p ORDER BY id").await,
+        "1,1;2,0"
+    );
+}
+
+#[tokio::test]
+async fn explain_shard_shows_the_translation_or_why_there_is_none() {
+    let (mut c, _) = two_sessions("explained").await;
+    let plan = shown(&mut c, "EXPLAIN SHARD SELECT v FROM p WHERE id = 1").await;
+    assert!(
+        plan.contains(r#"postgresql sql,SELECT t1."v"::text FROM "explained"."p""#),
+        "{plan}"
+    );
+    let plan = shown(&mut c, "EXPLAIN SHARD SELECT v / 2 FROM p").await;
+    assert!(
+        plan.contains("not translated,") && plan.contains("a division"),
+        "{plan}"
+    );
+}
