@@ -91,3 +91,14 @@ SELECT native.id, s.k, a.v FROM native JOIN s USING (k) LEFT JOIN a ON a.id = na
 UPDATE other JOIN native USING (id) SET other.k = CONCAT(native.k, '!')
 CREATE VIEW v AS SELECT id, k FROM other WHERE id > 1
 SELECT * FROM v
+SET autocommit = 0
+SAVEPOINT first
+UPDATE other SET k = LOWER(k) WHERE id = 10
+ROLLBACK TO first
+UPDATE native SET k = 'undone'
+DELETE FROM other WHERE id = 1
+ROLLBACK
+INSERT INTO other VALUES (2, 'kept')
+SET autocommit = 1
+ROLLBACK
+SELECT * FROM other LEFT JOIN native USING (id) ORDER BY id

@@ -19,6 +19,12 @@ area! {
         "The statement needs more than {mib} MiB of rows from the PostgreSQL shard {shard}, because of {why}; \
          narrow its conditions, or rewrite it";
 
+    /// The key lacks the sharding key and has no complete global index, as with explicit AUTO_INCREMENT values.
+    /// Checking it needs locking reads that wait for uncommitted rows, which PostgreSQL does not have.
+    PostgresUncheckedKey { key: String, table: String } = ER_CHECK_NOT_IMPLEMENTED, Unsupported, No:
+        "Cannot check explicit values of key {key} of {table} on PostgreSQL shards; let AUTO_INCREMENT generate \
+         them, wait until the key's global index is built, or add TRUST UNIQUE to the sharding rule";
+
     /// A foreign key protects a row that the statement deletes or changes.
     PostgresRowReferenced { key: String } = ER_ROW_IS_REFERENCED_2, Mistake, No:
         "Cannot delete or update a parent row: a foreign key constraint fails ({key})";

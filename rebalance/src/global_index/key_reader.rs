@@ -153,7 +153,12 @@ impl KeyReader {
             let range = self.range(last.as_ref(), None);
             format!("{source} WHERE {range} ORDER BY {order} LIMIT 1")
         };
-        let (table, images) = (self.source(), before_images(&self.keys.table.name));
+        let name = &self.keys.table.name;
+        if !conn.engine.is_native() {
+            // Its reads never show uncommitted rows. Later writers of the key are refused until it is indexed.
+            conn.ask_engine(shard::EngineCommand::AwaitWriters, &[&name.database, &name.table]).await?;
+        }
+        let (table, images) = (self.source(), before_images(name));
         conn.run("BEGIN").await?;
         let last = self.bound(conn, &above(&table, &None)).await?;
         let last = or_no_undo_log(self.bound(conn, &above(&images, &last)).await)?.or(last);

@@ -35,6 +35,8 @@ impl RowPlacer {
     ) -> Result<Destination, ReshardError> {
         let sharding = match &table.to {
             Placement::Sharded(sharding) => sharding,
+            // The dialect shard may be a target too, but gets no rows.
+            Placement::Single(shard) => return Ok(Destination::To(SmallVec::from_slice(&[*shard]))),
             _ => return Ok(Destination::To(table.targets.iter().copied().collect())),
         };
         let shape = RowShape {

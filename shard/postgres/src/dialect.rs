@@ -22,6 +22,8 @@ const INSERT_BYTES: usize = 1 << 20;
 pub(crate) struct Dialect {
     conn: ServerConn,
     pub flavor: Flavor,
+    /// The session's setting. Without it, the connection commits after every statement itself.
+    pub is_autocommit: bool,
     /// The statement that restores the session's variables, while rows are being copied.
     restore: Option<String>,
     /// The temporary tables of the running statement.
@@ -36,6 +38,7 @@ impl Dialect {
         Self {
             conn,
             flavor,
+            is_autocommit: true,
             restore: None,
             tables: Vec::new(),
             insert_id: None,
@@ -169,7 +172,7 @@ impl Dialect {
     /// Drops the statement's temporary tables. A failure ends the session, because they would hide tables.
     pub(crate) async fn clean_up(&mut self, restore: &str) -> Outcome {
         let tables = Vec::from_iter(self.tables.drain(..).map(|name| name.quoted()));
-        if tables.is_empty() && self.restore.is_none() {
+        if tables.is_empty() && self.restore.is_none() && !self.conn.in_transaction {
             return Ok(());
         }
         // Whatever is still planned belongs to a statement that has failed.
@@ -181,6 +184,9 @@ impl Dialect {
                 "DROP TEMPORARY TABLE IF EXISTS {}",
                 tables.join(", ")
             ));
+        }
+        if !self.is_autocommit {
+            self.conn.plan_statement("COMMIT AND NO CHAIN NO RELEASE");
         }
         self.session()
             .confirm()

@@ -131,7 +131,7 @@ impl Session {
 
     fn status(&self) -> u16 {
         let flags = [
-            (true, SERVER_STATUS_AUTOCOMMIT),
+            (self.dialect.is_autocommit, SERVER_STATUS_AUTOCOMMIT),
             (self.is_in_transaction(), SERVER_STATUS_IN_TRANS),
             (self.has_more, SERVER_MORE_RESULTS_EXISTS),
             (

@@ -54,9 +54,10 @@ BEGIN
   RETURN next_id;
 END $$;
 
--- Waits for the transactions that have changed a table and are prepared by now. InnoDB makes a writer wait
--- for their new rows, which PostgreSQL would skip although other shards have committed them.
-CREATE OR REPLACE FUNCTION shardwright_sys.await_prepared(target regclass) RETURNS void LANGUAGE plpgsql AS $$
+-- Waits for the transactions that have changed a table and are prepared by now, or with `is_any` are open.
+-- InnoDB makes a locking read wait for their new rows, which PostgreSQL would skip.
+CREATE OR REPLACE FUNCTION shardwright_sys.await_writers(target regclass, is_any boolean) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE
   waiting text[];
   deadline timestamptz := clock_timestamp() + current_setting('lock_timeout')::interval;
@@ -64,7 +65,8 @@ BEGIN
   LOOP
     waiting := ARRAY(
       SELECT virtualtransaction FROM pg_locks
-      WHERE pid IS NULL AND relation = target AND mode = 'RowExclusiveLock'
+      WHERE (pid IS NULL OR is_any AND pid <> pg_backend_pid()) AND relation = target
+        AND mode = 'RowExclusiveLock'
         AND (waiting IS NULL OR virtualtransaction = ANY(waiting)));
     EXIT WHEN cardinality(waiting) = 0;
     IF clock_timestamp() > deadline THEN RAISE lock_not_available; END IF;

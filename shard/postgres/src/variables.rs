@@ -150,6 +150,11 @@ impl Variables {
             "sql_select_limit",
             &read_only,
         ];
+        let mut assignments = changed.map(restored).to_vec();
+        // Only SET NAMES gives results a collation that is not their character set's default.
+        if client == results && get("collation_connection").starts_with(&format!("{client}_")) {
+            assignments.splice(..3, [format!("NAMES {client} COLLATE {}", get("collation_connection"))]);
+        }
         let timeout_ms =
             (number(timeout) * if flavor.mariadb { 1000.0 } else { 1.0 }).ceil() as u64;
         Ok(Self {
@@ -163,7 +168,7 @@ impl Variables {
             lock_wait_s: ["innodb_lock_wait_timeout", "lock_wait_timeout"]
                 .map(|name| number(name) as u64),
             timeout_ms: [if flavor.mariadb { timeout_ms } else { 0 }, timeout_ms],
-            restore: format!("SET {}", changed.map(restored).join(", ")),
+            restore: format!("SET {}", assignments.join(", ")),
         })
     }
 

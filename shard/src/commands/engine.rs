@@ -55,13 +55,15 @@ pub enum EngineCommand {
     ExportSnapshot,
     /// Gives a table a new definition as an ALTER TABLE statement would, and rolls that back.
     TryAlter,
+    /// Waits for the transactions that have changed a table so far.
+    AwaitWriters,
 }
 
 impl EngineCommand {
     /// Decodes the body of a command: its number, and the arguments, each after a NUL.
     pub fn decode(body: &[u8]) -> Option<(Self, Vec<&str>)> {
         use EngineCommand::*;
-        const ALL: [EngineCommand; 21] = [
+        const ALL: [EngineCommand; 22] = [
             Status,
             LockWaits,
             Activity,
@@ -83,6 +85,7 @@ impl EngineCommand {
             ForgetChanges,
             ExportSnapshot,
             TryAlter,
+            AwaitWriters,
         ];
         let (number, arguments) = body.split_first()?;
         let command = ALL.into_iter().find(|command| *command as u8 == *number)?;

@@ -38,7 +38,7 @@ async fn write(port: u16, stop: Arc<AtomicBool>) -> BTreeMap<i64, i64> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_table_moves_to_postgresql_and_back_under_load() {
     let cluster = Cluster::start("pg-reshard", 1, &["--postgres", "2"]);
-    cluster.set("cutover_wait_ms", "60000");
+    cluster.set("proxy.cutover_wait_ms", "60000");
     let mut c = connect(cluster.port).await;
     let table = "CREATE TABLE t (id INT, k VARCHAR(9), n BIGINT, d DATETIME(3), f DOUBLE, b BLOB, e ENUM('x', 'y'), j JSON, PRIMARY KEY (id, k))";
     let fill = format!(

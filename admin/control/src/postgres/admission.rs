@@ -33,7 +33,6 @@ pub(crate) async fn admit(
         primary,
         servers,
     };
-    catalog.apply(&command).map_err(|e| e.to_string())?;
     let known = catalog.shard_named(&params.name);
     let mut problems = Vec::from_iter(
         found
@@ -47,6 +46,9 @@ pub(crate) async fn admit(
             check_cluster(cluster, &catalog).await?;
             problems.extend(leftover(&catalog, &found));
         }
+    }
+    if problems.is_empty() || params.force {
+        catalog.apply(&command).map_err(|e| e.to_string())?;
     }
     // The first login of the adapter creates objects, so a dry run ends before it.
     if (problems.is_empty() || params.force) && !dry_run {
@@ -63,7 +65,7 @@ pub(crate) async fn admit(
             problems.join("\n- ")
         ));
     }
-    if !dry_run {
+    if !dry_run && (known.is_none() || params.force) {
         ownership::claim(&login, &catalog)
             .await
             .map_err(|e| e.to_string())?;

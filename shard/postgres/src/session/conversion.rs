@@ -13,6 +13,8 @@ use sql::ident::quote_name;
 use std::slice::from_ref;
 
 const CHUNK_ROWS: usize = 5000;
+/// The default of max_error_count.
+const CONDITIONS_MAX: usize = 64;
 /// The name of the temporary table, and of the column that receives converted values.
 const SCRATCH: &str = "shardwright_conversion";
 
@@ -138,7 +140,9 @@ impl Session {
             .warnings
             > 0
         {
-            self.conditions = Some(conn.warnings().await?);
+            let conditions = self.conditions.get_or_insert_default();
+            conditions.extend(conn.warnings().await?);
+            conditions.truncate(CONDITIONS_MAX);
         }
         self.dialect.read(restore, (&name, from_ref(after))).await
     }

@@ -23,6 +23,12 @@ pub(super) fn is_internal(name: &TableName) -> bool {
     name.database.starts_with(INTERNAL_PREFIX)
 }
 
+/// Returns true for a name such as `seq_1_to_10`, whose rows MariaDB computes.
+fn is_sequence_engine(name: &TableName) -> bool {
+    let words = Vec::from_iter(name.table.split('_').filter(|word| word.parse::<u64>().is_err()));
+    name.table.contains("_to_") && matches!(words[..], ["seq", "to"] | ["seq", "to", "step"])
+}
+
 pub(super) fn no_such_table(name: &TableName) -> ClientError {
     ClientError::no_such_table(&name.database, &name.table)
 }
@@ -139,7 +145,7 @@ impl Session {
         }
         let missing = mentions
             .iter()
-            .find(|m| m.is_certain && is_missing(m, &tables))
+            .find(|m| m.is_certain && is_missing(m, &tables) && !is_sequence_engine(&m.name))
             .map(|m| m.name.clone());
         Ok((tables, missing))
     }

@@ -31,6 +31,9 @@ const TABLE_SIZES: &str = "SELECT nspname, relname, greatest(reltuples::bigint, 
     ON i.oid = indexrelid WHERE indrelid = c.oid), 0), 'InnoDB' FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace \
     WHERE relkind = 'r' AND relowner = 'shardwright_owner'::regrole";
 
+/// How long an index build waits for open transactions before it tries again.
+const WRITERS_WAIT_S: u64 = 30;
+
 fn lock_key(name: &str) -> String {
     format!("hashtextextended({}, 0)", literal(name))
 }
@@ -143,6 +146,10 @@ impl Session {
                 .try_alter(&TableName::new(*database, *table), body, statement)
                 .await
                 .map(none)?,
+            (C::AwaitWriters, [database, table]) => {
+                self.backend.configure(&self.variables.for_server(WRITERS_WAIT_S, 0)).await?;
+                self.await_writers(&TableName::new(*database, *table), true).await.map(none)?
+            }
             (C::ExportSnapshot, []) => self.backend.export_snapshot().await?,
             (command, arguments) => self.manage_accounts(command, arguments).await?,
         };

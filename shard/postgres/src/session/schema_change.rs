@@ -18,6 +18,7 @@ use sql::ddl::{CreateTable, Ddl};
 use sql::{Lexed, Op};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
+use wire::reply::OkPacket;
 
 /// The database of the shadow tables. Resharding names it in every ALTER TABLE of its own.
 const MOVE_DATABASE: &str = "shardwright_move";
@@ -87,7 +88,9 @@ impl Session {
         self.apply_ddl(&ddl, c, request).await?;
         plans::forget_all();
         // As on a MySQL server, this also ends LOCK TABLES.
-        self.backend.end("COMMIT").await.map(|()| Reply::done())
+        self.backend.end("COMMIT").await?;
+        let warnings = self.conditions.as_ref().map_or(0, Vec::len) as u16;
+        Ok(Reply::Ok(OkPacket { warnings, ..OkPacket::default() }))
     }
 
     /// Starts a transaction with the privileges of the tables' owner, unless LOCK TABLES has started one.

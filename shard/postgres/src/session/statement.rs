@@ -50,6 +50,7 @@ impl Session {
         }
         let flavor = self.dialect.flavor;
         self.variables = Rc::new(Variables::read(self.dialect.session(), flavor).await?);
+        self.dialect.is_autocommit = self.variables.is_autocommit;
         if self.is_clock_changed {
             self.fixed_time = self.dialect.session().clock().await?.parse().ok().map(utc);
             self.is_clock_changed = false;
@@ -93,25 +94,14 @@ impl Session {
     pub(super) async fn statement(&mut self, request: &Request<'_>) -> Outcome<Reply> {
         let lexed = self.lex(request.text).await?;
         let mut c = Cursor::new(request.text, &lexed.tokens, self.variables.settings.mode);
-        let is_set = c.is_word("SET");
         if DATA_VERBS.iter().any(|verb| c.is_word(verb)) || c.is_op(Op::LParen) {
             return self.on_tables(request, &lexed).await;
         }
         if let Some(done) = self.control_transaction(c).await {
             return done;
         }
-        if is_set || c.is_word("USE") {
-            let done = if has_word(c, "SELECT") || c.is_word_at(1, "STATEMENT") {
-                self.on_tables(request, &lexed).await
-            } else {
-                self.pass(request).await
-            };
-            self.context = None;
-            self.is_clock_changed |= request
-                .text
-                .windows(9)
-                .any(|w| w.eq_ignore_ascii_case(b"timestamp"));
-            return done;
+        if c.is_word("SET") || c.is_word("USE") {
+            return self.change_session(request, &lexed, c).await;
         }
         if c.eat("KILL") {
             return self.kill(c).await;
@@ -160,6 +150,26 @@ impl Session {
         }
     }
 
+    /// Runs SET or USE.
+    async fn change_session(&mut self, request: &Request<'_>, lexed: &Lexed, c: Cursor<'_>) -> Outcome<Reply> {
+        let done = if has_word(c, "SELECT") || c.is_word_at(1, "STATEMENT") {
+            self.on_tables(request, lexed).await
+        } else {
+            self.pass(request).await
+        };
+        let names = |name: &[u8]| request.text.windows(name.len()).any(|w| w.eq_ignore_ascii_case(name));
+        self.context = None;
+        self.is_clock_changed |= names(b"timestamp");
+        if names(b"autocommit") {
+            let was_on = self.dialect.is_autocommit;
+            self.refresh_variables().await?;
+            if self.dialect.is_autocommit && !was_on {
+                self.backend.end("COMMIT").await?;
+            }
+        }
+        done
+    }
+
     /// Runs a statement that names no table of this shard on the dialect shard.
     pub(super) async fn pass(&mut self, request: &Request<'_>) -> Outcome<Reply> {
         let status = self.status();
@@ -170,7 +180,7 @@ impl Session {
         if matches!(&reply, Reply::Ok(ok) if ok.warnings > 0)
             || matches!(&reply, Reply::Rows(_, end) if end.warnings > 0)
         {
-            self.conditions = None;
+            self.conditions = Some(self.dialect.session().warnings().await?);
         }
         Ok(reply)
     }
@@ -326,6 +336,7 @@ impl Session {
             let Some(plan) = self.cached_plan(&execution, lexed, rows.as_ref()).await? else {
                 return self.pass(request).await;
             };
+            self.begin_unless_autocommit().await?;
             let was_open = self.backend.is_in_transaction();
             match self
                 .run_plan(request, &execution, &plan, rows.as_ref())
@@ -360,7 +371,8 @@ impl Session {
         rows: Option<&SimpleRows>,
     ) -> Outcome<Reply> {
         let is_own = self.is_manager() || plan.tables.iter().all(|table| is_internal(&table.name));
-        self.admit(plan.is_write, plan.takes_locks, is_own)?;
+        let c = Cursor::new(execution.text, execution.tokens, execution.settings.mode);
+        self.admit(plan.is_write || plan.takes_locks && has_word(c, "UPDATE"), plan.takes_locks, is_own)?;
         self.conditions = Some(Vec::new());
         let (mark, was_open, mut attempt) = (
             self.responder.mark(),
@@ -402,7 +414,7 @@ impl Session {
     }
 
     /// Applies the session's timeouts. A writer of a reference table also waits for the rows that it would see
-    /// on the other shards, or the copies would diverge.
+    /// on the other shards, or the copies would diverge. So does the search for an index entry's row.
     async fn prepare_server(&mut self, plan: &Plan) -> Outcome {
         let timeout_ms = self.variables.timeout_ms[usize::from(!plan.is_write)];
         self.backend
@@ -417,19 +429,18 @@ impl Session {
         }
         let catalog = self.catalog.borrow().clone();
         for table in &plan.tables {
-            if catalog
-                .tables
-                .get(&table.name)
-                .is_some_and(|t| t.placement == Placement::Reference)
-            {
-                self.backend
-                    .run(&format!(
-                        "SELECT shardwright_sys.await_prepared({})",
-                        literal(&quote_table(&table.name))
-                    ))
-                    .await?;
+            let known = catalog.tables.get(&table.name);
+            let is_indexed = |t: &catalog::Table| !plan.is_write && !t.options.global_indexes.is_empty();
+            if known.is_some_and(|t| t.placement == Placement::Reference || is_indexed(t)) {
+                self.await_writers(&table.name, false).await?;
             }
         }
         Ok(())
+    }
+
+    /// Waits for the table's prepared writers, and with `is_any` for its other ones.
+    pub(super) async fn await_writers(&mut self, table: &catalog::TableName, is_any: bool) -> Outcome {
+        let sql = format!("SELECT shardwright_sys.await_writers({}, {is_any})", literal(&quote_table(table)));
+        self.backend.run(&sql).await.map(drop)
     }
 }

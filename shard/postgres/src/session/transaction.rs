@@ -97,10 +97,15 @@ impl Session {
             }
             .into());
         }
-        if !self.variables.is_autocommit && !is_open {
-            return Err(unsupported("a statement under LOCK TABLES"));
-        }
         Ok(())
+    }
+
+    /// Starts a transaction if autocommit is off and none is open.
+    pub(super) async fn begin_unless_autocommit(&mut self) -> Outcome {
+        if self.dialect.is_autocommit || self.is_in_transaction() {
+            return Ok(());
+        }
+        self.begin(Cursor::new(b"", &[], self.variables.settings.mode)).await
     }
 
     /// Ends the effect of SET TRANSACTION, after a statement that was its own transaction.
@@ -116,7 +121,7 @@ impl Session {
         let done = if c.eat_all(&["SET", "TRANSACTION"]) {
             self.transaction.next = characteristics(c);
             Ok(())
-        } else if c.eat_all(&["START", "TRANSACTION"]) || c.eat_all(&["XA", "START"]) {
+        } else if c.eat_all(&["START", "TRANSACTION"]) || c.eat_all(&["XA", "START"]) || c.rest().len() == 1 && c.eat("BEGIN") {
             self.begin(c).await
         } else if c.eat_all(&["XA", "RECOVER"]) {
             return Some(self.prepared_branches().await);
@@ -173,6 +178,9 @@ impl Session {
 
     async fn savepoint(&mut self, verb: &str, mut c: Cursor<'_>) -> Outcome {
         let name = c.spelling().unwrap_or_default().to_lowercase();
+        if verb == "SAVEPOINT" {
+            self.begin_unless_autocommit().await?;
+        }
         let (is_open, known) = (
             self.backend.is_in_transaction(),
             &mut self.transaction.savepoints,
