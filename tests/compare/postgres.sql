@@ -102,3 +102,15 @@ INSERT INTO other VALUES (2, 'kept')
 SET autocommit = 1
 ROLLBACK
 SELECT * FROM other LEFT JOIN native USING (id) ORDER BY id
+-- Conditions that fail in PostgreSQL, and aliases that hide a column
+CREATE TABLE n (id INT PRIMARY KEY, z INT, big BIGINT UNSIGNED, up INT, FOREIGN KEY (up) REFERENCES n (id))
+INSERT INTO n VALUES (1, 0, 0, NULL), (2, 2, 5, 1), (3, 2, 9, 2)
+SELECT -id AS 'id' FROM n ORDER BY id LIMIT 2
+SELECT id FROM n WHERE big - 1 > 3 ORDER BY id
+BEGIN
+SELECT id FROM n WHERE id = (SELECT id FROM n) FOR UPDATE
+SELECT id FROM n WHERE id NOT IN (SELECT NULL FROM DUAL WHERE FALSE) ORDER BY id
+DELETE FROM other WHERE id % (id - 2) = 2
+COMMIT
+DELETE FROM n ORDER BY id
+SELECT id FROM n ORDER BY id

@@ -36,7 +36,9 @@ impl RowPlacer {
         let sharding = match &table.to {
             Placement::Sharded(sharding) => sharding,
             // The dialect shard may be a target too, but gets no rows.
-            Placement::Single(shard) => return Ok(Destination::To(SmallVec::from_slice(&[*shard]))),
+            Placement::Single(shard) => {
+                return Ok(Destination::To(SmallVec::from_slice(&[*shard])));
+            }
             _ => return Ok(Destination::To(table.targets.iter().copied().collect())),
         };
         let shape = RowShape {

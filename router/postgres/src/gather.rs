@@ -27,6 +27,32 @@ pub struct Gather {
     pub query: Query,
 }
 
+/// Which conditions PostgreSQL evaluates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pushdown {
+    /// All that can be translated.
+    All,
+    /// Only comparisons of columns and values. Others can fail, even on rows that a server would skip.
+    Infallible,
+}
+
+impl Pushdown {
+    fn allows(self, expr: &Expr) -> bool {
+        let computes = matches!(
+            expr,
+            Expr::Negative(_)
+                | Expr::Arithmetic(..)
+                | Expr::Call { .. }
+                | Expr::Case(..)
+                | Expr::Like(_)
+                | Expr::InQuery(..)
+                | Expr::Exists(_)
+                | Expr::Subquery(_)
+        );
+        self == Self::All || !computes && expr.operands().into_iter().all(|e| self.allows(e))
+    }
+}
+
 /// A table name in a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mention {
@@ -148,11 +174,14 @@ impl Need {
 }
 
 impl Translator<'_> {
-    /// Returns the rows that the block needs of its source `own`, which has the alias `r`. They must join
-    /// the tables that no outer join can leave out.
-    fn need(&mut self, block: &Select, own: usize) -> Need {
+    /// Returns the source `own`, with the alias `r`, joined to the tables that no outer join can leave out: their
+    /// scope, the others' FROM items, and the conditions, each with true if it is from `own`'s ON clause.
+    fn inner_join<'b>(
+        &mut self,
+        block: &'b Select,
+        own: usize,
+    ) -> (Scope, Vec<String>, Vec<(&'b Expr, bool)>) {
         let (mut scope, mut others, mut conjuncts) = (Scope::default(), Vec::new(), Vec::new());
-        let own_source = &block.sources[own];
         for (n, source) in block
             .sources
             .iter()
@@ -193,17 +222,23 @@ impl Translator<'_> {
                 .flat_map(Expr::conjuncts)
                 .map(|c| (c, false)),
         );
+        (scope, others, conjuncts)
+    }
+
+    /// Returns the rows that the block needs of its source `own`.
+    fn need(&mut self, block: &Select, own: usize, pushdown: Pushdown) -> Need {
+        let (scope, others, conjuncts) = self.inner_join(block, own);
         // Only its own ON clause may remove rows of an outer-joined table: without them it would be NULL.
         let mut preserved = scope.clone();
         let position = block.sources[..own]
             .iter()
             .filter(|s| !s.is_left_join && self.is_stored(&s.relation))
             .count();
-        if own_source.is_left_join {
+        if block.sources[own].is_left_join {
             preserved.relations.remove(position);
         }
         let mut conditions = Vec::new();
-        for (conjunct, is_own_join) in &conjuncts {
+        for (conjunct, is_own_join) in conjuncts.iter().filter(|(c, _)| pushdown.allows(c)) {
             let bound = self.bindings.len();
             self.scopes = vec![if *is_own_join { &scope } else { &preserved }.clone()];
             match self.condition(conjunct) {
@@ -225,7 +260,9 @@ impl Translator<'_> {
         }
         self.scopes = vec![scope];
         let bound = self.bindings.len();
-        let limit = is_exact.then(|| self.pushed_limit(block)).flatten();
+        let limit = (is_exact && pushdown == Pushdown::All)
+            .then(|| self.pushed_limit(block))
+            .flatten();
         if limit.is_none() {
             self.bindings.truncate(bound);
         }
@@ -269,7 +306,7 @@ impl Translator<'_> {
         ))
     }
 
-    fn needs(&mut self, statement: &Statement, table: &Rc<Table>) -> Vec<Need> {
+    fn needs(&mut self, statement: &Statement, table: &Rc<Table>, pushdown: Pushdown) -> Vec<Need> {
         let (execution, mut needs) = (self.execution, Vec::new());
         if matches!(statement, Statement::Insert(insert) if self.table(&insert.table).is_ok_and(|t| Rc::ptr_eq(&t, table)))
         {
@@ -294,7 +331,7 @@ impl Translator<'_> {
                         {
                             needs.push(Need {
                                 is_target,
-                                ..self.need(block, own)
+                                ..self.need(block, own, pushdown)
                             });
                         }
                     }
@@ -313,11 +350,12 @@ pub fn plan(
     execution: &Execution<'_>,
     statement: &Statement,
     tables: &[Rc<Table>],
+    pushdown: Pushdown,
 ) -> Result<Gather, Obstacle> {
     let mut t = Translator::new(execution, tables, true);
     let (mut reads, mut copied) = (Vec::new(), Vec::new());
     for (n, table) in tables.iter().enumerate() {
-        let needs = t.needs(statement, table);
+        let needs = t.needs(statement, table, pushdown);
         let is_target = needs.iter().any(|need| need.is_target);
         // "FOR UPDATE" sorts after "FOR SHARE".
         let lock = needs

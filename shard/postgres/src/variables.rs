@@ -153,7 +153,13 @@ impl Variables {
         let mut assignments = changed.map(restored).to_vec();
         // Only SET NAMES gives results a collation that is not their character set's default.
         if client == results && get("collation_connection").starts_with(&format!("{client}_")) {
-            assignments.splice(..3, [format!("NAMES {client} COLLATE {}", get("collation_connection"))]);
+            assignments.splice(
+                ..3,
+                [format!(
+                    "NAMES {client} COLLATE {}",
+                    get("collation_connection")
+                )],
+            );
         }
         let timeout_ms =
             (number(timeout) * if flavor.mariadb { 1000.0 } else { 1.0 }).ceil() as u64;

@@ -145,11 +145,32 @@ fn adding_a_shard_lists_all_that_is_wrong() {
 async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
     let mut c = database(shared(), "indexed").await;
     let create = "CREATE TABLE u (id INT AUTO_INCREMENT PRIMARY KEY, k INT, mail VARCHAR(9)) SHARD BY HASH (k) ON (pg1, pg2)";
-    run(&mut c, &[create, "INSERT INTO u (k, mail) SELECT seq, CONCAT('m', seq) FROM seq_1_to_8", "ALTER TABLE u ADD UNIQUE (mail)"]).await;
+    run(
+        &mut c,
+        &[
+            create,
+            "INSERT INTO u (k, mail) SELECT seq, CONCAT('m', seq) FROM seq_1_to_8",
+            "ALTER TABLE u ADD UNIQUE (mail)",
+        ],
+    )
+    .await;
     for k in 1..=4 {
-        assert_eq!(error_of(&mut c, &format!("INSERT INTO u (k, mail) VALUES ({k}, 'M8')")).await.0, 1062);
+        assert_eq!(
+            error_of(
+                &mut c,
+                &format!("INSERT INTO u (k, mail) VALUES ({k}, 'M8')")
+            )
+            .await
+            .0,
+            1062
+        );
     }
-    assert_eq!(error_of(&mut c, "INSERT INTO u VALUES (99, 1, 'x')").await.0, NOT_ON_POSTGRES);
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO u VALUES (99, 1, 'x')")
+            .await
+            .0,
+        NOT_ON_POSTGRES
+    );
     // The entries of these rows stay, and are taken over.
     for shard in ["pg1", "pg2"] {
         psql(shared(), shard, "DELETE FROM indexed.u WHERE k = 8");

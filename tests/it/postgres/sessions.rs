@@ -40,9 +40,22 @@ async fn until_blocked(database: &str) {
 #[tokio::test]
 async fn users_have_only_their_privileges() {
     let (mut root, _) = two_sessions("granted").await;
-    run(&mut root, &["CREATE USER pg_reader IDENTIFIED BY 'pw'", "GRANT SELECT ON granted.p TO pg_reader", "CREATE TABLE q (v INT)"]).await;
+    run(
+        &mut root,
+        &[
+            "CREATE USER pg_reader IDENTIFIED BY 'pw'",
+            "GRANT SELECT ON granted.p TO pg_reader",
+            "CREATE TABLE q (v INT)",
+        ],
+    )
+    .await;
     let mut c = connect_as(shared().port, "pg_reader", "pw").await;
-    for sql in ["SELECT v FROM granted.q", "SELECT LOWER(v) FROM granted.q", "UPDATE granted.p SET v = 1", "DELETE FROM granted.p WHERE id = 2"] {
+    for sql in [
+        "SELECT v FROM granted.q",
+        "SELECT LOWER(v) FROM granted.q",
+        "UPDATE granted.p SET v = 1",
+        "DELETE FROM granted.p WHERE id = 2",
+    ] {
         // This caches the plan.
         root.query_drop(sql).await.unwrap();
         assert_eq!(error_of(&mut c, sql).await.0, 1142, "{sql}");

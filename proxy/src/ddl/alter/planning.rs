@@ -136,9 +136,7 @@ impl DdlExecutor<'_> {
                 return request.without_rebuild(&format!("a trial run failed: {error}"), unknown);
             }
         };
-        if is_adapted
-            && let Err(error) = self.validate_on_postgres(request, &probed).await
-        {
+        if is_adapted && let Err(error) = self.validate_on_postgres(request, &probed).await {
             lock.release().await;
             return Err(error);
         }

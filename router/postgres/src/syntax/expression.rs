@@ -346,7 +346,8 @@ impl Parser<'_> {
             Some(expr) => Item::Expr(expr, alias),
             None => {
                 let mut last = self.within(self.end.saturating_sub(1).max(self.at)..self.end);
-                Item::Expr(Expr::Unknown(self.at..self.end), last.column_name())
+                let alias = last.column_name().or_else(|| last.string_alias());
+                Item::Expr(Expr::Unknown(self.at..self.end), alias)
             }
         }
     }

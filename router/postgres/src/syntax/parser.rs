@@ -145,6 +145,14 @@ impl<'a> Parser<'a> {
         spelling_of(self.text, self.name_token()?)
     }
 
+    /// Returns the next token's text between its quotes, which may be an alias.
+    pub(crate) fn string_alias(&self) -> Option<String> {
+        match &self.text[self.token(0)?.range()] {
+            [b'\'' | b'"', name @ .., _] => Some(String::from_utf8_lossy(name).into_owned()),
+            _ => None,
+        }
+    }
+
     pub(crate) fn object_name(&mut self) -> Option<ObjectName> {
         let name = self.name()?;
         if self.is_op(Op::Dot) && self.kind(1) != Some(TokenKind::Op(Op::Star)) {

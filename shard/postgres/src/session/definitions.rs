@@ -25,7 +25,11 @@ pub(super) fn is_internal(name: &TableName) -> bool {
 
 /// Returns true for a name such as `seq_1_to_10`, whose rows MariaDB computes.
 fn is_sequence_engine(name: &TableName) -> bool {
-    let words = Vec::from_iter(name.table.split('_').filter(|word| word.parse::<u64>().is_err()));
+    let words = Vec::from_iter(
+        name.table
+            .split('_')
+            .filter(|word| word.parse::<u64>().is_err()),
+    );
     name.table.contains("_to_") && matches!(words[..], ["seq", "to"] | ["seq", "to", "step"])
 }
 

@@ -147,8 +147,12 @@ impl Session {
                 .await
                 .map(none)?,
             (C::AwaitWriters, [database, table]) => {
-                self.backend.configure(&self.variables.for_server(WRITERS_WAIT_S, 0)).await?;
-                self.await_writers(&TableName::new(*database, *table), true).await.map(none)?
+                self.backend
+                    .configure(&self.variables.for_server(WRITERS_WAIT_S, 0))
+                    .await?;
+                self.await_writers(&TableName::new(*database, *table), true)
+                    .await
+                    .map(none)?
             }
             (C::ExportSnapshot, []) => self.backend.export_snapshot().await?,
             (command, arguments) => self.manage_accounts(command, arguments).await?,

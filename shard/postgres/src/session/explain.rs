@@ -52,8 +52,13 @@ impl Session {
             Ok(Ok(query)) => ("TRANSLATED", Some(query.clone()), query.sql),
             Ok(Err(insert)) => ("TRANSLATED", None, insert),
             Err(why) => {
-                let gather = gather::plan(&execution, &syntax::parse(&execution), &plan.tables)
-                    .map_err(unsupported)?;
+                let gather = gather::plan(
+                    &execution,
+                    &syntax::parse(&execution),
+                    &plan.tables,
+                    gather::Pushdown::All,
+                )
+                .map_err(unsupported)?;
                 (
                     "GATHERED",
                     Some(gather.query),

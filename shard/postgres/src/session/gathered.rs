@@ -11,7 +11,7 @@ use crate::responder::Reply;
 use errors::PostgresError;
 use futures_util::TryStreamExt;
 use postgres_sql::argument::Execution;
-use postgres_sql::gather::{self, Gather};
+use postgres_sql::gather::{self, Gather, Pushdown};
 use postgres_sql::{Obstacle, Row, Table, syntax};
 use std::ops::Range;
 
@@ -60,11 +60,26 @@ impl Session {
         (attempt, why): (Attempt, Obstacle),
     ) -> Outcome<Reply> {
         let statement = syntax::parse(execution);
-        let gather = gather::plan(execution, &statement, &plan.tables).map_err(unsupported)?;
-        if plan.takes_locks {
-            self.backend.begin_implicit().await?;
-        }
-        let targets = self.copy(execution, &gather, why).await?;
+        let (mut pushdown, was_open) = (Pushdown::All, self.backend.is_in_transaction());
+        let targets = loop {
+            let gather =
+                gather::plan(execution, &statement, &plan.tables, pushdown).map_err(unsupported)?;
+            if plan.takes_locks {
+                self.backend.begin_implicit().await?;
+            }
+            match self.copy(execution, &gather, why.clone()).await {
+                Err(failure)
+                    if pushdown == Pushdown::All
+                        && failure.needs_dialect()
+                        && !failure.is_outdated() =>
+                {
+                    self.dialect.clean_up(&self.variables.restore).await?;
+                    self.start_over(plan, failure, was_open).await?;
+                    pushdown = Pushdown::Infallible;
+                }
+                copied => break copied?,
+            }
+        };
         if targets.is_empty() {
             return self.evaluate(request, true).await;
         }

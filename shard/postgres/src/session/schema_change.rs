@@ -90,7 +90,10 @@ impl Session {
         // As on a MySQL server, this also ends LOCK TABLES.
         self.backend.end("COMMIT").await?;
         let warnings = self.conditions.as_ref().map_or(0, Vec::len) as u16;
-        Ok(Reply::Ok(OkPacket { warnings, ..OkPacket::default() }))
+        Ok(Reply::Ok(OkPacket {
+            warnings,
+            ..OkPacket::default()
+        }))
     }
 
     /// Starts a transaction with the privileges of the tables' owner, unless LOCK TABLES has started one.

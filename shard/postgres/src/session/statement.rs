@@ -151,13 +151,23 @@ impl Session {
     }
 
     /// Runs SET or USE.
-    async fn change_session(&mut self, request: &Request<'_>, lexed: &Lexed, c: Cursor<'_>) -> Outcome<Reply> {
+    async fn change_session(
+        &mut self,
+        request: &Request<'_>,
+        lexed: &Lexed,
+        c: Cursor<'_>,
+    ) -> Outcome<Reply> {
         let done = if has_word(c, "SELECT") || c.is_word_at(1, "STATEMENT") {
             self.on_tables(request, lexed).await
         } else {
             self.pass(request).await
         };
-        let names = |name: &[u8]| request.text.windows(name.len()).any(|w| w.eq_ignore_ascii_case(name));
+        let names = |name: &[u8]| {
+            request
+                .text
+                .windows(name.len())
+                .any(|w| w.eq_ignore_ascii_case(name))
+        };
         self.context = None;
         self.is_clock_changed |= names(b"timestamp");
         if names(b"autocommit") {
@@ -253,6 +263,15 @@ impl Session {
             return Ok(None);
         }
         let described = self.describe(execution.text, &tables).await?;
+        // PostgreSQL checks foreign keys after the last row, a server after each.
+        let is_tree = |t: &Rc<Table>| t.foreign_keys.iter().any(|key| key.parent == t.name);
+        if matches!(&statement, syntax::Statement::Delete(block, _) if !block.order.is_empty() || block.limit.is_some())
+            && tables.iter().any(is_tree)
+        {
+            return Err(unsupported(
+                "DELETE with ORDER BY or LIMIT on a table that references itself",
+            ));
+        }
         let columns: Vec<_> = described
             .columns
             .iter()
@@ -372,7 +391,11 @@ impl Session {
     ) -> Outcome<Reply> {
         let is_own = self.is_manager() || plan.tables.iter().all(|table| is_internal(&table.name));
         let c = Cursor::new(execution.text, execution.tokens, execution.settings.mode);
-        self.admit(plan.is_write || plan.takes_locks && has_word(c, "UPDATE"), plan.takes_locks, is_own)?;
+        self.admit(
+            plan.is_write || plan.takes_locks && has_word(c, "UPDATE"),
+            plan.takes_locks,
+            is_own,
+        )?;
         self.conditions = Some(Vec::new());
         let (mark, was_open, mut attempt) = (
             self.responder.mark(),
@@ -397,20 +420,31 @@ impl Session {
                         && self.responder.rewind(mark) =>
                 {
                     tracing::debug!(?failure, "a translated statement runs on the dialect shard");
-                    self.backend.undo_statement(&failure).await?;
-                    if was_open != self.backend.is_in_transaction() {
-                        return Err(failure);
-                    }
-                    self.prepare_server(plan).await?;
-                    match failure {
-                        Failure::Declined(why) => why,
+                    let why = match &failure {
+                        Failure::Declined(why) => why.clone(),
                         _ => Obstacle::from("a value that PostgreSQL has refused"),
-                    }
+                    };
+                    self.start_over(plan, failure, was_open).await?;
+                    why
                 }
                 done => return done,
             },
         };
         Box::pin(self.run_gathered(request, execution, plan, (attempt, why))).await
+    }
+
+    /// Undoes a failed attempt at a statement. Returns the failure if that has ended the transaction.
+    pub(super) async fn start_over(
+        &mut self,
+        plan: &Plan,
+        failure: Failure,
+        was_open: bool,
+    ) -> Outcome {
+        self.backend.undo_statement(&failure).await?;
+        if was_open != self.backend.is_in_transaction() {
+            return Err(failure);
+        }
+        self.prepare_server(plan).await
     }
 
     /// Applies the session's timeouts. A writer of a reference table also waits for the rows that it would see
@@ -430,7 +464,8 @@ impl Session {
         let catalog = self.catalog.borrow().clone();
         for table in &plan.tables {
             let known = catalog.tables.get(&table.name);
-            let is_indexed = |t: &catalog::Table| !plan.is_write && !t.options.global_indexes.is_empty();
+            let is_indexed =
+                |t: &catalog::Table| !plan.is_write && !t.options.global_indexes.is_empty();
             if known.is_some_and(|t| t.placement == Placement::Reference || is_indexed(t)) {
                 self.await_writers(&table.name, false).await?;
             }
@@ -439,8 +474,15 @@ impl Session {
     }
 
     /// Waits for the table's prepared writers, and with `is_any` for its other ones.
-    pub(super) async fn await_writers(&mut self, table: &catalog::TableName, is_any: bool) -> Outcome {
-        let sql = format!("SELECT shardwright_sys.await_writers({}, {is_any})", literal(&quote_table(table)));
+    pub(super) async fn await_writers(
+        &mut self,
+        table: &catalog::TableName,
+        is_any: bool,
+    ) -> Outcome {
+        let sql = format!(
+            "SELECT shardwright_sys.await_writers({}, {is_any})",
+            literal(&quote_table(table))
+        );
         self.backend.run(&sql).await.map(drop)
     }
 }

@@ -105,7 +105,8 @@ impl Session {
         if self.dialect.is_autocommit || self.is_in_transaction() {
             return Ok(());
         }
-        self.begin(Cursor::new(b"", &[], self.variables.settings.mode)).await
+        self.begin(Cursor::new(b"", &[], self.variables.settings.mode))
+            .await
     }
 
     /// Ends the effect of SET TRANSACTION, after a statement that was its own transaction.
@@ -121,7 +122,10 @@ impl Session {
         let done = if c.eat_all(&["SET", "TRANSACTION"]) {
             self.transaction.next = characteristics(c);
             Ok(())
-        } else if c.eat_all(&["START", "TRANSACTION"]) || c.eat_all(&["XA", "START"]) || c.rest().len() == 1 && c.eat("BEGIN") {
+        } else if c.eat_all(&["START", "TRANSACTION"])
+            || c.eat_all(&["XA", "START"])
+            || c.rest().len() == 1 && c.eat("BEGIN")
+        {
             self.begin(c).await
         } else if c.eat_all(&["XA", "RECOVER"]) {
             return Some(self.prepared_branches().await);
