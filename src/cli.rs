@@ -82,7 +82,8 @@ pub(crate) struct QuickstartArgs {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(0..=4))]
     pub(crate) replicas: Option<u16>,
     /// Number of PostgreSQL shards, named pg1, pg2 and so on. Makes READ COMMITTED the default.
-    #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=16),
+    #[arg(long, value_name = "COUNT", default_value_t = 0,
+        value_parser = clap::value_parser!(u16).range(0..=16),
         conflicts_with_all = ["stop", "add_shards", "start_servers"])]
     pub(crate) postgres: u16,
     /// Directory for data, logs and PID files.

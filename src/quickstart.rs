@@ -283,7 +283,7 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
         pool: PoolConfig {
             connections_per_shard: (args.connections.unwrap_or(0) as u64).into(),
             pipelines_per_profile: args.pipelines_per_profile,
-            connect_timeout_ms: CONNECT_TIMEOUT_MS.into(),
+            connect_timeout_ms: CONNECT_TIMEOUT_MS,
             ..Default::default()
         },
         transactions: Default::default(),

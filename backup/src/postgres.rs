@@ -14,7 +14,8 @@ pub fn check_archivable(catalog: &Catalog) -> Result<(), BackupError> {
     {
         None => Ok(()),
         Some(shard) => refused(format!(
-            "point-in-time recovery would leave out the PostgreSQL shard {}: schedule full backups with --no-archive",
+            "point-in-time recovery would leave out the PostgreSQL shard {}: schedule full backups with \
+             --no-archive",
             shard.name
         )),
     }

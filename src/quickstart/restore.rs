@@ -21,18 +21,7 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
             dir.display()
         );
     }
-    let absolute = std::path::absolute(location)?.display().to_string();
-    let destination = BackupDestination {
-        location: if location.contains("://") {
-            location.to_string()
-        } else {
-            absolute
-        },
-        key_file: args
-            .key_file
-            .as_ref()
-            .map(|path| path.display().to_string()),
-    };
+    let destination = destination(args, location)?;
     let choice = args.to_time.map_or(PointChoice::Latest, PointChoice::Time);
     let restore = ClusterRestore::open(Repository::open(&destination).await?, choice).await?;
     let planned = restore.report()?;
@@ -86,6 +75,21 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
         UtcTimestamp(planned.point_ms)
     ));
     restore_with_progress(&restore, &targets).await
+}
+
+fn destination(args: &QuickstartArgs, location: &str) -> Result<BackupDestination> {
+    let absolute = std::path::absolute(location)?.display().to_string();
+    Ok(BackupDestination {
+        location: if location.contains("://") {
+            location.to_string()
+        } else {
+            absolute
+        },
+        key_file: args
+            .key_file
+            .as_ref()
+            .map(|path| path.display().to_string()),
+    })
 }
 
 async fn restore_with_progress(restore: &ClusterRestore, targets: &RestoreServers) -> Result<()> {

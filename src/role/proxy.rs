@@ -277,21 +277,13 @@ async fn serve(
 ) -> Result<RunningProxy> {
     let (meta, own) = (service.handle(), Rc::new(own));
     let online = OnlineConfig::start(&config, meta.clone());
-    let timing = ShardTiming {
-        timeouts: config.pool.timeouts(),
-        health: config.pool.health_timing(),
-    };
-    let just_started = config.shards_just_started;
+    let (timeouts, health) = (config.pool.timeouts(), config.pool.health_timing());
+    let timing = ShardTiming { timeouts, health };
     let known = shards::with_added(&config.shards, config.new_shards.as_ref(), &*meta);
-    let shards = shards::open(&known, just_started, timing, &service, &own);
+    let shards = shards::open(&known, config.shards_just_started, timing, &service, &own);
     let (directory, later) = shards.await?;
-    shards::open_postgres(
-        config.postgres.as_ref(),
-        &directory,
-        timing,
-        (&service, &own),
-    )
-    .await?;
+    let postgres = config.postgres.as_ref();
+    shards::open_postgres(postgres, &directory, timing, (&service, &own)).await?;
     let tls = client_tls(&config, tls)?;
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);
@@ -311,17 +303,10 @@ async fn serve(
     })?;
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
-    let logins = control::instance_logins(
-        &config.shards,
-        config.new_shards.as_ref(),
-        (config.postgres.as_ref(), service.handle()),
-    );
-    let cluster = Arc::new(cluster(
-        (logins, config.postgres),
-        &proxy.shared,
-        config.backup,
-        is_worker,
-    ));
+    let (new, postgres) = (config.new_shards.as_ref(), (postgres, service.handle()));
+    let logins = control::instance_logins(&config.shards, new, postgres);
+    let logins = (logins, config.postgres);
+    let cluster = Arc::new(cluster(logins, &proxy.shared, config.backup, is_worker));
     let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
@@ -339,15 +324,11 @@ async fn serve(
     };
     start_tasks(&proxy.shared, &cluster, is_worker)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
-    control::postgres::start(cluster.clone());
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
     let status = ProxyStatus::new(proxy.shared.clone(), cluster, online.clone(), is_worker);
-    let controller = Arc::new(controller);
+    let controller = share(controller, &proxy.shared);
     shards::add_later(controller.clone(), later);
-    let starter = Arc::new(SqlReshardStarter(controller.clone()));
-    // This is the only place that sets it.
-    let _ = proxy.shared.reshards.set(starter);
     Ok(RunningProxy {
         admin: tokio::spawn(admin::serve(listener, Arc::new(status), controller, port)),
         address: proxy.address,
@@ -355,6 +336,16 @@ async fn serve(
         service,
         online,
     })
+}
+
+/// Lets SQL statements start resharding jobs through the controller.
+fn share(controller: Controller, proxy: &Shared) -> Arc<Controller> {
+    let controller = Arc::new(controller);
+    // This is the only place that sets it.
+    let _ = proxy
+        .reshards
+        .set(Arc::new(SqlReshardStarter(controller.clone())));
+    controller
 }
 
 /// Runs resharding commands that are issued in SQL.
@@ -430,6 +421,7 @@ fn client_tls(
 /// Starts the proxy's background tasks.
 fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
     let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
+    control::postgres::primary_watcher::start(cluster.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();

@@ -178,34 +178,42 @@ pub(crate) async fn start(
     };
     let command = Command::StartBackupJob(job.clone());
     catalog.apply(&command)?;
-    let checked = async {
-        if matches!(&job.task, BackupTask::Schedule(schedule) if schedule.point_interval_ms.is_some())
-        {
-            backup::postgres::check_archivable(&catalog)?;
-        }
-        match &job.task {
-            BackupTask::Create { options, .. }
-            | BackupTask::Schedule(BackupSchedule { options, .. }) => {
-                if options.method == BackupMethod::Physical {
-                    cluster.backup_config.physical_command()?;
-                }
-                Repository::prepare(&job.destination, &catalog.cluster, dry_run).await
-            }
-            BackupTask::Verify { .. } => Ok(()),
-            BackupTask::Delete(name) => {
-                maintenance::check_deletable(
-                    &*cluster.repository.open(&job.destination).await?,
-                    name,
-                    force,
-                )
-                .await
-            }
-        }
-    };
+    let checked = check_task(cluster, &job, force, dry_run);
     let late = |_| invalid(format!("{} does not respond", job.destination.location));
     tokio::time::timeout(READ_TIMEOUT, checked)
         .await
         .map_err(late)?
         .map_err(invalid)?;
     Ok(Change::Catalog(command))
+}
+
+/// Fails if the job could not succeed.
+async fn check_task(
+    cluster: &Cluster,
+    job: &BackupJob,
+    force: bool,
+    dry_run: bool,
+) -> Result<(), backup::BackupError> {
+    let catalog = cluster.catalog();
+    if matches!(&job.task, BackupTask::Schedule(schedule) if schedule.point_interval_ms.is_some()) {
+        backup::postgres::check_archivable(&catalog)?;
+    }
+    match &job.task {
+        BackupTask::Create { options, .. }
+        | BackupTask::Schedule(BackupSchedule { options, .. }) => {
+            if options.method == BackupMethod::Physical {
+                cluster.backup_config.physical_command()?;
+            }
+            Repository::prepare(&job.destination, &catalog.cluster, dry_run).await
+        }
+        BackupTask::Verify { .. } => Ok(()),
+        BackupTask::Delete(name) => {
+            maintenance::check_deletable(
+                &*cluster.repository.open(&job.destination).await?,
+                name,
+                force,
+            )
+            .await
+        }
+    }
 }

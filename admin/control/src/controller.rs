@@ -497,9 +497,7 @@ impl Controller {
                     .await?;
                 put_server((name, host, port), external)
             }
-            AdminCommand::PutPostgresShard(request) => {
-                return self.admit_postgres(request, dry_run).await;
-            }
+            AdminCommand::PutPostgresShard(r) => return self.admit_postgres(r, dry_run).await,
             AdminCommand::DisableShard { name, disabled } => {
                 self.check_not_last_enabled(&name, disabled)?;
                 Change::Catalog(Command::DisableShard { name, disabled })

@@ -1,10 +1,7 @@
 //! PostgreSQL shards: their logins, admission and inspection, and following a new primary.
 
-mod admission;
-mod primary_watcher;
-
-pub(crate) use admission::admit;
-pub use primary_watcher::start;
+pub(crate) mod admission;
+pub mod primary_watcher;
 
 use crate::connection::PROBE_TIMEOUT;
 use crate::{Cluster, PostgresConfig};
@@ -45,7 +42,8 @@ impl<'a> Logins<'a> {
         database: &str,
         timeouts: Timeouts,
     ) -> Result<Login, String> {
-        let missing = "this proxy has no account for PostgreSQL: add [postgres] to the configuration of every proxy";
+        let missing = "this proxy has no account for PostgreSQL: add [postgres] to the configuration of \
+            every proxy";
         let login = self
             .config
             .ok_or(missing)?
@@ -139,7 +137,8 @@ pub(crate) async fn inspect(
                     report(Severity::Critical, text.clone(), advice);
                 }
                 if servers.hosts.len() > 1 && !primary.is_synchronous {
-                    let advice = "set synchronous_standby_names: until then, the proxies do not follow a failover";
+                    let advice = "set synchronous_standby_names: until then, the proxies do not follow a \
+                        failover";
                     report(
                         Severity::Warning,
                         "commits do not wait for a standby".to_string(),
@@ -153,7 +152,8 @@ pub(crate) async fn inspect(
                 &format!("start the server at {host}:{port}, or fix the account"),
             ),
             (false, Ok(other)) if other.is_writable => {
-                let advice = "if it is the new primary, repeat shardctl shard add with --accept-data-loss; otherwise stop it";
+                let advice = "if it is the new primary, repeat shardctl shard add with --accept-data-loss; \
+                    otherwise stop it";
                 report(
                     Severity::Critical,
                     format!("{host}:{port} is writable, but is not the shard's primary"),

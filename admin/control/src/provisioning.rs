@@ -47,16 +47,14 @@ pub(crate) async fn copy_schema(
     catalog: &Catalog,
     shards: &HashMap<String, ShardHandle>,
 ) -> Result<(), String> {
+    let default_shard_of =
+        |name: &str, own| catalog.shard_name(catalog.default_shard(Some(name)).unwrap_or(own));
     let mut target = Target {
         conn: connect(login).await.map_err(|e| e.to_string())?,
         shards,
     };
     for (name, database) in &catalog.databases {
-        let default_shard = catalog.shard_name(
-            catalog
-                .default_shard(Some(name))
-                .unwrap_or(database.default_shard),
-        );
+        let default_shard = default_shard_of(name, database.default_shard);
         let show = format!("SHOW CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
         let created = target.copy(default_shard, &show, 1).await;
         created.map_err(|e| format!("cannot create database {name}: {e}"))?;
@@ -81,11 +79,7 @@ pub(crate) async fn copy_schema(
         created.map_err(|e| format!("cannot create table {}: {e}", table.name))?;
     }
     for (name, database) in &catalog.databases {
-        let default_shard = catalog.shard_name(
-            catalog
-                .default_shard(Some(name))
-                .unwrap_or(database.default_shard),
-        );
+        let default_shard = default_shard_of(name, database.default_shard);
         // The routines' definers must exist, or every call fails.
         if let Some(source) = shards.get(default_shard) {
             let copied = definers::copy(catalog, source.privileged_login(), login).await;
@@ -101,6 +95,10 @@ pub(crate) async fn copy_schema(
         let created = schema::routine::create(&mut target.conn, routine).await;
         created.map_err(|e| format!("cannot create the {}: {e}", routine.id))?;
     }
+    copy_triggers(&mut target, catalog).await
+}
+
+async fn copy_triggers(target: &mut Target<'_>, catalog: &Catalog) -> Result<(), String> {
     // Reference tables have no triggers.
     let sharded = catalog.tables.values().filter(|t| t.sharding().is_some());
     for table in sharded.filter(|t| !t.definition.triggers.is_empty()) {

@@ -364,54 +364,43 @@ async fn serve_request(cluster: Arc<Cluster>, locks: Rc<LockListCache>, request:
             account,
             as_external,
             reply,
-        } => {
-            let _ = reply.send(probe::probe(&cluster, &account, as_external).await);
-        }
+        } => drop(reply.send(probe::probe(&cluster, &account, as_external).await)),
         ShardTask::Prepare { account, reply } => {
             let _ = reply.send(provision(&cluster, &account).await);
         }
-        ShardTask::Claim { account, reply } => {
-            let _ = reply.send(claim(&cluster, &account).await);
-        }
+        ShardTask::Claim { account, reply } => drop(reply.send(claim(&cluster, &account).await)),
         ShardTask::AdmitPostgres {
             request,
             dry_run,
             reply,
         } => {
-            spawn(&cluster, reply, async move |c| {
-                postgres::admit(c, request, dry_run).await
-            });
+            let work =
+                async move |c: &Cluster| postgres::admission::admit(c, request, dry_run).await;
+            spawn(&cluster, reply, work);
         }
-        ShardTask::Inspect { reply } => {
-            let _ = reply.send(inspection::inspect(&cluster).await);
-        }
+        ShardTask::Inspect { reply } => drop(reply.send(inspection::inspect(&cluster).await)),
         ShardTask::Refresh { params, reply } => {
             let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
         }
         ShardTask::Reshard { params, reply } => {
-            spawn(&cluster, reply, async move |c| {
-                start_reshard(c, *params).await
-            });
+            let work = async move |c: &Cluster| start_reshard(c, *params).await;
+            spawn(&cluster, reply, work);
         }
         ShardTask::Import { params, reply } => {
-            spawn(&cluster, reply, async move |c| {
-                import::import(c, *params).await
-            });
+            let work = async move |c: &Cluster| import::import(c, *params).await;
+            spawn(&cluster, reply, work);
         }
         ShardTask::ValidateCutover { job, reply } => {
-            spawn(&cluster, reply, async move |c| {
-                reshard::validate_cutover(c, job).await
-            });
+            let work = async move |c: &Cluster| reshard::validate_cutover(c, job).await;
+            spawn(&cluster, reply, work);
         }
         ShardTask::ImportDatabase { params, reply } => {
-            spawn(&cluster, reply, async move |c| {
-                import::import_database(c, *params).await
-            });
+            let work = async move |c: &Cluster| import::import_database(c, *params).await;
+            spawn(&cluster, reply, work);
         }
         ShardTask::Advise { request, reply } => {
-            spawn(&cluster, reply, async move |c| {
-                advisor::advise(c, request).await
-            });
+            let work = async move |c: &Cluster| advisor::advise(c, request).await;
+            spawn(&cluster, reply, work);
         }
         ShardTask::Sizes { reply } => {
             // If this outlasts the caller, the result is cached for the next one.

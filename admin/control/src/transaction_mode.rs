@@ -65,7 +65,10 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
         return out;
     }
     let shards = cluster.shards.all();
-    let warnings = shards.iter().filter(|(_, handle)| handle.login.engine().has_binlog()).map(async |(name, handle)| {
+    let native = shards
+        .iter()
+        .filter(|(_, handle)| handle.login.engine().has_binlog());
+    let warnings = native.map(async |(name, handle)| {
         let count = async { replica_count(&mut connect(handle.privileged_login()).await?).await };
         // A server that does not respond has its own finding.
         let count = tokio::time::timeout(PROBE_TIMEOUT, count).await.ok()?.ok()??;

@@ -34,14 +34,7 @@ pub enum Command {
         port: u16,
     },
     /// Adds a PostgreSQL shard, or changes the servers of the one with this name.
-    PutPostgresShard {
-        /// Shard name.
-        name: String,
-        /// Host and port of the primary.
-        primary: (String, u16),
-        /// The database and the other hosts.
-        servers: crate::shard::PostgresServers,
-    },
+    PutPostgresShard(crate::shard::PostgresShard),
     /// Changes the instances of a shard, at an operator's request.
     Instance(InstanceCommand),
     /// Keeps primaries, acknowledgements and reads away from a zone.
@@ -343,20 +336,7 @@ impl Command {
             Command::PutShard { name, host, port } => {
                 format!("set the address of shard {name} to {host}:{port}")
             }
-            Command::PutPostgresShard {
-                name,
-                primary: (host, port),
-                servers,
-            } => {
-                let commits = if servers.is_synchronous {
-                    "synchronous"
-                } else {
-                    "not synchronous"
-                };
-                format!(
-                    "set the primary of PostgreSQL shard {name} to {host}:{port}; its commits are {commits}"
-                )
-            }
+            Command::PutPostgresShard(shard) => shard.audit_text(),
             Command::PutExternalServer { name, host, port } => {
                 format!("set the address of external server {name} to {host}:{port}")
             }

@@ -2,7 +2,7 @@
 
 use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId};
-use crate::shard::{PostgresServers, Shard};
+use crate::shard::{PostgresShard, Shard};
 
 /// The database engine of a shard. Callers ask for a capability instead of comparing engines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -119,12 +119,9 @@ impl Catalog {
     }
 
     /// Adds a PostgreSQL shard, or changes its servers. A new primary starts a new term.
-    pub(crate) fn put_postgres_shard(
-        &mut self,
-        name: &str,
-        (host, port): (&str, u16),
-        servers: &PostgresServers,
-    ) -> Result<(), Rejected> {
+    pub(crate) fn put_postgres_shard(&mut self, shard: &PostgresShard) -> Result<(), Rejected> {
+        let (name, servers) = (shard.name.as_str(), &shard.servers);
+        let (host, port) = (shard.primary.0.as_str(), shard.primary.1);
         let invalid = |why: &str| Err(Rejected::Invalid(why.to_string()));
         let mut known = self.shards.values_mut().chain(self.joining.values_mut());
         if let Some(known) = known.find(|s| s.name == name) {

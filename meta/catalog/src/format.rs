@@ -43,7 +43,7 @@ impl Command {
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
-            Command::PutPostgresShard { .. } => 4,
+            Command::PutPostgresShard(_) => 4,
             _ if self.manages_partitions() => 3,
             Command::Accounts(_) => 2,
             Command::Set { name, .. } if crate::settings::is_override(name) => 2,

@@ -68,7 +68,7 @@ pub use model::{
 pub use read_preference::ReadPreference;
 pub use record::TableRecord;
 pub use reshard::{NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
-pub use shard::{Instance, InstanceId, InstanceState, PostgresServers, Role, Shard};
+pub use shard::{Instance, InstanceId, InstanceState, PostgresServers, PostgresShard, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
 pub use table_options::TableOptions;
 pub use text::TextRule;

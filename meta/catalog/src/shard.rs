@@ -104,6 +104,31 @@ pub struct PostgresServers {
     pub is_synchronous: bool,
 }
 
+/// A PostgreSQL shard to add or update.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostgresShard {
+    /// Shard name.
+    pub name: String,
+    /// Host and port of the primary.
+    pub primary: (String, u16),
+    /// The database and the other hosts.
+    pub servers: PostgresServers,
+}
+
+impl PostgresShard {
+    pub(crate) fn audit_text(&self) -> String {
+        let (name, (host, port)) = (&self.name, &self.primary);
+        let not = if self.servers.is_synchronous {
+            ""
+        } else {
+            "not "
+        };
+        format!(
+            "set the primary of PostgreSQL shard {name} to {host}:{port}; its commits are {not}synchronous"
+        )
+    }
+}
+
 /// A replica set that stores part of the data: a primary and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "StoredShard")]

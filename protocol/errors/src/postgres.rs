@@ -5,25 +5,28 @@ area! {
 
     /// The statement needs a feature that tables on PostgreSQL shards lack. Nothing was changed.
     NotOnPostgres { what: String } = ER_CHECK_NOT_IMPLEMENTED, Unsupported, No:
-        "A PostgreSQL shard does not support {what}; change it, or keep the table on a MariaDB or MySQL shard";
+        "A PostgreSQL shard does not support {what}; change it, or keep the table on a MariaDB or MySQL \
+         shard";
 
-    /// PostgreSQL has no gap locks, and its REPEATABLE READ fails concurrent writers instead of queueing them.
-    /// Writes and locking reads therefore need READ COMMITTED. Plain reads also work under REPEATABLE READ.
+    /// PostgreSQL has no gap locks, and its REPEATABLE READ fails concurrent writers instead of queueing
+    /// them. Writes and locking reads therefore need READ COMMITTED. Plain reads also work under REPEATABLE
+    /// READ.
     PostgresIsolation { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Writes and locking reads on the PostgreSQL shard {shard} need the isolation level READ COMMITTED; run \
-         SET GLOBAL TRANSACTION ISOLATION LEVEL READ COMMITTED, or set it for the session";
+        "Writes and locking reads on the PostgreSQL shard {shard} need the isolation level READ COMMITTED; \
+         run SET GLOBAL TRANSACTION ISOLATION LEVEL READ COMMITTED, or set it for the session";
 
     /// The statement is not translated, so its rows are copied to the dialect shard, and there are too many.
     /// `EXPLAIN SHARD` shows what prevents the translation.
     PostgresGatherLimit { shard: String, mib: u64, why: String } = ER_CAPACITY_EXCEEDED, Unsupported, No:
-        "The statement needs more than {mib} MiB of rows from the PostgreSQL shard {shard}, because of {why}; \
-         narrow its conditions, or rewrite it";
+        "The statement needs more than {mib} MiB of rows from the PostgreSQL shard {shard}, because of \
+         {why}; narrow its conditions, or rewrite it";
 
-    /// The key lacks the sharding key and has no complete global index, as with explicit AUTO_INCREMENT values.
-    /// Checking it needs locking reads that wait for uncommitted rows, which PostgreSQL does not have.
+    /// The key lacks the sharding key and has no complete global index, as with explicit AUTO_INCREMENT
+    /// values. Checking it needs locking reads that wait for uncommitted rows, which PostgreSQL does not
+    /// have.
     PostgresUncheckedKey { key: String, table: String } = ER_CHECK_NOT_IMPLEMENTED, Unsupported, No:
-        "Cannot check explicit values of key {key} of {table} on PostgreSQL shards; let AUTO_INCREMENT generate \
-         them, wait until the key's global index is built, or add TRUST UNIQUE to the sharding rule";
+        "Cannot check explicit values of key {key} of {table} on PostgreSQL shards; let AUTO_INCREMENT \
+         generate them, wait until the key's global index is built, or add TRUST UNIQUE to the sharding rule";
 
     /// A foreign key protects a row that the statement deletes or changes.
     PostgresRowReferenced { key: String } = ER_ROW_IS_REFERENCED_2, Mistake, No:
@@ -40,7 +43,8 @@ area! {
     /// ALTER TABLE makes a column NOT NULL that has NULL values.
     PostgresNullValue = ER_INVALID_USE_OF_NULL, Mistake, No: "Invalid use of NULL value";
 
-    /// A row or table lock was not granted in time. The statement was rolled back, and the transaction goes on.
+    /// A row or table lock was not granted in time. The statement was rolled back, and the transaction goes
+    /// on.
     PostgresLockTimeout { shard: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Statement:
         "Lock wait timeout exceeded on shard {shard}; try restarting transaction";
 

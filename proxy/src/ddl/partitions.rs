@@ -141,7 +141,10 @@ impl DdlExecutor<'_> {
         let catalog = self.worker.catalog();
         let adapted = |shards: &[catalog::ShardId]| catalog.native_shards_and(shards);
         if adapted(table.sharding().map_or(&[], |s| s.shards())) != adapted(change.after.shards()) {
-            let what = "gaining its first partition of a table or losing its last, except by shardctl reshard".to_string();
+            let what =
+                "gaining its first partition of a table or losing its last, except by shardctl \
+                reshard"
+                    .to_string();
             return Err(errors::PostgresError::NotOnPostgres { what }.into());
         }
         // Rows that must move are found before the fence would refuse their writers.

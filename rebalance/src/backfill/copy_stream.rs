@@ -18,6 +18,7 @@ use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
 use crate::backfill::commit_wait;
 use crate::backfill::rate_limit::{StreamLimiter, rest_time};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
+use crate::catch_up::change_log::ChangeConsumer;
 use crate::catch_up::change_queue::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::{ChangedRows, Literal};
@@ -131,6 +132,16 @@ pub(crate) struct StreamState {
     pub failed: RefCell<Option<ReshardError>>,
     /// Held during each step; taking it pauses the stream between steps.
     pub step_lock: tokio::sync::Mutex<()>,
+}
+
+impl ChangeConsumer for StreamState {
+    fn check(&self) -> Result<(), ReshardError> {
+        self.failed.borrow().clone().map_or(Ok(()), Err)
+    }
+
+    async fn finish_step(&self) {
+        drop(self.step_lock.lock().await);
+    }
 }
 
 impl StreamState {

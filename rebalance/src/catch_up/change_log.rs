@@ -1,8 +1,7 @@
-//! Finds the changed rows of a shard without a binlog. A trigger writes their keys to a log table, and an entry
-//! is deleted once its row is copied, so the log is its own checkpoint.
+//! Finds the changed rows of a shard without a binlog. A trigger writes their keys to a log table, and an
+//! entry is deleted once its row is copied, so the log is its own checkpoint.
 
 use crate::ReshardError;
-use crate::backfill::copy_stream::StreamState;
 use crate::catch_up::change_queue::ChangeQueue;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::ChangedRows;
@@ -49,18 +48,26 @@ pub(crate) async fn stop(
     Ok(())
 }
 
+/// Takes the changed keys from the queue, and copies their rows.
+pub(crate) trait ChangeConsumer {
+    /// Returns the error that has stopped it.
+    fn check(&self) -> Result<(), ReshardError>;
+    /// Waits for the end of its current step.
+    async fn finish_step(&self);
+}
+
 /// Reads the logs of one shard.
-pub(crate) struct ChangeLogReader {
+pub(crate) struct ChangeLogReader<C> {
     pub job: JobId,
     pub source: ShardId,
     pub conn: ServerConn,
     pub tables: Rc<Vec<MovingTable>>,
     pub changes: Rc<ChangeQueue>,
     /// The stream that copies the changed rows.
-    pub stream: Rc<StreamState>,
+    pub stream: Rc<C>,
 }
 
-impl ChangeLogReader {
+impl<C: ChangeConsumer> ChangeLogReader<C> {
     /// Reads until an error occurs. The error is delivered through the queue.
     pub(crate) async fn run(mut self) {
         let Err(error) = self.follow().await;
@@ -100,7 +107,8 @@ impl ChangeLogReader {
         }
     }
 
-    /// Queues the oldest entries. Returns each log's name followed by their ids, and true if there are no more.
+    /// Queues the oldest entries. Returns each log's name followed by their ids, and true if there are no
+    /// more.
     async fn enqueue_entries(&mut self) -> Result<(Vec<Vec<String>>, bool), ReshardError> {
         let (mut entries, mut is_complete) = (Vec::new(), true);
         for (n, table) in self
@@ -143,12 +151,11 @@ impl ChangeLogReader {
 
     /// Waits until the stream has taken the queued keys, and has finished the step in which it did.
     async fn wait_until_copied(&self) -> Result<(), ReshardError> {
-        let check = || self.stream.failed.borrow().clone().map_or(Ok(()), Err);
         while self.changes.pending.borrow().count > 0 {
-            check()?;
+            self.stream.check()?;
             tokio::time::sleep(TAKEN_POLL).await;
         }
-        drop(self.stream.step_lock.lock().await);
-        check()
+        self.stream.finish_step().await;
+        self.stream.check()
     }
 }

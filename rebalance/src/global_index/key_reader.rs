@@ -155,7 +155,8 @@ impl KeyReader {
         };
         let name = &self.keys.table.name;
         if !conn.engine.is_native() {
-            // Its reads never show uncommitted rows. Later writers of the key are refused until it is indexed.
+            // Its reads never show uncommitted rows. Later writers of the key are refused until it is
+            // indexed.
             conn.ask_engine(
                 shard::EngineCommand::AwaitWriters,
                 &[&name.database, &name.table],

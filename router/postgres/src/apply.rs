@@ -2,11 +2,11 @@
 //! parameter per column. A locked row is identified by its ctid.
 
 use crate::names::{array, quote_table};
-use crate::table::KeyPart;
-use crate::{Row, Table};
+use crate::table::PgKeyPart;
+use crate::{PgRow, PgTable};
 
 /// Returns the select list of a row of the table `r`: its ctid, and an array of its values.
-pub(crate) fn row_items(table: &Table) -> String {
+pub(crate) fn row_items(table: &PgTable) -> String {
     let values = table
         .columns
         .iter()
@@ -25,13 +25,13 @@ fn parameter_table(width: usize) -> String {
 }
 
 /// Returns the parameters of [`insert`] and [`collisions`].
-pub fn columns_of(table: &Table, rows: &[&Row]) -> Vec<Option<String>> {
+pub fn columns_of(table: &PgTable, rows: &[&PgRow]) -> Vec<Option<String>> {
     let column = |n: usize| Some(array(rows.iter().map(|row| row[n].as_ref())));
     (0..table.columns.len()).map(column).collect()
 }
 
 /// Returns the statement that inserts rows.
-pub fn insert(table: &Table) -> String {
+pub fn insert(table: &PgTable) -> String {
     let names = Vec::from_iter(table.columns.iter().map(|c| c.quoted()));
     let values = table
         .columns
@@ -49,7 +49,7 @@ pub fn insert(table: &Table) -> String {
 }
 
 /// Returns the statement that sets these columns of one row. Its parameters are the ctid and the values.
-pub fn update(table: &Table, columns: &[usize]) -> String {
+pub fn update(table: &PgTable, columns: &[usize]) -> String {
     let assign = |(n, column): (usize, &usize)| {
         let column = &table.columns[*column];
         format!(
@@ -66,7 +66,7 @@ pub fn update(table: &Table, columns: &[usize]) -> String {
 }
 
 /// Returns the statement that deletes the rows whose ctids are its parameter.
-pub fn delete(table: &Table) -> String {
+pub fn delete(table: &PgTable) -> String {
     format!(
         "DELETE FROM {} WHERE ctid = ANY($1::text[]::tid[])",
         quote_table(&table.name)
@@ -75,8 +75,8 @@ pub fn delete(table: &Table) -> String {
 
 /// Returns for each unique key the query that locks and reads the stored rows with which the given ones
 /// collide. Its result has the columns of a gather.
-pub fn collisions(table: &Table) -> Vec<String> {
-    let query = |parts: &[KeyPart]| {
+pub fn collisions(table: &PgTable) -> Vec<String> {
+    let query = |parts: &[PgKeyPart]| {
         let list = |value: &dyn Fn(usize) -> String| {
             Vec::from_iter(
                 parts

@@ -1,6 +1,6 @@
 //! The values of a statement's literals and parameters.
 
-use crate::collation::{Charset, Collation};
+use crate::collation::{Charset, PgCollation};
 use crate::names::unhex;
 use chrono::NaiveDateTime;
 use sql::{LexMode, Token, TokenKind};
@@ -58,7 +58,7 @@ impl<'a> Argument<'a> {
 
 /// A literal or parameter in a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Value {
+pub struct Constant {
     /// The index of its token.
     pub token: usize,
     /// What precedes the token.
@@ -80,7 +80,7 @@ pub enum Prefix {
 
 /// The session settings on which a translation depends.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct Settings {
+pub struct SessionModes {
     /// The current database.
     pub database: Option<String>,
     /// How statements are tokenized.
@@ -90,7 +90,7 @@ pub struct Settings {
     /// The character set of statements; `None` if it is unsupported or strings are converted on arrival.
     pub charset: Option<Charset>,
     /// The collation of string literals.
-    pub collation: Option<Collation>,
+    pub collation: Option<PgCollation>,
     /// The time zone's offset from UTC in seconds; `None` unless it is fixed.
     pub utc_offset_s: Option<i32>,
     /// True if an explicit 0 is stored in an AUTO_INCREMENT column.
@@ -101,7 +101,7 @@ pub struct Settings {
 
 /// One execution of a statement.
 #[derive(Debug, Clone, Copy)]
-pub struct Execution<'a> {
+pub struct Invocation<'a> {
     /// The statement.
     pub text: &'a [u8],
     /// Its tokens.
@@ -109,18 +109,18 @@ pub struct Execution<'a> {
     /// The values of its parameters, each with the index of its token, in order.
     pub parameters: &'a [(usize, Argument<'a>)],
     /// The session's settings.
-    pub settings: &'a Settings,
+    pub settings: &'a SessionModes,
     /// The value of NOW() in UTC.
     pub now: NaiveDateTime,
 }
 
-impl<'a> Execution<'a> {
+impl<'a> Invocation<'a> {
     /// Returns the value of a literal or parameter.
-    pub fn argument(&self, value: Value) -> Argument<'a> {
+    pub fn argument(&self, value: Constant) -> Argument<'a> {
         self.try_argument(value).unwrap_or(Argument::Unknown)
     }
 
-    fn try_argument(&self, Value { token: at, prefix }: Value) -> Option<Argument<'a>> {
+    fn try_argument(&self, Constant { token: at, prefix }: Constant) -> Option<Argument<'a>> {
         let token = self.tokens.get(at)?;
         let raw = &self.text[token.range()];
         let sign = if prefix == Prefix::Minus { "-" } else { "" };

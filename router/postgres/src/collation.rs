@@ -68,14 +68,14 @@ impl Charset {
 
 /// A collation of a [`Charset`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Collation {
+pub struct PgCollation {
     /// The name, with `utf8mb3` for `utf8`.
     pub name: String,
     /// The character set.
     pub charset: Charset,
 }
 
-impl Collation {
+impl PgCollation {
     /// Returns `None` for a collation of an unsupported character set.
     pub fn of(name: &str) -> Option<Self> {
         let name = name.to_ascii_lowercase().replacen("utf8_", "utf8mb3_", 1);

@@ -1,7 +1,7 @@
 //! Columns: their MySQL types, and how their values pass between PostgreSQL and the dialect shard.
 
 use crate::Obstacle;
-use crate::collation::Collation;
+use crate::collation::PgCollation;
 use crate::names::{hex, quote};
 use chrono::NaiveDate;
 use sql::ident::quote_name;
@@ -26,7 +26,7 @@ pub enum Kind {
         max: u64,
         counts_bytes: bool,
         is_fixed: bool,
-        collation: Collation,
+        collation: PgCollation,
     },
     /// BINARY (`is_fixed`), VARBINARY or BLOB.
     Bytes {
@@ -47,10 +47,10 @@ pub enum Kind {
     Bit,
     Enum {
         members: Vec<String>,
-        collation: Collation,
+        collation: PgCollation,
     },
     Set {
-        collation: Collation,
+        collation: PgCollation,
     },
     /// MySQL's JSON. MariaDB's is a LONGTEXT.
     Json,
@@ -73,7 +73,7 @@ pub enum DefaultValue {
 
 /// A column of a table.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Column {
+pub struct PgColumn {
     /// The name.
     pub name: String,
     /// The type.
@@ -119,7 +119,7 @@ impl Kind {
     }
 
     /// Returns the collation of a string type.
-    pub fn collation(&self) -> Option<&Collation> {
+    pub fn collation(&self) -> Option<&PgCollation> {
         match self {
             Kind::Text { collation, .. }
             | Kind::Enum { collation, .. }
@@ -228,7 +228,7 @@ pub(crate) fn is_date(text: &str) -> bool {
     is_shaped && !text.starts_with("0000") && text.parse::<NaiveDate>().is_ok()
 }
 
-impl Column {
+impl PgColumn {
     /// Returns the quoted name in PostgreSQL.
     pub fn quoted(&self) -> String {
         quote(&self.name)

@@ -1,9 +1,9 @@
 //! Converts arguments to PostgreSQL's text form, if a MySQL server would use exactly that value without a
 //! warning. Otherwise the result is `None`, and the statement runs on the dialect shard.
 
-use crate::argument::{Argument, Execution};
+use crate::argument::{Argument, Invocation};
 use crate::collation::Charset;
-use crate::column::{Column, Kind, is_date};
+use crate::column::{Kind, PgColumn, is_date};
 use crate::names::hex;
 use chrono::{NaiveDateTime, TimeDelta};
 
@@ -16,7 +16,7 @@ const DATETIME: &str = "%Y-%m-%d %H:%M:%S%.6f";
 
 /// How an argument is used.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Conversion {
+pub enum PgConversion {
     /// As a signed 64-bit integer.
     Integer,
     /// As an exact number.
@@ -34,7 +34,7 @@ pub enum Conversion {
     /// As a UUID.
     Uuid,
     /// As the new value of a column; the result is stored text.
-    Store(Box<Column>),
+    Store(Box<PgColumn>),
 }
 
 /// Returns the numbers of digits before and after the point of a plain decimal number.
@@ -154,7 +154,7 @@ fn timestamp(local: &str, utc_offset_s: i32) -> Option<String> {
 }
 
 /// Returns NOW() with `fraction` digits, in the session's time zone unless `is_utc`.
-pub fn now(execution: &Execution<'_>, fraction: u32, is_utc: bool) -> Option<String> {
+pub fn now(execution: &Invocation<'_>, fraction: u32, is_utc: bool) -> Option<String> {
     let offset_s = if is_utc {
         0
     } else {
@@ -174,8 +174,8 @@ pub fn now(execution: &Execution<'_>, fraction: u32, is_utc: bool) -> Option<Str
 
 /// Returns NOW(`precision`) as the stored text of a column.
 pub(crate) fn store_now(
-    execution: &Execution<'_>,
-    column: &Column,
+    execution: &Invocation<'_>,
+    column: &PgColumn,
     precision: u32,
 ) -> Option<String> {
     match column.kind {
@@ -188,7 +188,7 @@ pub(crate) fn store_now(
 
 /// Returns a value that is not NULL as the stored text of a column.
 pub(crate) fn store(
-    column: &Column,
+    column: &PgColumn,
     argument: &Argument<'_>,
     utc_offset_s: Option<i32>,
 ) -> Option<String> {
@@ -247,7 +247,7 @@ pub(crate) fn store(
     }
 }
 
-impl Conversion {
+impl PgConversion {
     /// Returns the PostgreSQL type of the converted value.
     pub(crate) fn target(&self) -> &'static str {
         match self {
@@ -265,7 +265,7 @@ impl Conversion {
     pub(crate) fn apply(
         &self,
         argument: &Argument<'_>,
-        execution: &Execution<'_>,
+        execution: &Invocation<'_>,
     ) -> Option<String> {
         let exact = || {
             let (text, digits, scale) = number(argument)?;

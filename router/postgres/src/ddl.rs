@@ -1,10 +1,10 @@
 //! The PostgreSQL statements that give a table a definition. Defaults, ranges and CHECK constraints are not
 //! among them: every write has been evaluated before it arrives.
 
-use crate::Table;
+use crate::PgTable;
 use crate::column::Kind;
 use crate::names::{digest, literal, quote, quote_table};
-use crate::table::{ForeignKey, Key};
+use crate::table::{Key, PgForeignKey};
 use catalog::SameName;
 use sql::cursor::Cursor;
 use sql::{ObjectName, Op};
@@ -14,7 +14,7 @@ const PREFIX: &str = "shardwright_";
 
 /// What an ALTER TABLE does that its result does not show.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Alteration {
+pub struct PgAlteration {
     /// The old and the new names of columns.
     pub renamed: Vec<(String, String)>,
     /// The dropped columns. A new column may have the same name.
@@ -23,7 +23,7 @@ pub struct Alteration {
     pub new_name: Option<ObjectName>,
 }
 
-impl Alteration {
+impl PgAlteration {
     /// Reads the clauses after the table's name.
     pub fn of(mut c: Cursor<'_>) -> Self {
         let mut out = Self::default();
@@ -64,7 +64,7 @@ impl Alteration {
     }
 
     /// Returns for each column of `new` the position of the column of `old` that it was.
-    pub fn origins(&self, old: &Table, new: &Table) -> Vec<Option<usize>> {
+    pub fn origins(&self, old: &PgTable, new: &PgTable) -> Vec<Option<usize>> {
         let origin = |name: &str| {
             let renamed = self.renamed.iter().filter(|(_, to)| to.is_name(name));
             let mut gone = self
@@ -88,7 +88,7 @@ impl Alteration {
 }
 
 /// Returns the statements that create a table without indexes and foreign keys.
-pub fn create_table(table: &Table) -> String {
+pub fn create_table(table: &PgTable) -> String {
     let columns = table.columns.iter().map(|c| {
         format!(
             "{} {}{}",
@@ -102,7 +102,8 @@ pub fn create_table(table: &Table) -> String {
         quote_table(&table.name),
     );
     format!(
-        "{schema} CREATE TABLE {name} ({}); GRANT SELECT, INSERT, UPDATE, DELETE ON {name} TO shardwright_rows;",
+        "{schema} CREATE TABLE {name} ({}); GRANT SELECT, INSERT, UPDATE, DELETE ON {name} TO \
+         shardwright_rows;",
         Vec::from_iter(columns).join(", ")
     )
 }
@@ -116,7 +117,7 @@ pub fn create_schema(database: &str) -> String {
 }
 
 /// Returns the statements that store the definition and create its version function.
-pub fn publish(table: &Table) -> String {
+pub fn publish(table: &PgTable) -> String {
     let name = quote_table(&table.name);
     format!(
         "COMMENT ON TABLE {name} IS {}; CREATE FUNCTION {}({name}) RETURNS boolean LANGUAGE sql IMMUTABLE \
@@ -127,7 +128,7 @@ pub fn publish(table: &Table) -> String {
 }
 
 /// Returns the statement that invalidates everything that was translated for this definition.
-pub fn retract(table: &Table) -> String {
+pub fn retract(table: &PgTable) -> String {
     format!(
         "DROP FUNCTION IF EXISTS {}({});",
         table.version_function(),
@@ -136,7 +137,7 @@ pub fn retract(table: &Table) -> String {
 }
 
 /// Returns the statements that create the counter of an AUTO_INCREMENT column. `unique` ends its name.
-pub fn create_sequence(table: &Table, column: usize, unique: &str) -> String {
+pub fn create_sequence(table: &PgTable, column: usize, unique: &str) -> String {
     let name = format!("{}.{PREFIX}ids_{unique}", quote(&table.name.database));
     format!(
         "CREATE SEQUENCE {name} MINVALUE 0 OWNED BY {}.{}; GRANT ALL ON {name} TO shardwright_rows; \
@@ -156,7 +157,7 @@ pub struct Index {
 
 impl Index {
     /// Returns `None` for an index that no translated statement could use.
-    pub fn of(table: &Table, key: &Key) -> Option<Self> {
+    pub fn of(table: &PgTable, key: &Key) -> Option<Self> {
         let mut columns = Vec::new();
         for part in &key.parts {
             let column = &table.columns[part.column];
@@ -182,7 +183,7 @@ impl Index {
     }
 
     /// Returns the indexes of a table.
-    pub fn all(table: &Table) -> impl Iterator<Item = Self> {
+    pub fn all(table: &PgTable) -> impl Iterator<Item = Self> {
         table.keys.iter().filter_map(|key| Self::of(table, key))
     }
 
@@ -195,7 +196,7 @@ impl Index {
     }
 
     /// Returns the statement that creates the index. `unique` ends its name.
-    pub fn create(&self, table: &Table, unique: &str) -> String {
+    pub fn create(&self, table: &PgTable, unique: &str) -> String {
         let kind = if self.is_unique { "UNIQUE " } else { "" };
         format!(
             "CREATE {kind}INDEX {}{unique} ON {} ({});",
@@ -212,8 +213,13 @@ pub fn is_own_index(name: &str) -> bool {
 }
 
 /// Returns the statement that adds a foreign key, which checks the existing rows if `validates`.
-pub fn add_foreign_key(child: &Table, key: &ForeignKey, parent: &Table, validates: bool) -> String {
-    let list = |table: &Table, names: &[String]| {
+pub fn add_foreign_key(
+    child: &PgTable,
+    key: &PgForeignKey,
+    parent: &PgTable,
+    validates: bool,
+) -> String {
+    let list = |table: &PgTable, names: &[String]| {
         let stored = |name: &String| {
             table
                 .position(name)

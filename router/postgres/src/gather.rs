@@ -2,11 +2,11 @@
 //! translated is pushed down, so the result is a superset of the rows that matter.
 
 use crate::apply::row_items;
-use crate::argument::Execution;
+use crate::argument::Invocation;
 use crate::names::quote_table;
-use crate::syntax::{Expr, Lock, Parser, Part, Relation, Select, Statement};
-use crate::translate::{Query, Scope, Translator};
-use crate::{Obstacle, Table};
+use crate::syntax::{Expr, Lock, Parser, Part, Select, SyntaxTree, TableFactor};
+use crate::translate::{PgQuery, Scope, Translator};
+use crate::{Obstacle, PgTable};
 use catalog::TableName;
 use sql::{ObjectName, Op};
 use std::ops::Range;
@@ -14,17 +14,17 @@ use std::rc::Rc;
 
 /// Functions that are no aggregates, and so do not keep a LIMIT from being pushed down.
 const SCALAR_FUNCTIONS: &str = "ABS AS BINARY CAST CHAR COALESCE COLLATION CONCAT CONCAT_WS CONVERT DATE \
-    DATE_FORMAT HEX IF IFNULL JSON_EXTRACT JSON_UNQUOTE LEFT LENGTH LOWER NOW ROUND RTRIM SUBSTRING TRIM UPPER \
-    WEIGHT_STRING";
+    DATE_FORMAT HEX IF IFNULL JSON_EXTRACT JSON_UNQUOTE LEFT LENGTH LOWER NOW ROUND RTRIM SUBSTRING TRIM \
+    UPPER WEIGHT_STRING";
 
 /// The rows to copy for a statement.
 #[derive(Debug)]
-pub struct Gather {
+pub struct PgGather {
     /// Each table, with true if the statement may change it.
-    pub tables: Vec<(Rc<Table>, bool)>,
+    pub tables: Vec<(Rc<PgTable>, bool)>,
     /// Reads all rows in one snapshot. Its columns are the position in `tables`, the ctid, and an array of
     /// the values in stored text.
-    pub query: Query,
+    pub query: PgQuery,
 }
 
 /// Which conditions PostgreSQL evaluates.
@@ -62,7 +62,7 @@ pub struct Mention {
     pub is_certain: bool,
 }
 
-fn qualified(execution: &Execution<'_>, name: &ObjectName) -> Option<TableName> {
+fn qualified(execution: &Invocation<'_>, name: &ObjectName) -> Option<TableName> {
     let database = name
         .database
         .as_ref()
@@ -71,7 +71,7 @@ fn qualified(execution: &Execution<'_>, name: &ObjectName) -> Option<TableName> 
 }
 
 /// Returns the names in unknown syntax that may be tables.
-fn possible_tables(execution: &Execution<'_>, tokens: Range<usize>) -> Vec<TableName> {
+fn possible_tables(execution: &Invocation<'_>, tokens: Range<usize>) -> Vec<TableName> {
     let p = Parser::new(execution.text, execution.tokens).within(tokens.clone());
     if tokens.start > 0 && !p.contains("SELECT TABLE") {
         return Vec::new();
@@ -96,9 +96,9 @@ fn possible_tables(execution: &Execution<'_>, tokens: Range<usize>) -> Vec<Table
 }
 
 /// Returns every table that the statement may name.
-pub fn mentions(execution: &Execution<'_>, statement: &Statement) -> Vec<Mention> {
+pub fn mentions(execution: &Invocation<'_>, statement: &SyntaxTree) -> Vec<Mention> {
     let (mut certain, mut possible) = (Vec::new(), Vec::new());
-    if let Statement::Insert(insert) = statement {
+    if let SyntaxTree::Insert(insert) = statement {
         certain.extend(qualified(execution, &insert.table));
     }
     for part in statement.parts() {
@@ -110,8 +110,8 @@ pub fn mentions(execution: &Execution<'_>, statement: &Statement) -> Vec<Mention
                         .sources
                         .iter()
                         .filter_map(|source| match &source.relation {
-                            Relation::Table(name) => qualified(execution, name),
-                            Relation::Derived(_) => None,
+                            TableFactor::Table(name) => qualified(execution, name),
+                            TableFactor::Derived(_) => None,
                         }),
                 )
             }
@@ -129,7 +129,7 @@ pub fn mentions(execution: &Execution<'_>, statement: &Statement) -> Vec<Mention
 }
 
 /// Returns true if the statement may lock rows.
-pub fn takes_locks(execution: &Execution<'_>, statement: &Statement) -> bool {
+pub fn takes_locks(execution: &Invocation<'_>, statement: &SyntaxTree) -> bool {
     let locks = |part: &Part<'_>| match part {
         Part::Block(block) => block.lock.is_some(),
         Part::Unknown(tokens) => unknown_lock(execution, tokens.clone()).is_some(),
@@ -137,7 +137,7 @@ pub fn takes_locks(execution: &Execution<'_>, statement: &Statement) -> bool {
     statement.is_write() || statement.parts().iter().any(locks)
 }
 
-fn unknown_lock(execution: &Execution<'_>, tokens: Range<usize>) -> Option<Lock> {
+fn unknown_lock(execution: &Invocation<'_>, tokens: Range<usize>) -> Option<Lock> {
     let p = Parser::new(execution.text, execution.tokens);
     let has = |words: &str| tokens.clone().any(|at| p.within(at..tokens.end).eat(words));
     let wait = [" NOWAIT", " SKIP LOCKED"]
@@ -174,8 +174,9 @@ impl Need {
 }
 
 impl Translator<'_> {
-    /// Returns the source `own`, with the alias `r`, joined to the tables that no outer join can leave out: their
-    /// scope, the others' FROM items, and the conditions, each with true if it is from `own`'s ON clause.
+    /// Returns the source `own`, with the alias `r`, joined to the tables that no outer join can leave out:
+    /// their scope, the others' FROM items, and the conditions, each with true if it is from `own`'s ON
+    /// clause.
     fn inner_join<'b>(
         &mut self,
         block: &'b Select,
@@ -189,8 +190,8 @@ impl Translator<'_> {
             .filter(|(n, s)| *n == own || !s.is_left_join)
         {
             let table = match &source.relation {
-                Relation::Table(name) => self.table(name).ok(),
-                Relation::Derived(_) => None,
+                TableFactor::Table(name) => self.table(name).ok(),
+                TableFactor::Derived(_) => None,
             };
             let alias = if n == own {
                 "r".to_string()
@@ -275,8 +276,12 @@ impl Translator<'_> {
         }
     }
 
-    fn is_stored(&self, relation: &Relation) -> bool {
-        matches!(relation, Relation::Table(name) if self.table(name).is_ok())
+    fn names(&self, name: &ObjectName, table: &Rc<PgTable>) -> bool {
+        self.table(name).is_ok_and(|t| Rc::ptr_eq(&t, table))
+    }
+
+    fn is_stored(&self, relation: &TableFactor) -> bool {
+        matches!(relation, TableFactor::Table(name) if self.table(name).is_ok())
     }
 
     /// Returns the ORDER BY and LIMIT of a block whose result has one row per row of its table.
@@ -306,10 +311,14 @@ impl Translator<'_> {
         ))
     }
 
-    fn needs(&mut self, statement: &Statement, table: &Rc<Table>, pushdown: Pushdown) -> Vec<Need> {
+    fn needs(
+        &mut self,
+        statement: &SyntaxTree,
+        table: &Rc<PgTable>,
+        pushdown: Pushdown,
+    ) -> Vec<Need> {
         let (execution, mut needs) = (self.execution, Vec::new());
-        if matches!(statement, Statement::Insert(insert) if self.table(&insert.table).is_ok_and(|t| Rc::ptr_eq(&t, table)))
-        {
+        if matches!(statement, SyntaxTree::Insert(insert) if self.names(&insert.table, table)) {
             needs.push(Need {
                 condition: "false".to_string(),
                 ..Need::all_rows(None, true)
@@ -317,7 +326,7 @@ impl Translator<'_> {
         }
         for (n, part) in statement.parts().into_iter().enumerate() {
             let is_target =
-                n == 0 && statement.is_write() && !matches!(statement, Statement::Insert(_));
+                n == 0 && statement.is_write() && !matches!(statement, SyntaxTree::Insert(_));
             match part {
                 Part::Unknown(tokens)
                     if possible_tables(execution, tokens.clone()).contains(&table.name) =>
@@ -327,7 +336,7 @@ impl Translator<'_> {
                 Part::Unknown(_) => {}
                 Part::Block(block) => {
                     for (own, source) in block.sources.iter().enumerate() {
-                        if matches!(&source.relation, Relation::Table(name) if self.table(name).is_ok_and(|t| Rc::ptr_eq(&t, table)))
+                        if matches!(&source.relation, TableFactor::Table(name) if self.names(name, table))
                         {
                             needs.push(Need {
                                 is_target,
@@ -347,11 +356,11 @@ impl Translator<'_> {
 /// # Errors
 /// The statement has SKIP LOCKED, and more rows would be locked than it asks for.
 pub fn plan(
-    execution: &Execution<'_>,
-    statement: &Statement,
-    tables: &[Rc<Table>],
+    execution: &Invocation<'_>,
+    statement: &SyntaxTree,
+    tables: &[Rc<PgTable>],
     pushdown: Pushdown,
-) -> Result<Gather, Obstacle> {
+) -> Result<PgGather, Obstacle> {
     let mut t = Translator::new(execution, tables, true);
     let (mut reads, mut copied) = (Vec::new(), Vec::new());
     for (n, table) in tables.iter().enumerate() {
@@ -398,7 +407,7 @@ pub fn plan(
         ));
         copied.push((table.clone(), is_target));
     }
-    Ok(Gather {
+    Ok(PgGather {
         tables: copied,
         query: t.query(reads.join(" UNION ALL ")),
     })

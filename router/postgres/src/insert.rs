@@ -1,23 +1,23 @@
 //! `INSERT ... VALUES` with constants, whose rows are converted without a server.
 
-use crate::argument::{Argument, Execution};
-use crate::column::{Column, DefaultValue, Kind};
+use crate::argument::{Argument, Invocation};
+use crate::column::{DefaultValue, Kind, PgColumn};
 use crate::conversion::{store, store_now};
-use crate::syntax::{Cell, Insert, SimpleRows, simple_rows};
-use crate::{Obstacle, Row, Table};
+use crate::syntax::{Cell, InsertTree, SimpleRows, simple_rows};
+use crate::{Obstacle, PgRow, PgTable};
 use std::rc::Rc;
 
 /// The target of an INSERT. IGNORE, REPLACE and upserts are first tried as plain inserts.
 #[derive(Debug, Clone)]
-pub struct InsertPlan {
+pub struct PgInsert {
     /// The table.
-    pub table: Rc<Table>,
+    pub table: Rc<PgTable>,
     /// For each column of the table, its position in the statement's rows.
     positions: Vec<Option<usize>>,
 }
 
 /// Returns a cell as stored text. The AUTO_INCREMENT column is NULL if its value is to be generated.
-fn stored(execution: &Execution<'_>, column: &Column, cell: Cell) -> Option<Option<String>> {
+fn stored(execution: &Invocation<'_>, column: &PgColumn, cell: Cell) -> Option<Option<String>> {
     let settings = execution.settings;
     let argument = match (cell, &column.default) {
         (Cell::Value(value), _) => execution.argument(value),
@@ -48,11 +48,11 @@ fn stored(execution: &Execution<'_>, column: &Column, cell: Cell) -> Option<Opti
     (value.is_some() || column.is_nullable).then_some(value)
 }
 
-impl InsertPlan {
+impl PgInsert {
     pub(crate) fn of(
-        execution: &Execution<'_>,
-        insert: &Insert,
-        table: Rc<Table>,
+        execution: &Invocation<'_>,
+        insert: &InsertTree,
+        table: Rc<PgTable>,
     ) -> Result<Self, Obstacle> {
         if !insert.is_plain || simple_rows(execution).is_none() {
             return Err("an INSERT of anything but constants".into());
@@ -83,16 +83,16 @@ impl InsertPlan {
     /// A server would convert or refuse a value, or the statement mixes explicit and generated ids.
     pub fn rows(
         &self,
-        execution: &Execution<'_>,
+        execution: &Invocation<'_>,
         values: &SimpleRows,
-    ) -> Result<Vec<Row>, Obstacle> {
+    ) -> Result<Vec<PgRow>, Obstacle> {
         let width = self.positions.iter().flatten().count();
-        let mut rows: Vec<Row> = Vec::with_capacity(values.rows.len());
+        let mut rows: Vec<PgRow> = Vec::with_capacity(values.rows.len());
         for cells in &values.rows {
             if cells.len() != width {
                 return Err("this number of values".into());
             }
-            let convert = |(column, position): (&Column, &Option<usize>)| {
+            let convert = |(column, position): (&PgColumn, &Option<usize>)| {
                 let cell = position.map_or(Cell::Default, |at| cells[at]);
                 stored(execution, column, cell)
                     .ok_or_else(|| Obstacle(format!("the conversion for column {}", column.name)))

@@ -20,7 +20,7 @@ pub mod syntax;
 pub mod table;
 pub mod translate;
 
-pub use table::Table;
+pub use table::PgTable;
 
 /// Why a statement, definition or value has no exact equivalent in PostgreSQL, as a noun phrase.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,4 +39,4 @@ impl From<&str> for Obstacle {
 }
 
 /// A row in stored text, with one value per column of its table.
-pub type Row = Vec<Option<String>>;
+pub type PgRow = Vec<Option<String>>;

@@ -3,8 +3,8 @@
 mod column_line;
 
 use crate::Obstacle;
-use crate::collation::Collation;
-use crate::column::{Column, Kind};
+use crate::collation::PgCollation;
+use crate::column::{Kind, PgColumn};
 use crate::names::{digest, quote_table};
 use catalog::{SameName, TableName};
 use sql::cursor::Cursor;
@@ -16,7 +16,7 @@ pub const ROW_NUMBER: &str = "shardwright_row";
 
 /// A column of an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyPart {
+pub struct PgKeyPart {
     /// The column's position in the table.
     pub column: usize,
     /// The length of an indexed prefix.
@@ -31,12 +31,12 @@ pub struct Key {
     /// True for the primary key and unique keys.
     pub is_unique: bool,
     /// The columns, in order.
-    pub parts: Vec<KeyPart>,
+    pub parts: Vec<PgKeyPart>,
 }
 
 /// A foreign key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ForeignKey {
+pub struct PgForeignKey {
     /// The constraint's name.
     pub name: String,
     /// The child's columns.
@@ -51,15 +51,15 @@ pub struct ForeignKey {
 
 /// A table that PostgreSQL can hold.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Table {
+pub struct PgTable {
     /// The name.
     pub name: TableName,
     /// The columns, in order.
-    pub columns: Vec<Column>,
+    pub columns: Vec<PgColumn>,
     /// The indexes.
     pub keys: Vec<Key>,
     /// The foreign keys.
-    pub foreign_keys: Vec<ForeignKey>,
+    pub foreign_keys: Vec<PgForeignKey>,
     /// True if a CHECK constraint must be evaluated for every written row.
     pub has_checks: bool,
     /// The AUTO_INCREMENT table option; 0 if there is none.
@@ -81,7 +81,7 @@ fn lex(text: &str) -> Result<Lexed, Obstacle> {
     Lexed::new(text.as_bytes(), LexMode::default(), flavor).map_err(|_| unreadable())
 }
 
-impl ForeignKey {
+impl PgForeignKey {
     /// Parses `CONSTRAINT name FOREIGN KEY ...`; `database` is that of an unqualified parent.
     pub fn parse(c: &mut Cursor<'_>, database: &str) -> Option<Self> {
         let name = c.eat("CONSTRAINT").then(|| c.spelling())??;
@@ -124,7 +124,7 @@ impl ForeignKey {
     }
 }
 
-impl Table {
+impl PgTable {
     /// Parses the output of SHOW CREATE TABLE, or of [`Self::body`], with names in backticks.
     ///
     /// # Errors
@@ -196,7 +196,7 @@ impl Table {
         let lexed = lex(line)?;
         let mut c = Cursor::new(line.as_bytes(), &lexed.tokens, LexMode::default());
         if c.is_word_at(2, "FOREIGN") && c.is_word("CONSTRAINT") {
-            let key = ForeignKey::parse(&mut c, &self.name.database);
+            let key = PgForeignKey::parse(&mut c, &self.name.database);
             self.foreign_keys
                 .push(key.ok_or("this foreign key action")?);
             return Ok(());
@@ -234,7 +234,7 @@ impl Table {
         Ok(())
     }
 
-    fn key_parts(&self, c: &mut Cursor<'_>) -> Option<Vec<KeyPart>> {
+    fn key_parts(&self, c: &mut Cursor<'_>) -> Option<Vec<PgKeyPart>> {
         let mut parts = Vec::new();
         c.eat_op(Op::LParen).then_some(())?;
         loop {
@@ -245,7 +245,7 @@ impl Table {
                 c.next();
             }
             c.eat("DESC");
-            parts.push(KeyPart { column, prefix });
+            parts.push(PgKeyPart { column, prefix });
             if !c.eat_op(Op::Comma) {
                 return c.is_op(Op::RParen).then_some(parts);
             }
@@ -299,7 +299,7 @@ impl Table {
     }
 
     /// Returns the collations whose functions statements on this table may call.
-    pub fn collations(&self) -> impl Iterator<Item = &Collation> {
+    pub fn collations(&self) -> impl Iterator<Item = &PgCollation> {
         let all = self.columns.iter().filter_map(|c| c.kind.collation());
         all.filter(|collation| collation.has_key())
     }
@@ -307,7 +307,7 @@ impl Table {
     /// Returns the definition after the table's name. PostgreSQL stores it as the table's comment.
     pub fn body(&self) -> String {
         let lines = self.lines.iter().cloned();
-        let lines = Vec::from_iter(lines.chain(self.foreign_keys.iter().map(ForeignKey::clause)));
+        let lines = Vec::from_iter(lines.chain(self.foreign_keys.iter().map(PgForeignKey::clause)));
         format!("(\n  {}\n){}", lines.join(",\n  "), self.options)
     }
 
@@ -354,7 +354,7 @@ impl Table {
     }
 
     /// Returns the expression by which an index stores `value`, a value of the key part.
-    pub(crate) fn key_expression(&self, part: &KeyPart, value: &str) -> String {
+    pub(crate) fn key_expression(&self, part: &PgKeyPart, value: &str) -> String {
         let value = match part.prefix {
             Some(length) => format!("substring({value}, 1, {length})"),
             None => value.to_string(),
@@ -368,7 +368,7 @@ impl Table {
     /// Returns the expressions of the primary key for the table alias `alias`; none without such a key.
     pub(crate) fn primary_key_of(&self, alias: &str) -> Vec<String> {
         let parts = self.primary_key().into_iter().flat_map(|key| &key.parts);
-        let value = |part: &KeyPart| format!("{alias}.{}", self.columns[part.column].quoted());
+        let value = |part: &PgKeyPart| format!("{alias}.{}", self.columns[part.column].quoted());
         parts
             .map(|part| self.key_expression(part, &value(part)))
             .collect()

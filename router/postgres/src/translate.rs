@@ -8,35 +8,35 @@ mod scope;
 mod types;
 mod write;
 
-pub use scope::{Binding, Query};
+pub use scope::{PgBinding, PgQuery};
 pub(crate) use scope::{Scope, Translator};
 
-use crate::argument::Execution;
-use crate::insert::InsertPlan;
+use crate::argument::Invocation;
+use crate::insert::PgInsert;
 use crate::rows::Output;
-use crate::syntax::Statement;
-use crate::{Obstacle, Table};
+use crate::syntax::SyntaxTree;
+use crate::{Obstacle, PgTable};
 use std::ops::Range;
 use std::rc::Rc;
 
 /// What PostgreSQL runs for a statement.
 #[derive(Debug, Clone)]
-pub enum Translation {
+pub enum PgTranslation {
     /// A query whose columns are stored text.
-    Select(Query, Vec<Output>),
+    Select(PgQuery, Vec<Output>),
     /// A query that updates rows, and returns the numbers of matched and of changed rows as text.
-    Update(Query),
+    Update(PgQuery),
     /// A DELETE.
-    Delete(Query),
+    Delete(PgQuery),
     /// An INSERT of constants.
-    Insert(InsertPlan),
+    Insert(PgInsert),
 }
 
 /// The parts of a statement's text on which a translation or its result columns depend.
 #[derive(Debug, Clone, Default)]
 pub struct Pins(Vec<(Range<usize>, Vec<u8>)>);
 
-fn text_of<'a>(execution: &Execution<'a>, tokens: &Range<usize>) -> &'a [u8] {
+fn text_of<'a>(execution: &Invocation<'a>, tokens: &Range<usize>) -> &'a [u8] {
     let tokens = execution.tokens.get(tokens.clone()).unwrap_or_default();
     let ends = tokens.first().zip(tokens.last());
     ends.map_or(&[], |(first, last)| {
@@ -46,7 +46,7 @@ fn text_of<'a>(execution: &Execution<'a>, tokens: &Range<usize>) -> &'a [u8] {
 
 impl Pins {
     /// Returns true if the translation is also valid for this execution, which has the same digest.
-    pub fn hold_for(&self, execution: &Execution<'_>) -> bool {
+    pub fn hold_for(&self, execution: &Invocation<'_>) -> bool {
         self.0
             .iter()
             .all(|(tokens, text)| text_of(execution, tokens) == text)
@@ -58,29 +58,31 @@ impl Pins {
 /// # Errors
 /// The statement is not in the allow-list for these types.
 pub fn translate(
-    execution: &Execution<'_>,
-    statement: &Statement,
-    tables: &[Rc<Table>],
-) -> Result<(Translation, Pins), Obstacle> {
+    execution: &Invocation<'_>,
+    statement: &SyntaxTree,
+    tables: &[Rc<PgTable>],
+) -> Result<(PgTranslation, Pins), Obstacle> {
     let mut t = Translator::new(execution, tables, false);
     let translation = match statement {
         _ if execution.settings.is_unusual => return Err("this sql_mode or session setting".into()),
-        Statement::Select(block) => {
+        SyntaxTree::Select(block) => {
             let (sql, outputs) = t.result(block)?;
-            Translation::Select(t.query(sql), outputs)
+            PgTranslation::Select(t.query(sql), outputs)
         }
-        Statement::Update(block, columns) => {
+        SyntaxTree::Update(block, columns) => {
             let sql = t.update(block, columns)?;
-            Translation::Update(t.query(sql))
+            PgTranslation::Update(t.query(sql))
         }
-        Statement::Delete(block, false) => {
+        SyntaxTree::Delete(block, false) => {
             let sql = t.delete(block)?;
-            Translation::Delete(t.query(sql))
+            PgTranslation::Delete(t.query(sql))
         }
-        Statement::Insert(insert) => {
-            Translation::Insert(InsertPlan::of(execution, insert, t.table(&insert.table)?)?)
+        SyntaxTree::Insert(insert) => {
+            PgTranslation::Insert(PgInsert::of(execution, insert, t.table(&insert.table)?)?)
         }
-        Statement::Delete(_, true) | Statement::Unknown { .. } => return Err("this syntax".into()),
+        SyntaxTree::Delete(_, true) | SyntaxTree::Unknown { .. } => {
+            return Err("this syntax".into());
+        }
     };
     let pins = t
         .pinned

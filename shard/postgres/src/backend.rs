@@ -6,7 +6,7 @@ use crate::server::Connection;
 use bytes::BytesMut;
 use futures_util::future::join;
 use lru::LruCache;
-use postgres_sql::translate::Query;
+use postgres_sql::translate::PgQuery;
 use std::num::NonZeroUsize;
 use tokio_postgres::types::{Format, IsNull, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Row, RowStream, Statement};
@@ -46,7 +46,7 @@ impl ToSql for Text<'_> {
 /// A statement with the types of its parameters. Without them, every parameter must occur in the text.
 #[derive(Clone, Copy)]
 pub(crate) enum Sql<'a> {
-    Translated(&'a Query),
+    Translated(&'a PgQuery),
     Internal(&'a str),
     /// All parameters are arrays of text.
     OnArrays(&'a str, usize),

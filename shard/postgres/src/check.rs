@@ -7,10 +7,12 @@ use std::time::Duration;
 
 /// Returns whether the server is writable, its connection limit, whether commits wait for a standby, and its
 /// version. The session must have the privileges of pg_read_all_stats.
-pub(crate) const STATUS: &str = "SELECT (NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off')::text, \
+pub(crate) const STATUS: &str = "SELECT (NOT pg_is_in_recovery() AND \
+    current_setting('default_transaction_read_only') = 'off')::text, \
     current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int, \
-    (current_setting('synchronous_commit') IN ('on', 'remote_apply') AND EXISTS (SELECT FROM pg_stat_replication \
-    WHERE sync_state IN ('sync', 'quorum')))::text, 'PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)";
+    (current_setting('synchronous_commit') IN ('on', 'remote_apply') AND EXISTS (SELECT FROM \
+    pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))::text, 'PostgreSQL ' || \
+    split_part(current_setting('server_version'), ' ', 1)";
 
 /// Each requirement: the condition that must hold, what is wrong otherwise, and what to do. `{user}` is the
 /// management account.
@@ -61,7 +63,8 @@ const REQUIREMENTS: [(&str, &str, &str); 11] = [
         "run ALTER DATABASE ... OWNER TO {user}",
     ),
     (
-        "pg_has_role('pg_signal_backend', 'MEMBER WITH ADMIN OPTION') AND pg_has_role('pg_read_all_stats', 'MEMBER WITH ADMIN OPTION')",
+        "pg_has_role('pg_signal_backend', 'MEMBER WITH ADMIN OPTION') AND pg_has_role('pg_read_all_stats', \
+         'MEMBER WITH ADMIN OPTION')",
         "the management account cannot see and end sessions",
         "run GRANT pg_signal_backend, pg_read_all_stats TO {user} WITH ADMIN OPTION",
     ),

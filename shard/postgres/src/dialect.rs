@@ -6,9 +6,9 @@ use crate::request::Request;
 use crate::responder::{Reply, Responder};
 use crate::variables::copy_settings;
 use catalog::TableName;
-use postgres_sql::column::Column;
+use postgres_sql::column::PgColumn;
 use postgres_sql::table::ROW_NUMBER;
-use postgres_sql::{Row, Table};
+use postgres_sql::{PgRow, PgTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
 use sql::ident::quote_names;
@@ -90,8 +90,8 @@ impl Dialect {
     pub(crate) async fn load<'r>(
         &mut self,
         restore: &str,
-        (name, columns): (&TableName, &[Column]),
-        rows: impl Iterator<Item = &'r Row>,
+        (name, columns): (&TableName, &[PgColumn]),
+        rows: impl Iterator<Item = &'r PgRow>,
         first_number: Option<usize>,
     ) -> Outcome {
         let names = columns
@@ -127,8 +127,8 @@ impl Dialect {
     pub(crate) async fn read(
         &mut self,
         restore: &str,
-        (name, columns): (&TableName, &[Column]),
-    ) -> Outcome<Vec<(Option<usize>, Row)>> {
+        (name, columns): (&TableName, &[PgColumn]),
+    ) -> Outcome<Vec<(Option<usize>, PgRow)>> {
         let items = String::from_iter(
             columns
                 .iter()
@@ -164,9 +164,9 @@ impl Dialect {
     }
 
     /// Reads the definition of a table, or of the temporary table that hides it.
-    pub(crate) async fn definition(&mut self, restore: &str, name: &TableName) -> Outcome<Table> {
+    pub(crate) async fn definition(&mut self, restore: &str, name: &TableName) -> Outcome<PgTable> {
         let create = schema::exact_definition::definition(self.copying(restore), name).await?;
-        Table::parse(name, &create).map_err(unsupported)
+        PgTable::parse(name, &create).map_err(unsupported)
     }
 
     /// Drops the statement's temporary tables. A failure ends the session, because they would hide tables.

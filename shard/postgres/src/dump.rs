@@ -106,8 +106,8 @@ impl PostgresDatabase {
 
     /// Checks that a restore would overwrite nothing but an unfinished restore.
     pub async fn check_empty(&self) -> Result<(), String> {
-        let sql = "SELECT nspname FROM pg_namespace WHERE nspname NOT IN ('public', 'information_schema') AND \
-                   nspname !~ '^pg_' AND to_regnamespace('shardwright_restore') IS NULL LIMIT 1";
+        let sql = "SELECT nspname FROM pg_namespace WHERE nspname NOT IN ('public', 'information_schema') \
+                   AND nspname !~ '^pg_' AND to_regnamespace('shardwright_restore') IS NULL LIMIT 1";
         match &*self.run(sql).await? {
             "" => Ok(()),
             schema => Err(format!(
@@ -124,7 +124,8 @@ impl PostgresDatabase {
     ) -> Result<Child, String> {
         let schemas = Vec::from_iter(databases.chain(INTERNAL_SCHEMAS).map(quote)).join(", ");
         let clear = format!(
-            "SET LOCAL ROLE shardwright_owner; CREATE SCHEMA IF NOT EXISTS shardwright_restore; DROP SCHEMA IF EXISTS {schemas} CASCADE"
+            "SET LOCAL ROLE shardwright_owner; CREATE SCHEMA IF NOT EXISTS shardwright_restore; DROP SCHEMA \
+             IF EXISTS {schemas} CASCADE"
         );
         self.run(&format!("{}{clear}", include_str!("roles.sql")))
             .await?;

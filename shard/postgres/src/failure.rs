@@ -83,7 +83,8 @@ impl Failure {
 
     /// True if a table is no longer as it was when the statement was translated.
     pub(crate) fn is_outdated(&self) -> bool {
-        let is_version = matches!(self, Self::Server(error) if error.message().contains("shardwright_sys.version_"));
+        let names_version = |error: &DbError| error.message().contains("shardwright_sys.version_");
+        let is_version = matches!(self, Self::Server(error) if names_version(error));
         let states = [
             SqlState::UNDEFINED_TABLE,
             SqlState::UNDEFINED_COLUMN,

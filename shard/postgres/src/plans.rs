@@ -5,8 +5,8 @@ use crate::variables::Variables;
 use catalog::TableName;
 use lru::LruCache;
 use postgres_sql::rows::RowEncoder;
-use postgres_sql::translate::{Pins, Translation};
-use postgres_sql::{Obstacle, Table};
+use postgres_sql::translate::{PgTranslation, Pins};
+use postgres_sql::{Obstacle, PgTable};
 use shard::ConnClass;
 use std::cell::RefCell;
 use std::num::NonZeroUsize;
@@ -20,9 +20,9 @@ const KEY_BYTES_MAX: usize = 16 << 10;
 /// A statement that the dialect shard has accepted for an account.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    pub tables: Vec<Rc<Table>>,
+    pub tables: Vec<Rc<PgTable>>,
     /// With the encoder of a query's rows.
-    pub translation: Result<(Translation, Option<RowEncoder>), Obstacle>,
+    pub translation: Result<(PgTranslation, Option<RowEncoder>), Obstacle>,
     pub pins: Pins,
     pub is_write: bool,
     pub takes_locks: bool,
@@ -38,7 +38,7 @@ pub(crate) struct PlanContext {
 }
 
 struct Caches {
-    tables: LruCache<(Arc<str>, TableName), Rc<Table>>,
+    tables: LruCache<(Arc<str>, TableName), Rc<PgTable>>,
     contexts: LruCache<PlanContext, u64>,
     last_context: u64,
     plans: LruCache<Vec<u8>, Rc<Plan>>,
@@ -74,11 +74,11 @@ pub(crate) fn put_plan(key: Vec<u8>, plan: &Rc<Plan>) {
     }
 }
 
-pub(crate) fn table(shard: &Arc<str>, name: &TableName) -> Option<Rc<Table>> {
+pub(crate) fn table(shard: &Arc<str>, name: &TableName) -> Option<Rc<PgTable>> {
     CACHES.with_borrow_mut(|caches| caches.tables.get(&(shard.clone(), name.clone())).cloned())
 }
 
-pub(crate) fn put_table(shard: &Arc<str>, table: &Rc<Table>) {
+pub(crate) fn put_table(shard: &Arc<str>, table: &Rc<PgTable>) {
     CACHES.with_borrow_mut(|caches| {
         caches
             .tables

@@ -12,7 +12,7 @@ use wire::value::ParamValue;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Parameters<'a> {
     pub command: Execute<'a>,
-    /// The values that were sent ahead of it, by parameter.
+    /// The values that were sent before it, by parameter.
     pub long: &'a [(u16, Vec<u8>)],
 }
 

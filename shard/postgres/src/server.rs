@@ -13,10 +13,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// Settings on which the translation relies, whatever the server's defaults are. JIT compilation costs more
 /// than it saves on short statements.
-const OPTIONS: &str = "-c DateStyle=ISO,YMD -c IntervalStyle=postgres -c TimeZone=UTC -c extra_float_digits=3 \
-    -c search_path=pg_catalog -c standard_conforming_strings=on -c transform_null_equals=off -c array_nulls=on \
-    -c default_transaction_isolation=read\\ committed -c client_min_messages=error -c jit=off \
-    -c client_connection_check_interval=1000 -c statement_timeout=0";
+const OPTIONS: &str = "-c DateStyle=ISO,YMD -c IntervalStyle=postgres -c TimeZone=UTC -c \
+    extra_float_digits=3 -c search_path=pg_catalog -c standard_conforming_strings=on -c \
+    transform_null_equals=off -c array_nulls=on -c default_transaction_isolation=read\\ committed -c \
+    client_min_messages=error -c jit=off -c client_connection_check_interval=1000 -c statement_timeout=0";
 
 /// Creates the roles and functions that all proxies share. `shardwright_owner` owns the tables, and every
 /// session acts as `shardwright_rows`, so that any proxy can resolve another's prepared transaction.

@@ -1,6 +1,7 @@
 //! A session: reads the proxy's commands, and responds as a MySQL server would.
 
 mod change_log;
+mod constraints;
 mod conversion;
 mod definitions;
 mod engine_commands;

@@ -2,8 +2,8 @@
 //! there after every SET.
 
 use crate::failure::Outcome;
-use postgres_sql::argument::Settings;
-use postgres_sql::collation::{Charset, Collation};
+use postgres_sql::argument::SessionModes;
+use postgres_sql::collation::{Charset, PgCollation};
 use shard::{Isolation, ServerConn};
 use sql::{Flavor, LexMode, NonAscii};
 
@@ -19,7 +19,7 @@ const UNUSUAL_MODES: [&str; 5] = [
 /// A session's variables.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Variables {
-    pub settings: Settings,
+    pub settings: SessionModes,
     /// The character set of results, if there is one and it is supported.
     pub results: Option<Charset>,
     /// The active role, on which privileges depend.
@@ -67,6 +67,73 @@ fn utc_offset_s(zone: &str, system_zone: &str) -> Option<i32> {
     })
 }
 
+/// Derives the modes from the current database and the variables that `get` returns.
+fn modes<'v>(database: Option<&String>, get: impl Fn(&str) -> &'v str) -> SessionModes {
+    let is_on = |name: &str| ["1", "ON"].contains(&get(name));
+    let (mode, client, results) = (
+        get("sql_mode"),
+        get("character_set_client"),
+        get("character_set_results"),
+    );
+    let collation = PgCollation::of(get("collation_connection"));
+    let converts_results = !["", "binary"].contains(&results);
+    let charset = Charset::of(client).zip(collation.as_ref());
+    SessionModes {
+        database: database.filter(|name| !name.is_empty()).cloned(),
+        mode: LexMode {
+            non_ascii: NonAscii::of(client),
+            ..LexMode::from_sql_mode(mode)
+        },
+        is_unusual: UNUSUAL_MODES.iter().any(|flag| mode.contains(flag))
+            || is_on("sql_safe_updates")
+            || is_on("sql_auto_is_null")
+            || get("sql_select_limit") != u64::MAX.to_string()
+            || converts_results && Charset::of(results).is_none(),
+        charset: charset.map(|(own, literals)| {
+            if own == literals.charset {
+                own
+            } else {
+                Charset::Ascii
+            }
+        }),
+        collation: collation.clone(),
+        utc_offset_s: utc_offset_s(get("time_zone"), get("system_time_zone")),
+        zero_is_value: mode.contains("NO_AUTO_VALUE_ON_ZERO"),
+        has_id_steps: get("auto_increment_increment") != "1",
+    }
+}
+
+/// Returns the statement that undoes [`copy_settings`].
+fn restoring_statement<'v>(get: impl Fn(&str) -> &'v str, read_only: &str) -> String {
+    let (client, results) = (get("character_set_client"), get("character_set_results"));
+    let restored = |name: &str| match get(name) {
+        "" if name != "sql_mode" => format!("{name} = NULL"),
+        value if value.parse::<u64>().is_ok() => format!("{name} = {value}"),
+        value => format!("{name} = '{value}'"),
+    };
+    let changed = [
+        "character_set_client",
+        "character_set_results",
+        "collation_connection",
+        "sql_mode",
+        "time_zone",
+        "sql_select_limit",
+        read_only,
+    ];
+    let mut assignments = changed.map(restored).to_vec();
+    // Only SET NAMES gives results a collation that is not their character set's default.
+    if client == results && get("collation_connection").starts_with(&format!("{client}_")) {
+        assignments.splice(
+            ..3,
+            [format!(
+                "NAMES {client} COLLATE {}",
+                get("collation_connection")
+            )],
+        );
+    }
+    format!("SET {}", assignments.join(", "))
+}
+
 impl Variables {
     pub(crate) async fn read(dialect: &mut ServerConn, flavor: Flavor) -> Outcome<Self> {
         let (isolation, read_only) = (flavor.isolation_variable(), read_only_variable(flavor));
@@ -105,67 +172,11 @@ impl Variables {
         };
         let is_on = |name: &str| ["1", "ON"].contains(&get(name));
         let number = |name: &str| get(name).parse::<f64>().unwrap_or(0.0);
-        let (mode, client, results) = (
-            get("sql_mode"),
-            get("character_set_client"),
-            get("character_set_results"),
-        );
-        let collation = Collation::of(get("collation_connection"));
-        let converts_results = !["", "binary"].contains(&results);
-        let charset = Charset::of(client).zip(collation.as_ref());
-        let settings = Settings {
-            database: row.first().filter(|name| !name.is_empty()).cloned(),
-            mode: LexMode {
-                non_ascii: NonAscii::of(client),
-                ..LexMode::from_sql_mode(mode)
-            },
-            is_unusual: UNUSUAL_MODES.iter().any(|flag| mode.contains(flag))
-                || is_on("sql_safe_updates")
-                || is_on("sql_auto_is_null")
-                || get("sql_select_limit") != u64::MAX.to_string()
-                || converts_results && Charset::of(results).is_none(),
-            charset: charset.map(|(own, literals)| {
-                if own == literals.charset {
-                    own
-                } else {
-                    Charset::Ascii
-                }
-            }),
-            collation: collation.clone(),
-            utc_offset_s: utc_offset_s(get("time_zone"), get("system_time_zone")),
-            zero_is_value: mode.contains("NO_AUTO_VALUE_ON_ZERO"),
-            has_id_steps: get("auto_increment_increment") != "1",
-        };
-        let restored = |name: &str| match get(name) {
-            "" if name != "sql_mode" => format!("{name} = NULL"),
-            value if value.parse::<u64>().is_ok() => format!("{name} = {value}"),
-            value => format!("{name} = '{value}'"),
-        };
-        let changed = [
-            "character_set_client",
-            "character_set_results",
-            "collation_connection",
-            "sql_mode",
-            "time_zone",
-            "sql_select_limit",
-            &read_only,
-        ];
-        let mut assignments = changed.map(restored).to_vec();
-        // Only SET NAMES gives results a collation that is not their character set's default.
-        if client == results && get("collation_connection").starts_with(&format!("{client}_")) {
-            assignments.splice(
-                ..3,
-                [format!(
-                    "NAMES {client} COLLATE {}",
-                    get("collation_connection")
-                )],
-            );
-        }
         let timeout_ms =
             (number(timeout) * if flavor.mariadb { 1000.0 } else { 1.0 }).ceil() as u64;
         Ok(Self {
-            settings,
-            results: Charset::of(results),
+            settings: modes(row.first(), get),
+            results: Charset::of(get("character_set_results")),
             role: row.get(1).cloned().unwrap_or_default(),
             isolation: Isolation::of(get(isolation)).unwrap_or_default(),
             is_read_only: is_on(&read_only),
@@ -174,7 +185,7 @@ impl Variables {
             lock_wait_s: ["innodb_lock_wait_timeout", "lock_wait_timeout"]
                 .map(|name| number(name) as u64),
             timeout_ms: [if flavor.mariadb { timeout_ms } else { 0 }, timeout_ms],
-            restore: format!("SET {}", assignments.join(", ")),
+            restore: restoring_statement(get, &read_only),
         })
     }
 

@@ -10,9 +10,9 @@ use errors::PostgresError;
 pub fn check_definition(
     name: &TableName,
     body: &str,
-) -> Result<postgres_sql::Table, PostgresError> {
+) -> Result<postgres_sql::PgTable, PostgresError> {
     let create = format!("CREATE TABLE `t` {}", body.trim_start());
-    postgres_sql::Table::parse(name, &create).map_err(|why| PostgresError::NotOnPostgres {
+    postgres_sql::PgTable::parse(name, &create).map_err(|why| PostgresError::NotOnPostgres {
         what: why.to_string(),
     })
 }

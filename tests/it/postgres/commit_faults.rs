@@ -77,12 +77,14 @@ impl Rig {
         let (name, dir) = (format!("p{}", self.proxies), self.cluster.dir.display());
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
         let meta = format!(
-            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{dir}/token\"\ndir = \"{dir}/{name}\"\nname = \"{name}\"\n",
+            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{dir}/token\"\ndir = \"{dir}/{name}\"\nname = \
+             \"{name}\"\n",
             node.trim()
         );
         let [native, _] = verifiers("pw");
         let text = format!(
-            "[postgres]\nmanager_user = \"shardwright\"\nmanager_password_file = \"{dir}/postgres_password\"\n\
+            "[postgres]\nmanager_user = \"shardwright\"\nmanager_password_file = \
+             \"{dir}/postgres_password\"\n\
              [transactions]\n{FAST_RECOVERY}[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
         );
         let mut servers = servers_of(&self.cluster, 1);

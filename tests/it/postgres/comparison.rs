@@ -10,7 +10,8 @@ use mysql_async::Params;
 
 /// The corpora that `make test` runs.
 const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
-/// The first two need other servers. In the others, statements depend on earlier ones that PostgreSQL refuses.
+/// The first two need other servers. In the others, statements depend on earlier ones that PostgreSQL
+/// refuses.
 const OTHERS: [&str; 4] = ["mysql", "name_case", "session_state", "updatable_views"];
 /// Parts of the statements whose results differ, as `docs/guides/postgresql.md` describes, or because the
 /// previous statement is refused.

@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const ROWS: u32 = 6_000;
-const CHECKSUM: &str = "SELECT COUNT(*), BIT_XOR(CRC32(CONCAT_WS(',', id, k, d, f, HEX(b), e, j))) FROM t WHERE id > 0";
+const CHECKSUM: &str = "SELECT COUNT(*), BIT_XOR(CRC32(CONCAT_WS(',', id, k, d, f, HEX(b), e, j))) FROM t \
+    WHERE id > 0";
 
 /// Inserts, updates and deletes the rows with negative ids until `stop`. Returns those that must exist.
 async fn write(port: u16, stop: Arc<AtomicBool>) -> BTreeMap<i64, i64> {
@@ -40,10 +41,11 @@ async fn a_table_moves_to_postgresql_and_back_under_load() {
     let cluster = Cluster::start("pg-reshard", 1, &["--postgres", "2"]);
     cluster.set("proxy.cutover_wait_ms", "60000");
     let mut c = connect(cluster.port).await;
-    let table = "CREATE TABLE t (id INT, k VARCHAR(9), n BIGINT, d DATETIME(3), f DOUBLE, b BLOB, e ENUM('x', 'y'), j JSON, PRIMARY KEY (id, k))";
+    let table = "CREATE TABLE t (id INT, k VARCHAR(9), n BIGINT, d DATETIME(3), f DOUBLE, b BLOB, e \
+        ENUM('x', 'y'), j JSON, PRIMARY KEY (id, k))";
     let fill = format!(
-        "INSERT INTO t SELECT seq, CONCAT('é', seq MOD 7), 0, FROM_UNIXTIME(seq * 1000.001), seq / 7e0, UNHEX(MD5(seq)), \
-         1 + seq MOD 2, JSON_ARRAY(seq) FROM seq_1_to_{ROWS}"
+        "INSERT INTO t SELECT seq, CONCAT('é', seq MOD 7), 0, FROM_UNIXTIME(seq * 1000.001), seq / 7e0, \
+         UNHEX(MD5(seq)), 1 + seq MOD 2, JSON_ARRAY(seq) FROM seq_1_to_{ROWS}"
     );
     run(
         &mut c,

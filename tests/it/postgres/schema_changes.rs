@@ -111,14 +111,21 @@ async fn what_postgresql_cannot_hold_is_refused() {
     assert_eq!(shown(&mut c, "SELECT COUNT(*) FROM t").await, "0");
 }
 
-#[test]
-fn adding_a_shard_lists_all_that_is_wrong() {
+#[tokio::test]
+async fn adding_a_shard_lists_all_that_is_wrong() {
+    // No shard is added while another test changes a schema.
+    let cluster = &super::Cluster::start("postgres_admission", 1, &["--postgres", "1"]);
+    run(
+        &mut database(cluster, "used").await,
+        &["CREATE TABLE t (id INT)"],
+    )
+    .await;
     psql(
-        shared(),
-        "pg2",
+        cluster,
+        "pg1",
         "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0",
     );
-    let host = format!("127.0.0.1:{}", super::port_of(shared(), "pg2"));
+    let host = format!("127.0.0.1:{}", super::port_of(cluster, "pg1"));
     let add = [
         "shard",
         "add",
@@ -130,21 +137,22 @@ fn adding_a_shard_lists_all_that_is_wrong() {
         "latin",
     ];
     for why in ["is not UTF8", "does not own the database"] {
-        refused(shared(), &add, why);
+        refused(cluster, &add, why);
     }
-    refused(shared(), &add[..6], "already has tables");
+    refused(cluster, &add[..6], "already has tables");
     refused(
-        shared(),
+        cluster,
         &["shard", "switchover", "pg1", "--yes"],
         "PostgreSQL",
     );
-    assert!(ctl_ok(shared(), &["shard", "list"]).contains("postgres"));
+    assert!(ctl_ok(cluster, &["shard", "list"]).contains("postgres"));
 }
 
 #[tokio::test]
 async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
     let mut c = database(shared(), "indexed").await;
-    let create = "CREATE TABLE u (id INT AUTO_INCREMENT PRIMARY KEY, k INT, mail VARCHAR(9)) SHARD BY HASH (k) ON (pg1, pg2)";
+    let create = "CREATE TABLE u (id INT AUTO_INCREMENT PRIMARY KEY, k INT, mail VARCHAR(9)) SHARD BY HASH \
+        (k) ON (pg1, pg2)";
     run(
         &mut c,
         &[

@@ -29,7 +29,8 @@ async fn two_sessions(name: &str) -> (Conn, Conn) {
 
 async fn until_blocked(database: &str) {
     let sql = format!(
-        "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%\"{database}\".%'"
+        "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE \
+         '%\"{database}\".%'"
     );
     eventually("a statement waits for a lock", async || {
         psql(shared(), "pg1", &sql) == "1"

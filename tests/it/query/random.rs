@@ -358,7 +358,8 @@ pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
     compare_placed(("random", seed), (ours, theirs), str::to_string).await
 }
 
-/// Like [`compare`], in a database whose name starts with `name`, and with the tables where `place` puts them.
+/// Like [`compare`], in a database whose name starts with `name`, and with the tables where `place` puts
+/// them.
 pub async fn compare_placed(
     (name, seed): (&str, u64),
     conns: (Conn, Conn),

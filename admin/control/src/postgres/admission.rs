@@ -9,8 +9,8 @@ use postgres_shard::check::Inspection;
 use schema::exact_definition;
 use shard::{Isolation, Login, ShardError};
 
-/// Returns the command that records the servers, and notes for the user. Unless it is a dry run, a new shard's
-/// server is claimed for the cluster. The error lists everything that is wrong.
+/// Returns the command that records the servers, and notes for the user. Unless it is a dry run, a new
+/// shard's server is claimed for the cluster. The error lists everything that is wrong.
 pub(crate) async fn admit(
     cluster: &Cluster,
     params: PostgresShardRequest,
@@ -28,11 +28,11 @@ pub(crate) async fn admit(
     )?;
     servers.is_synchronous = found.is_synchronous;
     let login = Logins::of(cluster).for_check(&name, &primary, &servers.database)?;
-    let command = Command::PutPostgresShard {
+    let command = Command::PutPostgresShard(catalog::PostgresShard {
         name,
         primary,
         servers,
-    };
+    });
     let known = catalog.shard_named(&params.name);
     let mut problems = Vec::from_iter(
         found
@@ -72,7 +72,11 @@ pub(crate) async fn admit(
     }
     problems.extend(isolation_note(cluster, &catalog));
     if params.hosts.len() > 1 && !found.is_synchronous {
-        problems.push("commits do not wait for a standby, so the proxies will not follow a failover by themselves".to_string());
+        problems.push(
+            "commits do not wait for a standby, so the proxies will not follow a failover by \
+            themselves"
+                .to_string(),
+        );
     }
     Ok((command, problems))
 }
@@ -86,7 +90,8 @@ fn check_data_loss(known: &Shard, login: &Login, is_accepted: bool) -> Result<()
         return Ok(());
     }
     Err(format!(
-        "the commits of shard {} did not wait for a standby, so {}:{} may lack some: add --accept-data-loss to use it",
+        "the commits of shard {} did not wait for a standby, so {}:{} may lack some: add --accept-data-loss \
+         to use it",
         known.name, login.host, login.port
     ))
 }

@@ -81,9 +81,9 @@ async fn observe(
         is_synchronous,
         ..servers.clone()
     };
-    Some(Command::PutPostgresShard {
+    Some(Command::PutPostgresShard(catalog::PostgresShard {
         name: shard.name.clone(),
         primary,
         servers,
-    })
+    }))
 }

@@ -27,11 +27,7 @@ impl Catalog {
     fn change(&mut self, command: &Command) -> Result<(), Rejected> {
         match command {
             Command::PutShard { name, host, port } => self.put_shard(name, host, *port)?,
-            Command::PutPostgresShard {
-                name,
-                primary,
-                servers,
-            } => self.put_postgres_shard(name, (&primary.0, primary.1), servers)?,
+            Command::PutPostgresShard(shard) => self.put_postgres_shard(shard)?,
             Command::Instance(command) => self.change_instances(command)?,
             Command::EvacuateZone { zone, evacuated } => self.evacuate_zone(zone, *evacuated)?,
             Command::Leader(command) => self.apply_leader_command(command)?,

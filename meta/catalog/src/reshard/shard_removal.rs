@@ -83,8 +83,8 @@ impl Catalog {
         self.shards.keys().next().copied()
     }
 
-    /// Returns the native shards that are neither disabled nor leaving, or all native shards if there is none.
-    /// They receive new tables and statements that any shard can run.
+    /// Returns the native shards that are neither disabled nor leaving, or all native shards if there is
+    /// none. They receive new tables and statements that any shard can run.
     pub fn open_shards(&self) -> impl Iterator<Item = ShardId> + Clone {
         let is_open = |s: &Shard| !s.disabled && !self.is_leaving(s.id);
         let native = self.shards.values().filter(|s| s.engine().is_native());

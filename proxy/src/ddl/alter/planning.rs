@@ -52,6 +52,18 @@ pub(super) struct ShardPlan {
     pub blocks_because: Option<String>,
 }
 
+/// Returns the unfinished job of the same statement.
+fn job_of<'c>(
+    catalog: &'c catalog::Catalog,
+    request: AlterRequest<'_>,
+) -> Option<&'c catalog::Job> {
+    let is_same = |text: &str| text.as_bytes() == request.run.text;
+    catalog.jobs.values().find(|job| {
+        job.works_on(&request.table.name)
+            && matches!(&job.kind, JobKind::Ddl(d) if is_same(&d.statement))
+    })
+}
+
 impl ShardPlan {
     /// The plan for a statement whose effect is unknown.
     pub(super) fn unknown(method: AlterMethod) -> Self {
@@ -91,11 +103,7 @@ impl DdlExecutor<'_> {
     ) -> Result<AlterPlan, ExecError> {
         let (table, clauses, catalog) = (request.table, request.clauses, self.worker.catalog());
         let direct = || ShardPlan::unknown(AlterMethod::Direct);
-        let resumed = catalog.jobs.values().find(|job| {
-            let is_same = |text: &str| text.as_bytes() == request.run.text;
-            job.works_on(&table.name)
-                && matches!(&job.kind, JobKind::Ddl(d) if is_same(&d.statement))
-        });
+        let resumed = job_of(&catalog, request);
         let shards = self.shards_of(table);
         let first = shards
             .first()
@@ -126,9 +134,8 @@ impl DdlExecutor<'_> {
         if !clauses.fits_empty_copy {
             return self.plan_unprobed(request, unknown);
         }
-        let lock = self
-            .lock_for_planning(table, first, resumed.is_some())
-            .await?;
+        let is_resumed = resumed.is_some();
+        let lock = self.lock_for_planning(table, first, is_resumed).await?;
         let probed = match self.probe_on(first, request).await? {
             Ok(probed) => probed,
             Err(error) => {

@@ -70,10 +70,8 @@ impl DdlExecutor<'_> {
         (objects, shards): (Vec<TableName>, &[ShardId]),
         related: Option<Vec<TableName>>,
     ) -> Result<ActiveJob, ExecError> {
-        let (planned, shards) = (
-            self.planned_keys.as_ref(),
-            &self.worker.catalog().with_dialect_shard(shards),
-        );
+        let shards = &self.worker.catalog().with_dialect_shard(shards);
+        let planned = self.planned_keys.as_ref();
         let sent = planned.and_then(|keys| keys.client_statement(statement));
         let statement = sent.as_deref().unwrap_or(statement);
         // A database instead copies the default collation of one shard.
@@ -108,9 +106,8 @@ impl DdlExecutor<'_> {
         };
         let mut job = ActiveJob::new((id, owner), progress, objects, ddl_lock);
         job.cancel_watch = Some(self.watch_job(id, owner));
-        if let Some(shard) =
-            referencing_table_shard(&catalog, &job.objects).filter(|_| !job.resumed)
-        {
+        let referencing = referencing_table_shard(&catalog, &job.objects);
+        if let Some(shard) = referencing.filter(|_| !job.resumed) {
             job.put_first(shard);
         }
         let is_truncate = self.is_truncate(statement);

@@ -148,9 +148,8 @@ impl DdlExecutor<'_> {
         router::stored_locks::check(&catalog, database, (run.text, tokens))?;
         // A resharding job has placed only the views that existed when it started.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
-        catalog
-            .check_not_resharding(&tables)
-            .map_err(MetaError::Rejected)?;
+        let checked = catalog.check_not_resharding(&tables);
+        checked.map_err(MetaError::Rejected)?;
         let default_shard = catalog.default_shard(Some(&name.database));
         let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
         let one = |shard| ViewLocation {
@@ -161,9 +160,8 @@ impl DdlExecutor<'_> {
         let is_adapted = |t: &Arc<Table>| {
             t.placement != Placement::Reference && catalog.is_adapted(&t.placement)
         };
-        let needs_gather = names.tables.iter().any(is_adapted);
         match names.common_placement() {
-            _ if needs_gather => {
+            _ if names.tables.iter().any(is_adapted) => {
                 let shard = shard_of_unsharded_tables(&catalog, &names)?
                     .or(catalog.dialect_shard().map(|s| s.id));
                 return Ok(ViewLocation {

@@ -1,8 +1,8 @@
 //! Parses expressions and query blocks, which contain each other. Source: MySQL "Operator Precedence".
 
 use super::parser::Parser;
-use super::tree::{Expr, Item, Lock, Relation, Select, Source};
-use crate::argument::{Prefix, Value};
+use super::tree::{Expr, Item, Lock, Select, Source, TableFactor};
+use crate::argument::{Constant, Prefix};
 use crate::collation::Charset;
 use sql::{Op, TokenKind};
 
@@ -144,7 +144,7 @@ impl Parser<'_> {
     }
 
     /// Consumes a literal or parameter.
-    pub(super) fn value(&mut self) -> Option<Value> {
+    pub(super) fn value(&mut self) -> Option<Constant> {
         use TokenKind::{Decimal, Float, Hex, Int, Param, Str, Word};
         let prefix = match (self.kind(0)?, self.kind(1)) {
             (Int | Decimal | Float | Str | Hex | Param, _) => Prefix::None,
@@ -156,7 +156,7 @@ impl Parser<'_> {
             _ => return None,
         };
         self.at += if prefix == Prefix::None { 1 } else { 2 };
-        Some(Value {
+        Some(Constant {
             token: self.at - 1,
             prefix,
         })
@@ -357,9 +357,9 @@ impl Parser<'_> {
         let (mut all, mut is_left_join) = (Vec::new(), false);
         loop {
             let relation = if self.is_op(Op::LParen) {
-                Relation::Derived(Box::new(self.group()?.query()?))
+                TableFactor::Derived(Box::new(self.group()?.query()?))
             } else {
-                Relation::Table(self.object_name()?)
+                TableFactor::Table(self.object_name()?)
             };
             self.eat("AS");
             let alias = self.name();
@@ -401,11 +401,8 @@ impl Parser<'_> {
             block.group = self.clause().expressions()?;
         }
         block.having = self.eat("HAVING").then(|| self.clause().expression());
-        for item in self
-            .eat("ORDER BY")
-            .then(|| self.clause().list())
-            .unwrap_or_default()
-        {
+        let order = self.eat("ORDER BY").then(|| self.clause());
+        for item in order.into_iter().flat_map(Self::list) {
             let last = item.within(item.end.checked_sub(1)?..item.end);
             let end = item.end - usize::from(last.is_any("ASC DESC"));
             block

@@ -1,18 +1,18 @@
 //! Parses statements.
 
 use super::parser::Parser;
-use super::tree::{Cell, Expr, Insert, Item, Select, SimpleRows, Statement};
-use crate::argument::Execution;
+use super::tree::{Cell, Expr, InsertTree, Item, Select, SimpleRows, SyntaxTree};
+use crate::argument::Invocation;
 use sql::Op;
 
 /// Parses a query or DML statement. Anything else, or unknown syntax between the clauses, is
-/// [`Statement::Unknown`].
-pub fn parse(execution: &Execution<'_>) -> Statement {
+/// [`SyntaxTree::Unknown`].
+pub fn parse(execution: &Invocation<'_>) -> SyntaxTree {
     let whole = Parser::new(execution.text, execution.tokens);
     let mut p = whole;
     let parsed = if p.is_any("INSERT REPLACE") {
         p.insert(execution.settings.is_unusual)
-            .map(Statement::Insert)
+            .map(SyntaxTree::Insert)
     } else if execution.settings.is_unusual {
         None
     } else if p.eat("UPDATE") {
@@ -20,7 +20,7 @@ pub fn parse(execution: &Execution<'_>) -> Statement {
     } else if p.eat("DELETE") {
         p.delete()
     } else {
-        p.query().map(Statement::Select)
+        p.query().map(SyntaxTree::Select)
     };
     parsed.unwrap_or_else(|| {
         // The verb may follow WITH or SET STATEMENT.
@@ -29,7 +29,7 @@ pub fn parse(execution: &Execution<'_>) -> Statement {
             p.is_any("SELECT CREATE DO") || p.is_any("INSERT REPLACE UPDATE DELETE") && !p.is_call()
         });
         let is_write = verb.is_any("INSERT REPLACE UPDATE DELETE");
-        Statement::Unknown {
+        SyntaxTree::Unknown {
             tokens: whole.end,
             is_write,
         }
@@ -37,7 +37,7 @@ pub fn parse(execution: &Execution<'_>) -> Statement {
 }
 
 /// Returns the rows of an `INSERT ... VALUES` if they consist only of constants.
-pub fn simple_rows(execution: &Execution<'_>) -> Option<SimpleRows> {
+pub fn simple_rows(execution: &Invocation<'_>) -> Option<SimpleRows> {
     let mut p = Parser::new(execution.text, execution.tokens);
     p.is_any("INSERT REPLACE").then_some(())?;
     p.insert_head()?;
@@ -88,7 +88,7 @@ impl Parser<'_> {
     }
 
     /// Parses an INSERT or REPLACE up to the end of its column list.
-    fn insert_head(&mut self) -> Option<Insert> {
+    fn insert_head(&mut self) -> Option<InsertTree> {
         let is_upsert = self.is_any("REPLACE");
         self.at += 1;
         while self.is_any("LOW_PRIORITY HIGH_PRIORITY IGNORE INTO") {
@@ -101,7 +101,7 @@ impl Parser<'_> {
             columns = Some(group.list().into_iter().map(name).collect::<Option<_>>()?);
             *self = after;
         }
-        Some(Insert {
+        Some(InsertTree {
             table,
             columns,
             query: None,
@@ -111,7 +111,7 @@ impl Parser<'_> {
         })
     }
 
-    fn insert(mut self, is_unusual: bool) -> Option<Insert> {
+    fn insert(mut self, is_unusual: bool) -> Option<InsertTree> {
         let mut insert = self.insert_head()?;
         let is_tail = |p: &Self| p.is_any("RETURNING") || { *p }.eat("ON DUPLICATE KEY UPDATE");
         let source = self.until(is_tail);
@@ -127,7 +127,7 @@ impl Parser<'_> {
         Some(insert)
     }
 
-    fn update(mut self) -> Option<Statement> {
+    fn update(mut self) -> Option<SyntaxTree> {
         self.eat("LOW_PRIORITY");
         self.eat("IGNORE");
         let mut block = Select {
@@ -142,10 +142,10 @@ impl Parser<'_> {
             block.items.push(Item::Expr(assignment.expression(), None));
         }
         self.trailing_clauses(&mut block)?;
-        self.is_done().then_some(Statement::Update(block, columns))
+        self.is_done().then_some(SyntaxTree::Update(block, columns))
     }
 
-    fn delete(mut self) -> Option<Statement> {
+    fn delete(mut self) -> Option<SyntaxTree> {
         let has_targets = !self.until(|p| p.is_any("FROM")).is_empty();
         self.expect("FROM")?;
         let mut block = Select {
@@ -164,7 +164,7 @@ impl Parser<'_> {
                 .push(Item::Expr(Expr::Unknown(self.at..self.end), None));
             self.at = self.end;
         }
-        self.is_done().then_some(Statement::Delete(
+        self.is_done().then_some(SyntaxTree::Delete(
             block,
             has_targets || has_using || has_returning,
         ))

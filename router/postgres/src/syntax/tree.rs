@@ -1,13 +1,13 @@
 //! Syntax trees, and the tables that they name.
 #![allow(missing_docs)] // The names are those of the SQL clauses.
 
-use crate::argument::Value;
+use crate::argument::Constant;
 use sql::ObjectName;
 use std::ops::Range;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Expr {
-    Value(Value),
+    Value(Constant),
     Null,
     Bool(bool),
     Column(Option<ObjectName>, String),
@@ -45,7 +45,7 @@ pub enum Item {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Relation {
+pub enum TableFactor {
     Table(ObjectName),
     Derived(Box<Select>),
 }
@@ -53,7 +53,7 @@ pub enum Relation {
 /// A table of a FROM clause, joined to all before it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Source {
-    pub relation: Relation,
+    pub relation: TableFactor,
     pub alias: Option<String>,
     pub is_left_join: bool,
     pub on: Option<Expr>,
@@ -90,8 +90,8 @@ pub struct Select {
     pub having: Option<Expr>,
     /// Each expression with true for DESC.
     pub order: Vec<(Expr, bool)>,
-    pub limit: Option<Value>,
-    pub offset: Option<Value>,
+    pub limit: Option<Constant>,
+    pub offset: Option<Constant>,
     pub lock: Option<Lock>,
     /// The other operands of UNION, EXCEPT and INTERSECT.
     pub operands: Vec<Select>,
@@ -102,7 +102,7 @@ pub struct Select {
 /// What a row in `INSERT ... VALUES` may consist of to be inserted directly.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Cell {
-    Value(Value),
+    Value(Constant),
     Null,
     Bool(bool),
     Default,
@@ -118,7 +118,7 @@ pub struct SimpleRows {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Insert {
+pub struct InsertTree {
     pub table: ObjectName,
     pub columns: Option<Vec<String>>,
     pub query: Option<Select>,
@@ -131,13 +131,13 @@ pub struct Insert {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Statement {
+pub enum SyntaxTree {
     Select(Select),
     /// The items of the block are the assigned values, in the order of the columns.
     Update(Select, Vec<Expr>),
     /// With true if the statement has modifiers, RETURNING, or the syntax for several tables.
     Delete(Select, bool),
-    Insert(Insert),
+    Insert(InsertTree),
     /// Any other statement, with its number of tokens.
     Unknown {
         tokens: usize,
@@ -216,7 +216,7 @@ impl Select {
     fn add_parts<'t>(&'t self, out: &mut Vec<Part<'t>>) {
         out.push(Part::Block(self));
         for source in &self.sources {
-            if let Relation::Derived(query) = &source.relation {
+            if let TableFactor::Derived(query) = &source.relation {
                 query.add_parts(out);
             }
         }
@@ -231,24 +231,24 @@ impl Select {
     }
 }
 
-impl Statement {
+impl SyntaxTree {
     /// Returns all query blocks, the outermost first, and all tokens of unknown syntax.
     pub fn parts(&self) -> Vec<Part<'_>> {
         let mut out = Vec::new();
         match self {
-            Statement::Select(block)
-            | Statement::Update(block, _)
-            | Statement::Delete(block, _) => {
+            SyntaxTree::Select(block)
+            | SyntaxTree::Update(block, _)
+            | SyntaxTree::Delete(block, _) => {
                 block.add_parts(&mut out);
             }
-            Statement::Insert(insert) => {
+            SyntaxTree::Insert(insert) => {
                 insert
                     .query
                     .iter()
                     .for_each(|query| query.add_parts(&mut out));
                 out.push(Part::Unknown(insert.rest.clone()));
             }
-            Statement::Unknown { tokens, .. } => out.push(Part::Unknown(0..*tokens)),
+            SyntaxTree::Unknown { tokens, .. } => out.push(Part::Unknown(0..*tokens)),
         }
         out
     }
@@ -257,8 +257,8 @@ impl Statement {
     pub fn is_write(&self) -> bool {
         !matches!(
             self,
-            Statement::Select(_)
-                | Statement::Unknown {
+            SyntaxTree::Select(_)
+                | SyntaxTree::Unknown {
                     is_write: false,
                     ..
                 }

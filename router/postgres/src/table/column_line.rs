@@ -1,8 +1,8 @@
 //! Parses the line of a column in SHOW CREATE TABLE.
 
 use crate::Obstacle;
-use crate::collation::Collation;
-use crate::column::{Column, DefaultValue, Kind};
+use crate::collation::PgCollation;
+use crate::column::{DefaultValue, Kind, PgColumn};
 use crate::names::unhex;
 use sql::cursor::Cursor;
 use sql::ident::quote_name;
@@ -65,7 +65,8 @@ fn type_name(c: &mut Cursor<'_>, collation: &str) -> Option<TypeName> {
 
 fn kind_of(t: TypeName) -> Result<Kind, String> {
     let number = |n: usize| t.numbers.get(n).copied().unwrap_or(0);
-    let collation = || Collation::of(&t.collation).ok_or(format!("the collation {}", t.collation));
+    let collation =
+        || PgCollation::of(&t.collation).ok_or(format!("the collation {}", t.collation));
     let integer = |bits: u32| Kind::Integer {
         min: if t.is_unsigned { 0 } else { -(1 << (bits - 1)) },
         max: (1 << (bits - u32::from(!t.is_unsigned))) - 1,
@@ -172,14 +173,14 @@ pub(super) fn parse(
     mut c: Cursor<'_>,
     line: &str,
     collation: &str,
-) -> Result<(Column, bool), Obstacle> {
+) -> Result<(PgColumn, bool), Obstacle> {
     let name = c.spelling().ok_or("a definition that cannot be parsed")?;
     let refuse = |what: &str| Obstacle(format!("{what} of column {name}"));
     let start = c.position();
     let shown = type_name(&mut c, collation).ok_or_else(|| refuse("the type"))?;
     let is_rounded = shown.numbers.len() == 2 || shown.is_unsigned;
     let kind = kind_of(shown).map_err(|what| refuse(&what))?;
-    let mut column = Column {
+    let mut column = PgColumn {
         name: name.clone(),
         needs_server: kind == Kind::Float || kind == Kind::Double && is_rounded,
         kind,

@@ -4,11 +4,11 @@ use super::function::has_aggregate;
 use super::scope::{Grouping, Scope, Translator, Visible};
 use super::types::{Type, Typed, direction};
 use crate::Obstacle;
-use crate::argument::{Argument, Value};
-use crate::conversion::Conversion;
+use crate::argument::{Argument, Constant};
+use crate::conversion::PgConversion;
 use crate::names::quote_table;
 use crate::rows::Output;
-use crate::syntax::{Expr, Item, Relation, Select, Source};
+use crate::syntax::{Expr, Item, Select, Source, TableFactor};
 use sql::{ObjectName, TokenKind};
 use std::ops::Range;
 
@@ -76,7 +76,7 @@ impl Translator<'_> {
         block: &Select,
         is_ordered: bool,
     ) -> Result<(Columns, String), Obstacle> {
-        let mut sql = self.from_and_where(block)?;
+        let mut sql = self.sources_and_filter(block)?;
         let items = self.items(block)?;
         let aliases = items
             .iter()
@@ -106,7 +106,8 @@ impl Translator<'_> {
         }
         sql += &self.limit(block.limit, block.offset)?;
         if let Some(lock) = block.lock {
-            let is_plain = |s: &Source| !s.is_left_join && matches!(s.relation, Relation::Table(_));
+            let is_plain =
+                |s: &Source| !s.is_left_join && matches!(s.relation, TableFactor::Table(_));
             if keys.is_some() || !block.sources.iter().all(is_plain) {
                 return Err("a locking read with groups, outer joins or derived tables".into());
             }
@@ -116,12 +117,12 @@ impl Translator<'_> {
     }
 
     /// Adds the block's tables to the scope, and returns its FROM and WHERE clauses.
-    fn from_and_where(&mut self, block: &Select) -> Result<String, Obstacle> {
+    fn sources_and_filter(&mut self, block: &Select) -> Result<String, Obstacle> {
         let (mut sql, mut conditions) = (String::new(), Vec::new());
         for source in &block.sources {
             let alias = self.new_alias();
             let (relation, mut visible) = match &source.relation {
-                Relation::Table(name) => {
+                TableFactor::Table(name) => {
                     let table = self.table(name)?;
                     conditions.push(table.version_check());
                     (
@@ -129,7 +130,7 @@ impl Translator<'_> {
                         self.visible(&table, source.alias.as_ref(), &alias),
                     )
                 }
-                Relation::Derived(query) => self.derived(query, source, &alias)?,
+                TableFactor::Derived(query) => self.derived(query, source, &alias)?,
             };
             for (_, column, _) in &mut visible.columns {
                 column.is_nullable |= source.is_left_join;
@@ -228,7 +229,7 @@ impl Translator<'_> {
     }
 
     /// Returns the item that an integer in GROUP BY or ORDER BY stands for.
-    fn ordinal<'e>(&mut self, value: Value, items: &'e Items) -> Result<&'e Expr, Obstacle> {
+    fn ordinal<'e>(&mut self, value: Constant, items: &'e Items) -> Result<&'e Expr, Obstacle> {
         self.pin(value.token..value.token + 1)?;
         match self.execution.argument(value) {
             Argument::Integer(n @ 1..=0xffff) => items.get(n as usize - 1).map(|(_, expr)| expr),
@@ -237,7 +238,8 @@ impl Translator<'_> {
         .ok_or_else(|| "a constant in GROUP BY or ORDER BY".into())
     }
 
-    /// Translates the grouping keys, and makes the scope a grouped one. Returns `None` if there are no groups.
+    /// Translates the grouping keys, and makes the scope a grouped one. Returns `None` if there are no
+    /// groups.
     fn group(
         &mut self,
         block: &Select,
@@ -369,10 +371,10 @@ impl Translator<'_> {
         order
     }
 
-    pub(crate) fn count(&mut self, value: Value) -> Result<String, Obstacle> {
+    pub(crate) fn count(&mut self, value: Constant) -> Result<String, Obstacle> {
         match self.execution.argument(value) {
             Argument::Integer(_) | Argument::Unsigned(_) => Ok(self
-                .parameter(value, Conversion::Integer, Type::SIGNED)?
+                .parameter(value, PgConversion::Integer, Type::SIGNED)?
                 .sql),
             _ => Err("this LIMIT".into()),
         }
@@ -380,8 +382,8 @@ impl Translator<'_> {
 
     pub(super) fn limit(
         &mut self,
-        limit: Option<Value>,
-        offset: Option<Value>,
+        limit: Option<Constant>,
+        offset: Option<Constant>,
     ) -> Result<String, Obstacle> {
         let mut sql = String::new();
         for (clause, value) in [("LIMIT", limit), ("OFFSET", offset)] {

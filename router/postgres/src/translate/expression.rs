@@ -1,12 +1,12 @@
 //! Translates expressions.
 
-use super::scope::{Binding, Translator};
+use super::scope::{PgBinding, Translator};
 use super::types::{INTEGER_DIGITS, Type, Typed};
 use crate::Obstacle;
-use crate::argument::{Argument, Prefix, Value};
-use crate::collation::Collation;
-use crate::conversion::{Conversion, DECIMAL_DIGITS, DECIMAL_SCALE, DOUBLE_DIGITS};
-use crate::syntax::Expr;
+use crate::argument::{Argument, Constant, Prefix};
+use crate::collation::PgCollation;
+use crate::conversion::{DECIMAL_DIGITS, DECIMAL_SCALE, DOUBLE_DIGITS, PgConversion};
+use crate::syntax::{Expr, Select};
 use sql::ObjectName;
 
 /// The limits of DECIMAL, beyond which a server rounds.
@@ -24,7 +24,7 @@ fn boolean(sql: String) -> Translated {
 }
 
 /// Returns the literal or parameter that `expr` is, and its explicit collation.
-fn value_of(expr: &Expr) -> Option<(Value, Option<&str>)> {
+fn value_of(expr: &Expr) -> Option<(Constant, Option<&str>)> {
     match expr {
         Expr::Value(value) => Some((*value, None)),
         Expr::Collate(inner, collation) => Some((value_of(inner)?.0, Some(collation))),
@@ -56,19 +56,7 @@ impl Translator<'_> {
             Expr::Null => Ok(Typed::new("NULL".to_string(), Type::Null)),
             Expr::Bool(value) => boolean(value.to_string()),
             Expr::Column(table, name) => self.column(table.as_ref(), name),
-            Expr::Negative(operand) => match self.value(operand)? {
-                Typed {
-                    sql,
-                    kind: kind @ Type::Decimal { .. },
-                    ..
-                } => Ok(Typed::new(format!("(- {sql})"), kind)),
-                Typed {
-                    sql,
-                    kind: Type::Integer { is_wide: false, .. },
-                    ..
-                } => Ok(Typed::new(format!("(- {sql}::bigint)"), Type::SIGNED)),
-                _ => Err("a minus sign before this type".into()),
-            },
+            Expr::Negative(operand) => self.negative(operand),
             Expr::Not(operand) => boolean(format!("NOT {}", self.condition(operand)?)),
             Expr::Logical(operator, all) => {
                 let all: Result<Vec<_>, _> =
@@ -88,17 +76,7 @@ impl Translator<'_> {
             }
             Expr::Like(both) => self.like(both),
             Expr::In(operand, list) => self.in_list(operand, list),
-            Expr::InQuery(operand, query) => {
-                let (sql, mut column) = self.subquery(query)?;
-                column.sql = "q.c0".to_string();
-                let operand = self.beside(operand, &column.kind)?;
-                operand.kind.common(&column.kind)?;
-                boolean(format!(
-                    "{} IN (SELECT {} FROM ({sql}) q)",
-                    operand.identity()?,
-                    column.identity()?
-                ))
-            }
+            Expr::InQuery(operand, query) => self.in_query(operand, query),
             Expr::Exists(query) => boolean(format!("EXISTS ({})", self.block(query)?.0)),
             Expr::Subquery(query) => match self.subquery(query)? {
                 (_, column) if !column.members.is_empty() => {
@@ -123,6 +101,34 @@ impl Translator<'_> {
                     word.unwrap_or("constants")
                 )))
             }
+        }
+    }
+
+    fn in_query(&mut self, operand: &Expr, query: &Select) -> Translated {
+        let (sql, mut column) = self.subquery(query)?;
+        column.sql = "q.c0".to_string();
+        let operand = self.beside(operand, &column.kind)?;
+        operand.kind.common(&column.kind)?;
+        boolean(format!(
+            "{} IN (SELECT {} FROM ({sql}) q)",
+            operand.identity()?,
+            column.identity()?
+        ))
+    }
+
+    fn negative(&mut self, operand: &Expr) -> Translated {
+        match self.value(operand)? {
+            Typed {
+                sql,
+                kind: kind @ Type::Decimal { .. },
+                ..
+            } => Ok(Typed::new(format!("(- {sql})"), kind)),
+            Typed {
+                sql,
+                kind: Type::Integer { is_wide: false, .. },
+                ..
+            } => Ok(Typed::new(format!("(- {sql}::bigint)"), Type::SIGNED)),
+            _ => Err("a minus sign before this type".into()),
         }
     }
 
@@ -203,18 +209,18 @@ impl Translator<'_> {
 
     pub(super) fn parameter(
         &mut self,
-        value: Value,
-        conversion: Conversion,
+        value: Constant,
+        conversion: PgConversion,
         kind: Type,
     ) -> Translated {
         Ok(Typed::new(
-            self.bind(Binding::Value(value, conversion))?,
+            self.bind(PgBinding::Value(value, conversion))?,
             kind,
         ))
     }
 
     /// Translates a literal or parameter with its own type.
-    fn constant(&mut self, value: Value) -> Translated {
+    fn constant(&mut self, value: Constant) -> Translated {
         let collation = self
             .execution
             .settings
@@ -223,20 +229,20 @@ impl Translator<'_> {
             .filter(|_| value.prefix == Prefix::None);
         match (self.execution.argument(value), collation) {
             (Argument::Null, _) => Ok(Typed::new("NULL".to_string(), Type::Null)),
-            (Argument::Integer(_), _) => self.parameter(value, Conversion::Integer, Type::SIGNED),
+            (Argument::Integer(_), _) => self.parameter(value, PgConversion::Integer, Type::SIGNED),
             (Argument::Unsigned(_), _) => self.parameter(
                 value,
-                Conversion::Number,
+                PgConversion::Number,
                 Type::Integer {
                     is_unsigned: true,
                     is_wide: true,
                 },
             ),
-            (Argument::Decimal(_), _) => self.parameter(value, Conversion::Number, DECIMAL),
-            (Argument::Double(_), _) => self.parameter(value, Conversion::Double, Type::Double),
+            (Argument::Decimal(_), _) => self.parameter(value, PgConversion::Number, DECIMAL),
+            (Argument::Double(_), _) => self.parameter(value, PgConversion::Double, Type::Double),
             (Argument::Text(_), Some(collation)) => self.parameter(
                 value,
-                Conversion::Text(collation.charset),
+                PgConversion::Text(collation.charset),
                 Type::Text(collation),
             ),
             _ => Err("a constant of this type".into()),
@@ -244,28 +250,28 @@ impl Translator<'_> {
     }
 
     /// Returns how a constant is compared with a value of type `other`.
-    fn conversion(&self, expr: &Expr, other: &Type) -> Option<(Value, Conversion, Type)> {
+    fn conversion(&self, expr: &Expr, other: &Type) -> Option<(Constant, PgConversion, Type)> {
         use Argument::{Decimal, Integer, Null, Text, Unsigned};
         let (value, collation) = value_of(expr)?;
-        let is_own = |name| Collation::of(name).is_some_and(|c| *other == Type::Text(c));
+        let is_own = |name| PgCollation::of(name).is_some_and(|c| *other == Type::Text(c));
         collation.is_none_or(is_own).then_some(())?;
         let conversion = match (other, self.execution.argument(value)) {
             (Type::Integer { is_wide: false, .. }, Integer(_) | Unsigned(_) | Text(_) | Null) => {
-                Conversion::Integer
+                PgConversion::Integer
             }
             (
                 Type::Integer { .. } | Type::Decimal { .. },
                 Integer(_) | Unsigned(_) | Decimal(_) | Null,
-            ) => Conversion::Number,
+            ) => PgConversion::Number,
             (Type::Decimal { digits, scale }, Text(_)) if digits + scale <= DOUBLE_DIGITS => {
-                Conversion::Number
+                PgConversion::Number
             }
-            (Type::Double, _) => Conversion::Double,
-            (Type::Text(collation), _) => Conversion::Text(collation.charset),
-            (Type::Bytes, _) => Conversion::Bytes,
-            (Type::Date | Type::DateTime { .. }, _) => Conversion::DateTime,
-            (Type::Time, _) => Conversion::Time,
-            (Type::Uuid, _) => Conversion::Uuid,
+            (Type::Double, _) => PgConversion::Double,
+            (Type::Text(collation), _) => PgConversion::Text(collation.charset),
+            (Type::Bytes, _) => PgConversion::Bytes,
+            (Type::Date | Type::DateTime { .. }, _) => PgConversion::DateTime,
+            (Type::Time, _) => PgConversion::Time,
+            (Type::Uuid, _) => PgConversion::Uuid,
             _ => return None,
         };
         Some((value, conversion, other.clone()))
@@ -327,7 +333,8 @@ impl Translator<'_> {
         if operator.starts_with("IS") {
             // Unlike IS NOT DISTINCT FROM, this can use an index.
             return boolean(format!(
-                "{left} = {right} AND {left} IS NOT NULL AND {right} IS NOT NULL OR {left} IS NULL AND {right} IS NULL"
+                "{left} = {right} AND {left} IS NOT NULL AND {right} IS NOT NULL OR {left} IS NULL AND \
+                 {right} IS NULL"
             ));
         }
         boolean(format!("{left} {operator} {right}"))
@@ -366,7 +373,7 @@ impl Translator<'_> {
         let constants = constants
             .filter(|all| value_of(operand).is_none() && all.iter().all(|c| c.1 == all[0].1));
         if let Some(all @ [(_, conversion, _), ..]) = constants.as_deref() {
-            let array = self.bind(Binding::List(
+            let array = self.bind(PgBinding::List(
                 all.iter().map(|c| c.0).collect(),
                 conversion.clone(),
             ))?;

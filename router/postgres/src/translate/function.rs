@@ -1,6 +1,6 @@
 //! Translates functions. Each is listed with the types for which its result is known to be MySQL's.
 
-use super::scope::{Binding, Translator};
+use super::scope::{PgBinding, Translator};
 use super::types::{INTEGER_DIGITS, Type, Typed};
 use crate::Obstacle;
 use crate::argument::Argument;
@@ -58,7 +58,7 @@ impl Translator<'_> {
                     .utc_offset_s
                     .ok_or("NOW() in a named time zone")?;
                 Ok(Typed::new(
-                    self.bind(Binding::Now(fraction, false))?,
+                    self.bind(PgBinding::Now(fraction, false))?,
                     Type::DateTime { fraction },
                 ))
             }

@@ -1,11 +1,11 @@
 //! The state of a translation: the visible tables, and the parameters.
 
 use super::types::Typed;
-use crate::argument::{Argument, Execution, Value};
-use crate::conversion::{Conversion, now};
+use crate::argument::{Argument, Constant, Invocation};
+use crate::conversion::{PgConversion, now};
 use crate::names::array;
 use crate::syntax::Expr;
-use crate::{Obstacle, Table};
+use crate::{Obstacle, PgTable};
 use catalog::SameName;
 use sql::ObjectName;
 use std::ops::Range;
@@ -16,49 +16,50 @@ const PARAMETERS_MAX: usize = 30_000;
 
 /// The source of a parameter's value.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Binding {
+pub enum PgBinding {
     /// A literal or parameter of the MySQL statement.
-    Value(Value, Conversion),
+    Value(Constant, PgConversion),
     /// An array of them.
-    List(Vec<Value>, Conversion),
+    List(Vec<Constant>, PgConversion),
     /// NOW() with this precision; with true in UTC.
     Now(u32, bool),
 }
 
 /// A statement for PostgreSQL.
 #[derive(Debug, Clone)]
-pub struct Query {
+pub struct PgQuery {
     /// The text, with parameters from `$1`. All are cast explicitly.
     pub sql: String,
     /// The parameters.
-    pub bindings: Vec<Binding>,
+    pub bindings: Vec<PgBinding>,
 }
 
-impl Binding {
+impl PgBinding {
     /// Returns the name of the parameter's PostgreSQL type, with `[]` for an array.
     pub fn type_name(&self) -> String {
         match self {
-            Binding::Value(_, conversion) => conversion.target().to_string(),
-            Binding::List(_, conversion) => format!("{}[]", conversion.target()),
-            Binding::Now(..) => "timestamp".to_string(),
+            PgBinding::Value(_, conversion) => conversion.target().to_string(),
+            PgBinding::List(_, conversion) => format!("{}[]", conversion.target()),
+            PgBinding::Now(..) => "timestamp".to_string(),
         }
     }
 
-    fn value(&self, execution: &Execution<'_>) -> Option<Option<String>> {
-        let convert = |value: &Value, conversion: &Conversion| match execution.argument(*value) {
+    fn value(&self, execution: &Invocation<'_>) -> Option<Option<String>> {
+        let convert = |value: &Constant, conversion: &PgConversion| match execution.argument(*value)
+        {
             Argument::Null => Some(None),
             argument => conversion.apply(&argument, execution).map(Some),
         };
         match self {
-            Binding::Value(value, conversion) => convert(value, conversion),
-            Binding::List(values, conversion) => {
+            PgBinding::Value(value, conversion) => convert(value, conversion),
+            PgBinding::List(values, conversion) => {
                 let all: Option<Vec<_>> = values
                     .iter()
                     .map(|value| convert(value, conversion))
                     .collect();
                 Some(Some(array(all?)))
             }
-            Binding::Now(fraction, is_utc) => now(execution, *fraction, *is_utc).map(Some),
+            PgBinding::Now(fraction, is_utc) => now(execution, *fraction, *is_utc).map(Some),
         }
     }
 }
@@ -67,12 +68,12 @@ fn inexact() -> Obstacle {
     "a value that the server would convert".into()
 }
 
-impl Query {
+impl PgQuery {
     /// Returns the parameters of an execution in PostgreSQL's text form.
     ///
     /// # Errors
     /// A value needs a conversion that only a MySQL server performs exactly.
-    pub fn parameters(&self, execution: &Execution<'_>) -> Result<Vec<Option<String>>, Obstacle> {
+    pub fn parameters(&self, execution: &Invocation<'_>) -> Result<Vec<Option<String>>, Obstacle> {
         self.bindings
             .iter()
             .map(|binding| binding.value(execution).ok_or_else(inexact))
@@ -113,11 +114,11 @@ pub(crate) struct Scope {
 
 /// Translates one statement.
 pub(crate) struct Translator<'a> {
-    pub execution: &'a Execution<'a>,
-    tables: &'a [Rc<Table>],
+    pub execution: &'a Invocation<'a>,
+    tables: &'a [Rc<PgTable>],
     /// True if the translation is for this execution only.
     checks_values: bool,
-    pub bindings: Vec<Binding>,
+    pub bindings: Vec<PgBinding>,
     /// The enclosing blocks, the innermost last.
     pub scopes: Vec<Scope>,
     /// The token ranges that the translation depends on.
@@ -127,8 +128,8 @@ pub(crate) struct Translator<'a> {
 
 impl<'a> Translator<'a> {
     pub(crate) fn new(
-        execution: &'a Execution<'a>,
-        tables: &'a [Rc<Table>],
+        execution: &'a Invocation<'a>,
+        tables: &'a [Rc<PgTable>],
         checks_values: bool,
     ) -> Self {
         Self {
@@ -142,14 +143,14 @@ impl<'a> Translator<'a> {
         }
     }
 
-    pub(crate) fn query(&self, sql: String) -> Query {
-        Query {
+    pub(crate) fn query(&self, sql: String) -> PgQuery {
+        PgQuery {
             sql,
             bindings: self.bindings.clone(),
         }
     }
 
-    pub(crate) fn table(&self, name: &ObjectName) -> Result<Rc<Table>, Obstacle> {
+    pub(crate) fn table(&self, name: &ObjectName) -> Result<Rc<PgTable>, Obstacle> {
         let database = name
             .database
             .as_ref()
@@ -171,7 +172,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns the reference to a parameter.
-    pub(super) fn bind(&mut self, binding: Binding) -> Result<String, Obstacle> {
+    pub(super) fn bind(&mut self, binding: PgBinding) -> Result<String, Obstacle> {
         if self.checks_values && binding.value(self.execution).is_none() {
             return Err(inexact());
         }
@@ -195,7 +196,7 @@ impl<'a> Translator<'a> {
 
     /// Describes a base table that has the name `shown` in the MySQL statement, and `alias` in the
     /// translation.
-    pub(crate) fn visible(&self, table: &Table, shown: Option<&String>, alias: &str) -> Visible {
+    pub(crate) fn visible(&self, table: &PgTable, shown: Option<&String>, alias: &str) -> Visible {
         let offset_s = self.execution.settings.utc_offset_s;
         let columns = table.columns.iter();
         let columns = Vec::from_iter(columns.map(|c| {

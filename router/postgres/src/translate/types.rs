@@ -1,8 +1,8 @@
 //! The types of translated expressions.
 
 use crate::Obstacle;
-use crate::collation::{Charset, Collation};
-use crate::column::{Column, Kind};
+use crate::collation::{Charset, PgCollation};
+use crate::column::{Kind, PgColumn};
 use crate::names::literal;
 use crate::rows::Output;
 
@@ -26,7 +26,7 @@ pub(crate) enum Type {
         scale: u32,
     },
     Double,
-    Text(Collation),
+    Text(PgCollation),
     Bytes,
     Date,
     DateTime {
@@ -106,7 +106,7 @@ impl Typed {
     }
 
     /// Describes the column of the table `alias`. `utc_offset_s` is that of the session's time zone.
-    pub(super) fn of_column(alias: &str, column: &Column, utc_offset_s: Option<i32>) -> Self {
+    pub(super) fn of_column(alias: &str, column: &PgColumn, utc_offset_s: Option<i32>) -> Self {
         let mut out = Self::new(format!("{alias}.{}", column.quoted()), Type::Null);
         out.is_nullable = column.is_nullable;
         out.kind = match (&column.kind, utc_offset_s) {

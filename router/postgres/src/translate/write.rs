@@ -1,19 +1,19 @@
 //! Translates UPDATE and DELETE of one table.
 
-use super::scope::{Binding, Scope, Translator};
+use super::scope::{PgBinding, Scope, Translator};
 use super::types::{Type, Typed};
-use crate::column::{Column, Kind};
-use crate::conversion::Conversion;
+use crate::column::{Kind, PgColumn};
+use crate::conversion::PgConversion;
 use crate::names::quote_table;
-use crate::syntax::{Expr, Relation, Select, Source};
-use crate::{Obstacle, Table};
+use crate::syntax::{Expr, Select, Source, TableFactor};
+use crate::{Obstacle, PgTable};
 use catalog::SameName;
 use std::rc::Rc;
 
 /// The alias of the changed table.
 const TARGET: &str = "t0";
 
-fn reads_any(expr: &Expr, columns: &[&Column]) -> bool {
+fn reads_any(expr: &Expr, columns: &[&PgColumn]) -> bool {
     match expr {
         Expr::Column(_, name) => columns.iter().any(|column| column.name.is_name(name)),
         Expr::InQuery(..) | Expr::Exists(_) | Expr::Subquery(_) => !columns.is_empty(),
@@ -26,10 +26,10 @@ fn reads_any(expr: &Expr, columns: &[&Column]) -> bool {
 
 impl Translator<'_> {
     /// Makes the changed table visible, and returns it with the condition on its rows.
-    fn target(&mut self, block: &Select) -> Result<(Rc<Table>, String), Obstacle> {
+    fn target(&mut self, block: &Select) -> Result<(Rc<PgTable>, String), Obstacle> {
         let [
             Source {
-                relation: Relation::Table(name),
+                relation: TableFactor::Table(name),
                 alias,
                 ..
             },
@@ -56,7 +56,7 @@ impl Translator<'_> {
     fn locked_rows(
         &mut self,
         block: &Select,
-        (table, condition): (&Table, &str),
+        (table, condition): (&PgTable, &str),
         values: &[String],
     ) -> Result<String, Obstacle> {
         let key = table.primary_key_of(TARGET);
@@ -105,7 +105,7 @@ impl Translator<'_> {
         if table.has_checks {
             return Err("a CHECK constraint".into());
         }
-        let (mut columns, mut values) = (Vec::<&Column>::new(), Vec::new());
+        let (mut columns, mut values) = (Vec::<&PgColumn>::new(), Vec::new());
         for (target, value) in targets.iter().zip(block.item_expressions()) {
             let position = match target {
                 Expr::Column(_, name) => table.position(name),
@@ -171,13 +171,17 @@ impl Translator<'_> {
     }
 
     /// Returns the current time for a column; `precision` defaults to the column's.
-    fn stored_now(&mut self, column: &Column, precision: Option<u32>) -> Result<String, Obstacle> {
+    fn stored_now(
+        &mut self,
+        column: &PgColumn,
+        precision: Option<u32>,
+    ) -> Result<String, Obstacle> {
         match column.kind {
             Kind::DateTime { fraction } | Kind::Timestamp { fraction }
                 if precision.is_none_or(|p| p <= fraction) =>
             {
                 let is_utc = matches!(column.kind, Kind::Timestamp { .. });
-                self.bind(Binding::Now(precision.unwrap_or(fraction), is_utc))
+                self.bind(PgBinding::Now(precision.unwrap_or(fraction), is_utc))
             }
             _ => Err(Obstacle(format!(
                 "the current time in column {}",
@@ -187,13 +191,13 @@ impl Translator<'_> {
     }
 
     /// Returns the new value of a column. It fails at runtime where a server would round it or refuse it.
-    fn stored(&mut self, column: &Column, value: &Expr) -> Result<String, Obstacle> {
+    fn stored(&mut self, column: &PgColumn, value: &Expr) -> Result<String, Obstacle> {
         let kind = &column.kind;
         match value {
             Expr::Value(value) => {
-                let text = self.bind(Binding::Value(
+                let text = self.bind(PgBinding::Value(
                     *value,
-                    Conversion::Store(Box::new(column.clone())),
+                    PgConversion::Store(Box::new(column.clone())),
                 ))?;
                 return Ok(kind.parse_text(&text));
             }

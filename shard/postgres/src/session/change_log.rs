@@ -4,7 +4,7 @@
 use super::Session;
 use crate::failure::{Outcome, unsupported};
 use catalog::TableName;
-use postgres_sql::Table;
+use postgres_sql::PgTable;
 use postgres_sql::column::Kind;
 use postgres_sql::names::{literal, quote, quote_table};
 
@@ -16,11 +16,11 @@ fn log_name(log: &str) -> String {
 }
 
 /// Returns the primary key of the row `row` as resharding reads it from a MySQL server.
-fn key_values(table: &Table, row: &str) -> Outcome<String> {
+fn key_values(table: &PgTable, row: &str) -> Outcome<String> {
     let key = table
         .primary_key()
         .ok_or_else(|| unsupported("resharding without a primary key"))?;
-    let value = |part: &postgres_sql::table::KeyPart| {
+    let value = |part: &postgres_sql::table::PgKeyPart| {
         let column = &table.columns[part.column];
         let value = format!("{row}.{}", column.quoted());
         match column.kind {
@@ -35,8 +35,8 @@ fn key_values(table: &Table, row: &str) -> Outcome<String> {
 }
 
 impl Session {
-    /// Creates the log, and its trigger on the table. Only the table that serves writes entries, so the shadow
-    /// table can have the trigger in advance.
+    /// Creates the log, and its trigger on the table. Only the table that serves writes entries, so the
+    /// shadow table can have the trigger in advance.
     pub(super) async fn start_capture(&mut self, name: &TableName, log: &str) -> Outcome {
         self.begin_as_owner(LOCK_WAIT_S).await?;
         let (table, log_table) = (self.definition(name).await?, log_name(log));
@@ -57,8 +57,8 @@ impl Session {
         );
         let (table, trigger) = (quote_table(name), quote(log));
         let sql = format!(
-            "CREATE TABLE IF NOT EXISTS {log_table} (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, key text[]); \
-             GRANT SELECT, INSERT, DELETE ON {log_table} TO shardwright_rows; \
+            "CREATE TABLE IF NOT EXISTS {log_table} (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, \
+             key text[]); GRANT SELECT, INSERT, DELETE ON {log_table} TO shardwright_rows; \
              CREATE OR REPLACE FUNCTION {log_table}() RETURNS trigger LANGUAGE plpgsql AS {}; \
              CREATE OR REPLACE TRIGGER {trigger} AFTER INSERT OR UPDATE OR DELETE ON {table} FOR EACH ROW \
              EXECUTE FUNCTION {log_table}(); ALTER TABLE {table} ENABLE ALWAYS TRIGGER {trigger}",

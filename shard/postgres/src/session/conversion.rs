@@ -5,10 +5,10 @@ use super::Session;
 use crate::backend::Sql;
 use crate::failure::{Outcome, unsupported};
 use catalog::TableName;
-use postgres_sql::column::{Column, DefaultValue};
+use postgres_sql::column::{DefaultValue, PgColumn};
 use postgres_sql::names::{array, literal, quote_table};
 use postgres_sql::table::ROW_NUMBER;
-use postgres_sql::{Row, Table};
+use postgres_sql::{PgRow, PgTable};
 use sql::ident::quote_name;
 use std::slice::from_ref;
 
@@ -19,7 +19,7 @@ const CONDITIONS_MAX: usize = 64;
 const SCRATCH: &str = "shardwright_conversion";
 
 /// Returns a column's line in the temporary table, which has no key for an AUTO_INCREMENT column.
-fn line(column: &Column) -> String {
+fn line(column: &PgColumn) -> String {
     format!(
         "{} {}",
         quote_name(&column.name),
@@ -33,8 +33,8 @@ impl Session {
     /// Changes the columns from those of `old` to those of `new`; `origins` has the old position of each.
     pub(super) async fn change_columns(
         &mut self,
-        old: &Table,
-        new: &Table,
+        old: &PgTable,
+        new: &PgTable,
         origins: &[Option<usize>],
     ) -> Outcome {
         let alter = format!("ALTER TABLE {}", quote_table(&new.name));
@@ -57,7 +57,7 @@ impl Session {
         self.backend.run(&(sql + &renames)).await?;
         for (after, origin) in new.columns.iter().zip(origins) {
             let (name, kind) = (after.quoted(), after.kind.stored_type());
-            let before = origin.map(|n| Column {
+            let before = origin.map(|n| PgColumn {
                 name: after.name.clone(),
                 ..old.columns[n].clone()
             });
@@ -96,7 +96,7 @@ impl Session {
         }
     }
 
-    async fn has_rows(&mut self, table: &Table, condition: &str) -> Outcome<bool> {
+    async fn has_rows(&mut self, table: &PgTable, condition: &str) -> Outcome<bool> {
         Ok(self
             .backend
             .value(&format!(
@@ -111,10 +111,10 @@ impl Session {
     /// sql_mode, and returns the values of `after` by row.
     async fn altered(
         &mut self,
-        (old, before): (&Table, &[Column]),
-        rows: &[Row],
-        (change, after): (&str, &Column),
-    ) -> Outcome<Vec<(Option<usize>, Row)>> {
+        (old, before): (&PgTable, &[PgColumn]),
+        rows: &[PgRow],
+        (change, after): (&str, &PgColumn),
+    ) -> Outcome<Vec<(Option<usize>, PgRow)>> {
         let (name, restore) = (
             TableName::new(&old.name.database, SCRATCH),
             &self.variables.clone().restore,
@@ -147,7 +147,7 @@ impl Session {
         self.dialect.read(restore, (&name, from_ref(after))).await
     }
 
-    async fn add_column(&mut self, table: &Table, column: &Column) -> Outcome {
+    async fn add_column(&mut self, table: &PgTable, column: &PgColumn) -> Outcome {
         let (alter, name) = (
             format!("ALTER TABLE {}", quote_table(&table.name)),
             column.quoted(),
@@ -184,18 +184,18 @@ impl Session {
     }
 
     /// Returns the next rows of the cursor `chunks`, with their ctids.
-    async fn next_chunk(&mut self) -> Outcome<(Vec<String>, Vec<Row>)> {
+    async fn next_chunk(&mut self) -> Outcome<(Vec<String>, Vec<PgRow>)> {
         let fetch = format!("FETCH {CHUNK_ROWS} FROM chunks");
         let (rows, _) = self.backend.query(Sql::Internal(&fetch), &[]).await?;
         if rows.is_empty() {
             self.backend.run("CLOSE chunks").await?;
         }
         rows.iter()
-            .map(|row| Ok((row.try_get::<_, String>(0)?, row.try_get::<_, Row>(1)?)))
+            .map(|row| Ok((row.try_get::<_, String>(0)?, row.try_get::<_, PgRow>(1)?)))
             .collect()
     }
 
-    async fn open_chunks(&mut self, table: &Table, columns: &[Column]) -> Outcome {
+    async fn open_chunks(&mut self, table: &PgTable, columns: &[PgColumn]) -> Outcome {
         let values = Vec::from_iter(
             columns
                 .iter()
@@ -211,15 +211,16 @@ impl Session {
 
     async fn convert_column(
         &mut self,
-        (old, before): (&Table, &Column),
-        (new, after): (&Table, &Column),
+        (old, before): (&PgTable, &PgColumn),
+        (new, after): (&PgTable, &PgColumn),
     ) -> Outcome {
         let (table, kind) = (quote_table(&new.name), after.kind.stored_type());
         self.backend
             .run(&format!("ALTER TABLE {table} ADD {SCRATCH} {kind}"))
             .await?;
         let update = format!(
-            "UPDATE {table} r SET {SCRATCH} = {} FROM unnest($1::tid[], $2) v(id, value) WHERE r.ctid = v.id AND r.ctid = ANY($1::tid[])",
+            "UPDATE {table} r SET {SCRATCH} = {} FROM unnest($1::tid[], $2) v(id, value) WHERE r.ctid = \
+             v.id AND r.ctid = ANY($1::tid[])",
             after.kind.parse_text("v.value")
         );
         let change = format!("DEFAULT COLLATE {}, MODIFY", new.default_collation());
@@ -246,7 +247,7 @@ impl Session {
     }
 
     /// Lets the dialect shard evaluate the table's CHECK constraints for all rows.
-    async fn check_rows(&mut self, table: &Table) -> Outcome {
+    async fn check_rows(&mut self, table: &PgTable) -> Outcome {
         let restore = &self.variables.clone().restore;
         self.open_chunks(table, &table.columns).await?;
         loop {

@@ -7,7 +7,7 @@ use crate::failure::{Outcome, unsupported};
 use crate::plans;
 use catalog::TableName;
 use errors::ClientError;
-use postgres_sql::Table;
+use postgres_sql::PgTable;
 use postgres_sql::gather::Mention;
 use postgres_sql::names::{array, literal, quote_table, stored};
 use sql::ObjectName;
@@ -58,11 +58,12 @@ impl Session {
     }
 
     /// Reads the current definitions of those of these tables that exist.
-    pub(super) async fn read_definitions(&mut self, names: &[&TableName]) -> Outcome<Vec<Table>> {
+    pub(super) async fn read_definitions(&mut self, names: &[&TableName]) -> Outcome<Vec<PgTable>> {
         let sql = "SELECT w.n::int, d.description FROM unnest($1, $2) WITH ORDINALITY w(s, t, n) \
             JOIN pg_namespace s ON s.nspname = w.s::name \
             JOIN pg_class c ON c.relnamespace = s.oid AND c.relname = w.t::name AND c.relkind = 'r' \
-            JOIN pg_description d ON d.objoid = c.oid AND d.classoid = 'pg_class'::regclass AND d.objsubid = 0";
+            JOIN pg_description d ON d.objoid = c.oid AND d.classoid = 'pg_class'::regclass AND d.objsubid \
+            = 0";
         let parts = |part: fn(&TableName) -> &str| {
             Some(array(names.iter().map(|name| Some(stored(part(name))))))
         };
@@ -73,16 +74,16 @@ impl Session {
             .await?;
         let parse = |row: &tokio_postgres::Row| {
             let name = names[row.try_get::<_, i32>(0)? as usize - 1];
-            Table::parse(name, row.try_get(1)?).map_err(unsupported)
+            PgTable::parse(name, row.try_get(1)?).map_err(unsupported)
         };
         rows.iter().map(parse).collect()
     }
 
-    pub(super) async fn find_definition(&mut self, name: &TableName) -> Outcome<Option<Table>> {
+    pub(super) async fn find_definition(&mut self, name: &TableName) -> Outcome<Option<PgTable>> {
         Ok(self.read_definitions(&[name]).await?.pop())
     }
 
-    pub(super) async fn definition(&mut self, name: &TableName) -> Outcome<Table> {
+    pub(super) async fn definition(&mut self, name: &TableName) -> Outcome<PgTable> {
         Ok(self
             .find_definition(name)
             .await?
@@ -90,7 +91,7 @@ impl Session {
     }
 
     /// Returns the definitions of the tables that have a foreign key to `parent`, which need not exist.
-    pub(super) async fn children_of(&mut self, parent: &TableName) -> Outcome<Vec<Table>> {
+    pub(super) async fn children_of(&mut self, parent: &TableName) -> Outcome<Vec<PgTable>> {
         let sql = format!(
             "SELECT s.nspname, c.relname FROM pg_description d JOIN pg_class c ON c.oid = d.objoid \
              JOIN pg_namespace s ON s.oid = c.relnamespace \
@@ -112,12 +113,12 @@ impl Session {
         self.read_definitions(&Vec::from_iter(&names)).await
     }
 
-    /// Returns the tables on PostgreSQL among those that a statement may name, and the first certain name that
-    /// is none of them and no table of the dialect shard's own.
+    /// Returns the tables on PostgreSQL among those that a statement may name, and the first certain name
+    /// that is none of them and no table of the dialect shard's own.
     pub(super) async fn tables_of(
         &mut self,
         mentions: Vec<Mention>,
-    ) -> Outcome<(Vec<Rc<Table>>, Option<TableName>)> {
+    ) -> Outcome<(Vec<Rc<PgTable>>, Option<TableName>)> {
         let is_here = |m: &Mention| {
             !self.temporary_tables.contains(&m.name)
                 && !SERVER_DATABASES.contains(&m.name.database.to_lowercase().as_str())
@@ -129,7 +130,7 @@ impl Session {
                 .filter_map(|m| plans::table(&self.login.shard, &m.name)),
         );
         let is_missing =
-            |m: &&Mention, tables: &[Rc<Table>]| !tables.iter().any(|table| table.name == m.name);
+            |m: &&Mention, tables: &[Rc<PgTable>]| !tables.iter().any(|table| table.name == m.name);
         let unknown = Vec::from_iter(
             mentions
                 .iter()

@@ -17,19 +17,21 @@ const AS_ACCOUNT: &str = "SET LOCAL ROLE NONE;";
 
 /// A wait is identified by when it began, and a transaction by when it started.
 const LOCK_WAITS: &str = "SELECT coalesce(l.waitstart::text, ''), l.pid, 1, b.pid, a.xact_start \
-    FROM pg_locks l CROSS JOIN unnest(pg_blocking_pids(l.pid)) b(pid) LEFT JOIN pg_stat_activity a ON a.pid = b.pid \
-    WHERE NOT l.granted AND l.locktype <> 'advisory'";
+    FROM pg_locks l CROSS JOIN unnest(pg_blocking_pids(l.pid)) b(pid) LEFT JOIN pg_stat_activity a ON a.pid \
+    = b.pid WHERE NOT l.granted AND l.locktype <> 'advisory'";
 
-const ACTIVITY: &str = "SELECT pid, usename, client_addr, '', CASE WHEN state = 'active' THEN 'Query' ELSE 'Sleep' END, \
-    extract(epoch FROM clock_timestamp() - state_change)::bigint, \
+const ACTIVITY: &str = "SELECT pid, usename, client_addr, '', CASE WHEN state = 'active' THEN 'Query' ELSE \
+    'Sleep' END, extract(epoch FROM clock_timestamp() - state_change)::bigint, \
     CASE WHEN wait_event = 'relation' THEN 'Waiting for table metadata lock' ELSE wait_event END, \
-    CASE WHEN state = 'active' THEN left(query, 1000) END FROM pg_stat_activity WHERE wait_event = 'relation' OR pid";
+    CASE WHEN state = 'active' THEN left(query, 1000) END FROM pg_stat_activity WHERE wait_event = \
+    'relation' OR pid";
 
 /// Tables that were never analyzed report no rows, so the statistics collector's count is used too.
-const TABLE_SIZES: &str = "SELECT nspname, relname, greatest(reltuples::bigint, pg_stat_get_live_tuples(c.oid)), \
-    coalesce(relpages::bigint * 8192 + (SELECT coalesce(sum(i.relpages), 0) * 8192 FROM pg_index JOIN pg_class i \
-    ON i.oid = indexrelid WHERE indrelid = c.oid), 0), 'InnoDB' FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace \
-    WHERE relkind = 'r' AND relowner = 'shardwright_owner'::regrole";
+const TABLE_SIZES: &str = "SELECT nspname, relname, greatest(reltuples::bigint, \
+    pg_stat_get_live_tuples(c.oid)), coalesce(relpages::bigint * 8192 + (SELECT coalesce(sum(i.relpages), \
+    0) * 8192 FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid), 0), 'InnoDB' \
+    FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace WHERE relkind = 'r' AND relowner = \
+    'shardwright_owner'::regrole";
 
 /// How long an index build waits for open transactions before it tries again.
 const WRITERS_WAIT_S: u64 = 30;
@@ -54,7 +56,8 @@ impl Session {
             if ends_session { "terminate" } else { "cancel" },
         );
         let sql = format!(
-            "{AS_ACCOUNT} SELECT application_name, pg_{function}_backend(pid) FROM pg_stat_activity WHERE pid = {pid}"
+            "{AS_ACCOUNT} SELECT application_name, pg_{function}_backend(pid) FROM pg_stat_activity WHERE \
+             pid = {pid}"
         );
         let application = self.backend.value(&sql).await?.unwrap_or_default();
         if let Some(thread) = application
@@ -75,6 +78,7 @@ impl Session {
         use EngineCommand as C;
         let (command, arguments) =
             EngineCommand::decode(body).ok_or(wire::Malformed("engine command"))?;
+        let name = |database: &str, table: &str| TableName::new(database, table);
         let none = |()| Vec::new();
         let rows = match (command, &arguments[..]) {
             (C::Status, []) => {
@@ -82,53 +86,31 @@ impl Session {
                 self.backend.run(&format!("{AS_ACCOUNT} {STATUS}")).await?
             }
             (C::LockWaits, [max]) => {
-                self.backend
-                    .run(&format!("{AS_ACCOUNT} {LOCK_WAITS} LIMIT {}", literal(max)))
-                    .await?
+                let sql = format!("{AS_ACCOUNT} {LOCK_WAITS} LIMIT {}", literal(max));
+                self.backend.run(&sql).await?
             }
             (C::Activity, pids) => {
-                self.backend
-                    .run(&format!(
-                        "{AS_ACCOUNT} {ACTIVITY} = ANY({}::int[])",
-                        list(pids)
-                    ))
-                    .await?
+                let sql = format!("{AS_ACCOUNT} {ACTIVITY} = ANY({}::int[])", list(pids));
+                self.backend.run(&sql).await?
             }
             (C::TableSizes, scope) => self.table_sizes(scope).await?,
-            (C::NextId, [database, table]) => match self
-                .find_definition(&TableName::new(*database, *table))
-                .await?
-            {
-                Some(table) if table.auto_increment().is_some() => vec![vec![
-                    self.advance_ids(&table.name, None, 0, 0).await?.to_string(),
-                ]],
-                _ => Vec::new(),
-            },
+            (C::NextId, [database, table]) => self.next_id_row(&name(database, table)).await?,
             (C::ForeignKeys, [database, table]) => {
-                let table = self
-                    .find_definition(&TableName::new(*database, *table))
-                    .await?;
-                table
-                    .into_iter()
-                    .flat_map(|table| table.foreign_keys)
-                    .map(|key| vec![key.name])
-                    .collect()
+                let table = self.find_definition(&name(database, table)).await?;
+                let keys = table.into_iter().flat_map(|table| table.foreign_keys);
+                keys.map(|key| vec![key.name]).collect()
             }
-            (C::Lock, [name, wait_s]) => vec![vec![
-                u8::from(self.lock(name, wait_s.parse().unwrap_or(0)).await?).to_string(),
+            (C::Lock, [lock, wait_s]) => vec![vec![
+                u8::from(self.lock(lock, wait_s.parse().unwrap_or(0)).await?).to_string(),
             ]],
             (C::Unlock, [name]) => {
                 self.backend
                     .run(&format!("SELECT pg_advisory_unlock({})", lock_key(name)))
                     .await?
             }
-            (C::LockHolders, names) => {
-                let keys = Vec::from_iter(names.iter().map(|name| lock_key(name))).join(", ");
-                let locks = "pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 1";
-                self.backend.run(&format!("SELECT pid FROM {locks} AND classid::bigint << 32 | objid::bigint IN ({keys})")).await?
-            }
+            (C::LockHolders, names) => self.lock_holders(names).await?,
             (C::StartCapture, [database, table, log]) => self
-                .start_capture(&TableName::new(*database, *table), log)
+                .start_capture(&name(database, table), log)
                 .await
                 .map(none)?,
             (C::StopCapture, [log]) => self.stop_capture(log).await.map(none)?,
@@ -143,14 +125,14 @@ impl Session {
             }
             (C::ForgetChanges, [log, ids @ ..]) => self.forget_changes(log, ids).await.map(none)?,
             (C::TryAlter, [database, table, body, statement]) => self
-                .try_alter(&TableName::new(*database, *table), body, statement)
+                .try_alter(&name(database, table), body, statement)
                 .await
                 .map(none)?,
             (C::AwaitWriters, [database, table]) => {
                 self.backend
                     .configure(&self.variables.for_server(WRITERS_WAIT_S, 0))
                     .await?;
-                self.await_writers(&TableName::new(*database, *table), true)
+                self.await_writers(&name(database, table), true)
                     .await
                     .map(none)?
             }
@@ -158,6 +140,25 @@ impl Session {
             (command, arguments) => self.manage_accounts(command, arguments).await?,
         };
         Ok(Reply::table(&[], rows))
+    }
+
+    async fn next_id_row(&mut self, name: &TableName) -> Outcome<Vec<Vec<String>>> {
+        let table = self.find_definition(name).await?;
+        if table.is_none_or(|table| table.auto_increment().is_none()) {
+            return Ok(Vec::new());
+        }
+        Ok(vec![vec![
+            self.advance_ids(name, None, 0, 0).await?.to_string(),
+        ]])
+    }
+
+    async fn lock_holders(&mut self, names: &[&str]) -> Outcome<Vec<Vec<String>>> {
+        let keys = Vec::from_iter(names.iter().map(|name| lock_key(name))).join(", ");
+        let sql = format!(
+            "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 1 \
+             AND classid::bigint << 32 | objid::bigint IN ({keys})"
+        );
+        self.backend.run(&sql).await
     }
 
     async fn table_sizes(&mut self, scope: &[&str]) -> Outcome<Vec<Vec<String>>> {

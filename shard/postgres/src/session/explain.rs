@@ -5,7 +5,7 @@ use crate::backend::Sql;
 use crate::failure::{Outcome, unsupported};
 use crate::request::Request;
 use crate::responder::Reply;
-use postgres_sql::translate::{Query, Translation};
+use postgres_sql::translate::{PgQuery, PgTranslation};
 use postgres_sql::{apply, gather, syntax};
 use sql::Lexed;
 
@@ -38,27 +38,23 @@ impl Session {
             .translation
             .clone()
             .and_then(|(translation, _)| match translation {
-                Translation::Insert(insert) => {
+                PgTranslation::Insert(insert) => {
                     let rows = syntax::simple_rows(&execution).ok_or("these rows")?;
                     insert
                         .rows(&execution, &rows)
                         .map(|_| Err(apply::insert(&insert.table)))
                 }
-                Translation::Select(query, _)
-                | Translation::Update(query)
-                | Translation::Delete(query) => query.parameters(&execution).map(|_| Ok(query)),
+                PgTranslation::Select(query, _)
+                | PgTranslation::Update(query)
+                | PgTranslation::Delete(query) => query.parameters(&execution).map(|_| Ok(query)),
             });
         let (kind, query, extra) = match direct {
             Ok(Ok(query)) => ("TRANSLATED", Some(query.clone()), query.sql),
             Ok(Err(insert)) => ("TRANSLATED", None, insert),
             Err(why) => {
-                let gather = gather::plan(
-                    &execution,
-                    &syntax::parse(&execution),
-                    &plan.tables,
-                    gather::Pushdown::All,
-                )
-                .map_err(unsupported)?;
+                let (statement, all) = (syntax::parse(&execution), gather::Pushdown::All);
+                let gather =
+                    gather::plan(&execution, &statement, &plan.tables, all).map_err(unsupported)?;
                 (
                     "GATHERED",
                     Some(gather.query),
@@ -68,7 +64,7 @@ impl Session {
         };
         let mut steps = Vec::new();
         if let Some(query) = query {
-            let query = Query {
+            let query = PgQuery {
                 sql: format!("EXPLAIN {}", query.sql),
                 ..query
             };

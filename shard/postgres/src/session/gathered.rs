@@ -1,5 +1,5 @@
-//! Runs a statement that is not translated: copies the rows that it needs into temporary tables on the dialect
-//! shard, and runs it there. A write locks the rows first, and its changes are applied to PostgreSQL.
+//! Runs a statement that is not translated: copies the rows that it needs into temporary tables on the
+//! dialect shard, and runs it there. A write locks the rows first, and its changes are applied to PostgreSQL.
 
 use super::Session;
 use super::write_back::Target;
@@ -10,9 +10,9 @@ use crate::request::Request;
 use crate::responder::Reply;
 use errors::PostgresError;
 use futures_util::TryStreamExt;
-use postgres_sql::argument::Execution;
-use postgres_sql::gather::{self, Gather, Pushdown};
-use postgres_sql::{Obstacle, Row, Table, syntax};
+use postgres_sql::argument::Invocation;
+use postgres_sql::gather::{self, PgGather, Pushdown};
+use postgres_sql::{Obstacle, PgRow, PgTable, syntax};
 use std::ops::Range;
 
 /// Limit on the rows that one statement copies. Those of a write's target stay in memory.
@@ -26,7 +26,7 @@ const BATCH_BYTES: usize = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Attempt {
     /// Its rows.
-    pub rows: Vec<Row>,
+    pub rows: Vec<PgRow>,
     /// The ids that it has reserved.
     pub ids: Option<Range<u64>>,
 }
@@ -34,8 +34,8 @@ pub(super) struct Attempt {
 /// Decodes a row of a gather: the position of its table, its ctid, and its values.
 pub(super) fn decode<'t>(
     row: &tokio_postgres::Row,
-    table_at: impl Fn(usize) -> Option<&'t Table>,
-) -> Outcome<(usize, String, Row)> {
+    table_at: impl Fn(usize) -> Option<&'t PgTable>,
+) -> Outcome<(usize, String, PgRow)> {
     let position = row.try_get::<_, &str>(0)?.parse().unwrap_or(usize::MAX);
     let table = table_at(position).ok_or(wire::Malformed("the table of a row"))?;
     let values = table
@@ -55,7 +55,7 @@ impl Session {
     pub(super) async fn run_gathered(
         &mut self,
         request: &Request<'_>,
-        execution: &Execution<'_>,
+        execution: &Invocation<'_>,
         plan: &Plan,
         (attempt, why): (Attempt, Obstacle),
     ) -> Outcome<Reply> {
@@ -118,8 +118,8 @@ impl Session {
     /// Copies the tables that the statement only reads, and returns the rows of the others.
     async fn copy(
         &mut self,
-        execution: &Execution<'_>,
-        gather: &Gather,
+        execution: &Invocation<'_>,
+        gather: &PgGather,
         why: Obstacle,
     ) -> Outcome<Vec<Target>> {
         let restore = &self.variables.clone().restore;
@@ -127,17 +127,10 @@ impl Session {
             .query
             .parameters(execution)
             .map_err(Failure::Declined)?;
-        let mut stream = std::pin::pin!(
-            self.backend
-                .stream(Sql::Translated(&gather.query), &parameters)
-                .await?
-        );
-        let mut all = Vec::from_iter(
-            gather
-                .tables
-                .iter()
-                .map(|(table, _)| Target::new(table.clone())),
-        );
+        let query = Sql::Translated(&gather.query);
+        let mut stream = std::pin::pin!(self.backend.stream(query, &parameters).await?);
+        let tables = gather.tables.iter();
+        let mut all = Vec::from_iter(tables.map(|(table, _)| Target::new(table.clone())));
         for (table, _) in gather.tables.iter().filter(|(_, is_target)| !is_target) {
             self.dialect
                 .create(restore, &table.name, &table.temporary_table(None));

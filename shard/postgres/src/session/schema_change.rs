@@ -1,5 +1,5 @@
-//! Schema changes. The dialect shard has already applied a client's statement to its own table of that name, so
-//! the table in PostgreSQL is given the definition found there, in one transaction.
+//! Schema changes. The dialect shard has already applied a client's statement to its own table of that name,
+//! so the table in PostgreSQL is given the definition found there, in one transaction.
 
 use super::Session;
 use super::definitions::{counter_of, is_internal};
@@ -9,10 +9,10 @@ use crate::request::Request;
 use crate::responder::Reply;
 use catalog::{SameName, TableName};
 use errors::{ClientError, MetadataError, NameError};
-use postgres_sql::Table;
-use postgres_sql::ddl::{self, Alteration, Index};
-use postgres_sql::names::{digest, hex, literal, quote, quote_table, stored, unhex};
-use postgres_sql::table::ForeignKey;
+use postgres_sql::PgTable;
+use postgres_sql::ddl::{self, PgAlteration};
+use postgres_sql::names::{digest, literal, quote, quote_table};
+use postgres_sql::table::PgForeignKey;
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::{Lexed, Op};
@@ -181,11 +181,11 @@ impl Session {
                 if is_own {
                     self.alter_moving_table(&name, c).await?
                 } else {
-                    self.alter_table(&name, Alteration::of(c)).await?
+                    self.alter_table(&name, PgAlteration::of(c)).await?
                 }
             }
             Ddl::CreateIndex { table, .. } | Ddl::DropIndex(table) => {
-                self.alter_table(&self.full_name(table)?, Alteration::default())
+                self.alter_table(&self.full_name(table)?, PgAlteration::default())
                     .await?
             }
             Ddl::RenameTable { pairs, .. } => {
@@ -257,7 +257,7 @@ impl Session {
         self.complete(&table).await
     }
 
-    async fn drop_table(&mut self, table: &Table) -> Outcome {
+    async fn drop_table(&mut self, table: &PgTable) -> Outcome {
         // The dialect shard has checked the foreign keys that refer to it.
         self.backend
             .run(&format!("DROP TABLE {} CASCADE", quote_table(&table.name)))
@@ -289,7 +289,7 @@ impl Session {
     async fn update_children(
         &mut self,
         parent: &TableName,
-        change: impl Fn(&mut ForeignKey),
+        change: impl Fn(&mut PgForeignKey),
     ) -> Outcome {
         for mut child in self.children_of(parent).await? {
             let retract = ddl::retract(&child);
@@ -326,7 +326,7 @@ impl Session {
         self.backend.run(&sql).await.map(drop)
     }
 
-    async fn alter_table(&mut self, name: &TableName, alteration: Alteration) -> Outcome {
+    async fn alter_table(&mut self, name: &TableName, alteration: PgAlteration) -> Outcome {
         let mut name = name.clone();
         if let Some(to) = alteration
             .new_name
@@ -360,14 +360,14 @@ impl Session {
         let clauses = after_table_name(Cursor::new(statement.as_bytes(), &lexed.tokens, mode));
         self.begin_as_owner(self.variables.lock_wait_s[1]).await?;
         self.redefine(
-            Table::parse(name, body).map_err(unsupported)?,
-            Alteration::of(clauses),
+            PgTable::parse(name, body).map_err(unsupported)?,
+            PgAlteration::of(clauses),
         )
         .await?;
         self.backend.end("ROLLBACK").await
     }
 
-    async fn redefine(&mut self, new: Table, alteration: Alteration) -> Outcome {
+    async fn redefine(&mut self, new: PgTable, alteration: PgAlteration) -> Outcome {
         let name = new.name.clone();
         let changes_columns = self.definition(&name).await?.columns != new.columns;
         let mode = if changes_columns {
@@ -408,7 +408,7 @@ impl Session {
                 new.foreign_keys.retain(|key| key.name != dropped);
             } else if c.eat("ADD") {
                 new.foreign_keys
-                    .push(ForeignKey::parse(&mut c, &name.database).ok_or_else(unknown)?);
+                    .push(PgForeignKey::parse(&mut c, &name.database).ok_or_else(unknown)?);
             } else if c.eat("AUTO_INCREMENT") && c.eat_op(Op::Eq) {
                 let value = c
                     .next()
@@ -421,197 +421,8 @@ impl Session {
         }
         new.check().map_err(unsupported)?;
         self.backend.run(&ddl::retract(&old)).await?;
-        self.drop_constraints(&old, &new, &Alteration::default())
+        self.drop_constraints(&old, &new, &PgAlteration::default())
             .await?;
         self.complete(&new).await
-    }
-
-    async fn index_names(&mut self, table: &TableName) -> Outcome<Vec<String>> {
-        let sql = "SELECT relname FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid";
-        let names = self
-            .backend
-            .run(&format!(
-                "{sql} = {}::regclass",
-                literal(&quote_table(table))
-            ))
-            .await?;
-        Ok(names
-            .into_iter()
-            .flatten()
-            .filter(|name| ddl::is_own_index(name))
-            .collect())
-    }
-
-    /// Drops the foreign keys and indexes that `new` lacks, or whose columns now mean other ones.
-    async fn drop_constraints(
-        &mut self,
-        old: &Table,
-        new: &Table,
-        alteration: &Alteration,
-    ) -> Outcome {
-        let (table, mut sql) = (quote_table(&old.name), String::new());
-        for key in old
-            .foreign_keys
-            .iter()
-            .filter(|key| !new.foreign_keys.contains(key))
-        {
-            sql += &format!(
-                "ALTER TABLE {table} DROP CONSTRAINT IF EXISTS {};",
-                quote(&key.name)
-            );
-        }
-        let is_renamed = |column: usize| {
-            alteration
-                .renamed
-                .iter()
-                .any(|(from, to)| from != to && to.is_name(&new.columns[column].name))
-        };
-        let kept = new
-            .keys
-            .iter()
-            .filter(|key| !key.parts.iter().any(|part| is_renamed(part.column)));
-        let kept = Vec::from_iter(kept.filter_map(|key| Some(Index::of(new, key)?.name_prefix())));
-        for name in self
-            .index_names(&old.name)
-            .await?
-            .iter()
-            .filter(|name| !kept.iter().any(|prefix| name.starts_with(prefix)))
-        {
-            sql += &format!("DROP INDEX {}.{name} CASCADE;", quote(&old.name.database));
-        }
-        self.backend.run(&sql).await.map(drop)
-    }
-
-    /// Gives a table with the right columns its indexes, counter and foreign keys, and stores its definition.
-    async fn complete(&mut self, table: &Table) -> Outcome {
-        self.define_collations(table).await?;
-        let (name, mut existing, mut sql) = (
-            quote_table(&table.name),
-            self.index_names(&table.name).await?,
-            String::new(),
-        );
-        for index in Index::all(table) {
-            if !existing
-                .iter()
-                .any(|name| name.starts_with(&index.name_prefix()))
-            {
-                sql += &index.create(table, &unique());
-                existing.push(index.name_prefix());
-            }
-        }
-        self.backend.run(&(sql + &ddl::publish(table))).await?;
-        let counter = self
-            .backend
-            .value(&format!("SELECT {}", counter_of(&literal(&name))))
-            .await?;
-        match (
-            table.auto_increment(),
-            counter.filter(|counter| !counter.is_empty()),
-        ) {
-            (Some(column), counter) => {
-                let mut lowest = table.next_id;
-                if counter.is_none() {
-                    self.backend
-                        .run(&ddl::create_sequence(table, column, &unique()))
-                        .await?;
-                    let sql = format!(
-                        "SELECT greatest(max({}), 0) + 1::numeric FROM {name}",
-                        table.columns[column].quoted()
-                    );
-                    lowest = lowest.max(
-                        self.backend
-                            .value(&sql)
-                            .await?
-                            .and_then(|next| next.parse().ok())
-                            .unwrap_or(0),
-                    );
-                }
-                self.advance_ids(&table.name, None, 0, lowest).await?;
-            }
-            (None, Some(counter)) => drop(
-                self.backend
-                    .run(&format!("DROP SEQUENCE {counter}"))
-                    .await?,
-            ),
-            (None, None) => {}
-        }
-        self.add_foreign_keys(table, self.variables.checks_foreign_keys)
-            .await?;
-        // A child may be older than its parent, as in a dump, or have lost its key with the parent's index.
-        for child in self.children_of(&table.name).await? {
-            self.add_foreign_keys(&child, false).await?;
-        }
-        Ok(())
-    }
-
-    /// Adds the foreign keys that PostgreSQL lacks and whose parents exist.
-    async fn add_foreign_keys(&mut self, child: &Table, validates: bool) -> Outcome {
-        let sql = format!(
-            "SELECT conname FROM pg_constraint WHERE conrelid = {}::regclass",
-            literal(&quote_table(&child.name))
-        );
-        let existing = self.backend.run(&sql).await?;
-        for key in child
-            .foreign_keys
-            .iter()
-            .filter(|key| !existing.contains(&vec![stored(&key.name)]))
-        {
-            match self.find_definition(&key.parent).await? {
-                Some(parent) => drop(
-                    self.backend
-                        .run(&ddl::add_foreign_key(child, key, &parent, validates))
-                        .await?,
-                ),
-                None if validates => {
-                    return Err(unsupported(format!(
-                        "the foreign key {} to {}, which is not on that shard",
-                        key.name, key.parent
-                    )));
-                }
-                None => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Creates the key functions of the table's collations, from the dialect shard's weights.
-    async fn define_collations(&mut self, table: &Table) -> Outcome {
-        let mut collations = Vec::from_iter(table.collations());
-        collations.dedup();
-        for collation in collations {
-            let exists = format!(
-                "SELECT to_regprocedure({}) IS NOT NULL",
-                literal(&collation.key("text"))
-            );
-            if self.backend.value(&exists).await?.as_deref() == Some("t") {
-                continue;
-            }
-            let charset = collation.name.split('_').next().unwrap_or_default();
-            let characters = format!(
-                "CONVERT(_utf8mb4 x'{}' USING {charset})",
-                hex(collation.repertoire().as_bytes())
-            );
-            let sql = format!(
-                "SELECT HEX(WEIGHT_STRING({characters} COLLATE {}))",
-                collation.name
-            );
-            let rows = self
-                .dialect
-                .copying(&self.variables.restore)
-                .run(&sql)
-                .await?
-                .text_rows()?;
-            let weights = rows
-                .iter()
-                .flatten()
-                .next()
-                .and_then(|digits| unhex(digits.as_bytes()));
-            let functions = weights.and_then(|weights| collation.functions(&weights));
-            let functions = functions.ok_or_else(|| {
-                unsupported(format!("the collation {} of this server", collation.name))
-            })?;
-            self.backend.run(&format!("SELECT pg_advisory_xact_lock(hashtextextended('shardwright setup', 0)); {functions}")).await?;
-        }
-        Ok(())
     }
 }

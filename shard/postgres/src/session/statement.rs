@@ -11,13 +11,13 @@ use crate::responder::Reply;
 use crate::variables::Variables;
 use catalog::Placement;
 use chrono::{DateTime, NaiveDateTime};
-use postgres_sql::argument::Execution;
+use postgres_sql::argument::Invocation;
 use postgres_sql::gather::{mentions, takes_locks};
 use postgres_sql::names::{literal, quote_table};
 use postgres_sql::rows::RowEncoder;
 use postgres_sql::syntax::{self, SimpleRows};
-use postgres_sql::translate::{Pins, Translation, translate};
-use postgres_sql::{Obstacle, Table};
+use postgres_sql::translate::{PgTranslation, Pins, translate};
+use postgres_sql::{Obstacle, PgTable};
 use sql::cursor::Cursor;
 use sql::{Lexed, Op};
 use std::rc::Rc;
@@ -196,7 +196,7 @@ impl Session {
     }
 
     /// Validates a statement on `tables`, and returns its parameters and result columns.
-    async fn describe(&mut self, text: &[u8], tables: &[Rc<Table>]) -> Outcome<Prepared> {
+    async fn describe(&mut self, text: &[u8], tables: &[Rc<PgTable>]) -> Outcome<Prepared> {
         // Temporary tables would hide a client's lack of privileges.
         for table in tables.iter().filter(|_| self.login.accounts.is_none()) {
             self.dialect.create(
@@ -229,14 +229,14 @@ impl Session {
         lexed: &'a Lexed,
         parameters: &'a [(usize, postgres_sql::argument::Argument<'a>)],
         variables: &'a Variables,
-    ) -> Execution<'a> {
+    ) -> Invocation<'a> {
         let running = || {
             utc(SystemTime::now()
                 .duration_since(UNIX_EPOCH)
                 .unwrap_or_default()
                 .as_secs_f64())
         };
-        Execution {
+        Invocation {
             text,
             tokens: &lexed.tokens,
             parameters,
@@ -246,7 +246,7 @@ impl Session {
     }
 
     /// Plans a statement; `None` if it names no table of this shard.
-    pub(super) async fn plan(&mut self, execution: &Execution<'_>) -> Outcome<Option<Plan>> {
+    pub(super) async fn plan(&mut self, execution: &Invocation<'_>) -> Outcome<Option<Plan>> {
         let statement = syntax::parse(execution);
         let (tables, missing) = self.tables_of(mentions(execution, &statement)).await?;
         if let Some(name) = missing {
@@ -264,8 +264,9 @@ impl Session {
         }
         let described = self.describe(execution.text, &tables).await?;
         // PostgreSQL checks foreign keys after the last row, a server after each.
-        let is_tree = |t: &Rc<Table>| t.foreign_keys.iter().any(|key| key.parent == t.name);
-        if matches!(&statement, syntax::Statement::Delete(block, _) if !block.order.is_empty() || block.limit.is_some())
+        let is_tree = |t: &Rc<PgTable>| t.foreign_keys.iter().any(|key| key.parent == t.name);
+        if let syntax::SyntaxTree::Delete(block, _) = &statement
+            && (!block.order.is_empty() || block.limit.is_some())
             && tables.iter().any(is_tree)
         {
             return Err(unsupported(
@@ -281,7 +282,7 @@ impl Session {
         let translation =
             translate(execution, &statement, &tables).and_then(|(translation, own)| {
                 pins = own;
-                let Translation::Select(_, outputs) = &translation else {
+                let PgTranslation::Select(_, outputs) = &translation else {
                     return Ok((translation, None));
                 };
                 let encoder = RowEncoder::new(columns, outputs, results)
@@ -300,7 +301,7 @@ impl Session {
     /// Returns the cached plan for the statement's digest, or plans it.
     async fn cached_plan(
         &mut self,
-        execution: &Execution<'_>,
+        execution: &Invocation<'_>,
         lexed: &Lexed,
         rows: Option<&SimpleRows>,
     ) -> Outcome<Option<Rc<Plan>>> {
@@ -385,7 +386,7 @@ impl Session {
     async fn run_plan(
         &mut self,
         request: &Request<'_>,
-        execution: &Execution<'_>,
+        execution: &Invocation<'_>,
         plan: &Plan,
         rows: Option<&SimpleRows>,
     ) -> Outcome<Reply> {
@@ -447,8 +448,8 @@ impl Session {
         self.prepare_server(plan).await
     }
 
-    /// Applies the session's timeouts. A writer of a reference table also waits for the rows that it would see
-    /// on the other shards, or the copies would diverge. So does the search for an index entry's row.
+    /// Applies the session's timeouts. A writer of a reference table also waits for the rows that it would
+    /// see on the other shards, or the copies would diverge. So does the search for an index entry's row.
     async fn prepare_server(&mut self, plan: &Plan) -> Outcome {
         let timeout_ms = self.variables.timeout_ms[usize::from(!plan.is_write)];
         self.backend

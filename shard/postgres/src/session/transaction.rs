@@ -283,7 +283,8 @@ impl Session {
                 Err(busy) if busy.is(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) => {
                     tokio::time::sleep(BUSY_PAUSE).await
                 }
-                // Unlike a MySQL server, PostgreSQL lets recovery apply the decision while the owner is connected.
+                // Unlike a MySQL server, PostgreSQL lets recovery apply the decision while the owner is
+                // connected.
                 Err(gone) if gone.is(&SqlState::UNDEFINED_OBJECT) && !is_own => break,
                 Err(other) if !other.is(&SqlState::UNDEFINED_OBJECT) => return Err(other),
                 _ => {

@@ -7,13 +7,13 @@ use crate::failure::{Failure, Outcome};
 use crate::request::Request;
 use crate::responder::Reply;
 use futures_util::TryStreamExt;
-use postgres_sql::argument::Execution;
+use postgres_sql::argument::Invocation;
 use postgres_sql::column::Kind;
-use postgres_sql::insert::InsertPlan;
+use postgres_sql::insert::PgInsert;
 use postgres_sql::rows::RowEncoder;
 use postgres_sql::syntax::SimpleRows;
-use postgres_sql::translate::{Query, Translation};
-use postgres_sql::{Row, Table, apply};
+use postgres_sql::translate::{PgQuery, PgTranslation};
+use postgres_sql::{PgRow, PgTable, apply};
 use wire::reply::OkPacket;
 use wire::resultset::RowFormat;
 use wire::rows::RowsEnd;
@@ -23,7 +23,7 @@ fn declined(why: &str) -> Failure {
 }
 
 /// Returns the value above the ids of these rows.
-pub(super) fn next_id<'r>(table: &Table, rows: impl Iterator<Item = &'r Row>) -> u64 {
+pub(super) fn next_id<'r>(table: &PgTable, rows: impl Iterator<Item = &'r PgRow>) -> u64 {
     let ids = rows.filter_map(|row| row[table.auto_increment()?].as_ref()?.parse::<u64>().ok());
     ids.max().map_or(0, |id| id.saturating_add(1))
 }
@@ -32,17 +32,17 @@ impl Session {
     pub(super) async fn run_translated(
         &mut self,
         request: &Request<'_>,
-        execution: &Execution<'_>,
-        (translation, encoder): (&Translation, Option<&RowEncoder>),
+        execution: &Invocation<'_>,
+        (translation, encoder): (&PgTranslation, Option<&RowEncoder>),
         (rows, attempt): (Option<&SimpleRows>, &mut Attempt),
     ) -> Outcome<Reply> {
-        let parameters = |query: &Query| query.parameters(execution).map_err(Failure::Declined);
+        let parameters = |query: &PgQuery| query.parameters(execution).map_err(Failure::Declined);
         match (translation, encoder, rows) {
-            (Translation::Select(query, _), Some(encoder), _) => {
+            (PgTranslation::Select(query, _), Some(encoder), _) => {
                 self.select(query, &parameters(query)?, encoder, request.format())
                     .await
             }
-            (Translation::Update(query), ..) => {
+            (PgTranslation::Update(query), ..) => {
                 let (rows, _) = self
                     .backend
                     .query(Sql::Translated(query), &parameters(query)?)
@@ -64,7 +64,7 @@ impl Session {
                     ..OkPacket::default()
                 }))
             }
-            (Translation::Delete(query), ..) => {
+            (PgTranslation::Delete(query), ..) => {
                 let (_, affected_rows) = self
                     .backend
                     .query(Sql::Translated(query), &parameters(query)?)
@@ -74,7 +74,7 @@ impl Session {
                     ..OkPacket::default()
                 }))
             }
-            (Translation::Insert(plan), _, Some(rows)) => {
+            (PgTranslation::Insert(plan), _, Some(rows)) => {
                 attempt.rows = plan.rows(execution, rows).map_err(Failure::Declined)?;
                 self.insert(plan, attempt).await
             }
@@ -84,7 +84,7 @@ impl Session {
 
     async fn select(
         &mut self,
-        query: &Query,
+        query: &PgQuery,
         parameters: &[Option<String>],
         encoder: &RowEncoder,
         format: RowFormat,
@@ -123,15 +123,15 @@ impl Session {
     }
 
     /// Inserts the attempt's rows. It keeps them and their ids, for the dialect shard if a key is taken.
-    async fn insert(&mut self, plan: &InsertPlan, attempt: &mut Attempt) -> Outcome<Reply> {
+    async fn insert(&mut self, plan: &PgInsert, attempt: &mut Attempt) -> Outcome<Reply> {
         let (table, count) = (&plan.table, attempt.rows.len() as u64);
         let (mut last_insert_id, mut generated) = (0, None);
         if let Some(id) = table.auto_increment() {
             if attempt.rows.iter().all(|row| row[id].is_none()) {
                 let first = self.advance_ids(&table.name, None, count, 0).await?;
                 attempt.ids = Some(first..first + count);
-                if !matches!(table.columns[id].kind, Kind::Integer { max, .. } if i128::from(first + count) <= max)
-                {
+                let end = i128::from(first + count);
+                if !matches!(table.columns[id].kind, Kind::Integer { max, .. } if end <= max) {
                     attempt.rows.clear();
                     return Err(declined("the end of the AUTO_INCREMENT range"));
                 }

@@ -1,8 +1,8 @@
 //! Applies a write that has run on temporary tables to PostgreSQL.
 //!
 //! The temporary tables lack the rows with which new keys collide, because those keys are unknown beforehand.
-//! When PostgreSQL finds a key taken, its row is locked and added, and the statement runs again. So the dialect
-//! shard decides what IGNORE, REPLACE and upserts do, and words the error.
+//! When PostgreSQL finds a key taken, its row is locked and added, and the statement runs again. So the
+//! dialect shard decides what IGNORE, REPLACE and upserts do, and words the error.
 
 use super::Session;
 use super::gathered::{Attempt, decode};
@@ -13,10 +13,10 @@ use crate::request::Request;
 use crate::responder::Reply;
 use catalog::SameName;
 use errors::PostgresError;
-use postgres_sql::argument::Execution;
+use postgres_sql::argument::Invocation;
 use postgres_sql::names::array;
-use postgres_sql::syntax::{Insert, Statement};
-use postgres_sql::{Row, Table, apply};
+use postgres_sql::syntax::{InsertTree, SyntaxTree};
+use postgres_sql::{PgRow, PgTable, apply};
 use sql::{Op, TokenKind};
 use std::collections::HashSet;
 use std::ops::Range;
@@ -30,8 +30,8 @@ const BATCH_ROWS: usize = 1000;
 
 /// The locked rows of a table that the statement may change, each with its ctid.
 pub(super) struct Target {
-    pub table: Rc<Table>,
-    pub rows: Vec<(String, Row)>,
+    pub table: Rc<PgTable>,
+    pub rows: Vec<(String, PgRow)>,
 }
 
 /// What a statement has done to a target.
@@ -39,12 +39,12 @@ pub(super) struct Target {
 struct Changes {
     /// Positions in the target's rows.
     deleted: Vec<usize>,
-    updated: Vec<(usize, Row)>,
-    inserted: Vec<Row>,
+    updated: Vec<(usize, PgRow)>,
+    inserted: Vec<PgRow>,
 }
 
 impl Changes {
-    fn written(&self) -> Vec<&Row> {
+    fn written(&self) -> Vec<&PgRow> {
         self.updated
             .iter()
             .map(|(_, row)| row)
@@ -54,14 +54,14 @@ impl Changes {
 }
 
 impl Target {
-    pub(super) fn new(table: Rc<Table>) -> Self {
+    pub(super) fn new(table: Rc<PgTable>) -> Self {
         Self {
             table,
             rows: Vec::new(),
         }
     }
 
-    fn changes(&self, after: Vec<(Option<usize>, Row)>) -> Changes {
+    fn changes(&self, after: Vec<(Option<usize>, PgRow)>) -> Changes {
         let (mut changes, mut is_kept) = (Changes::default(), vec![false; self.rows.len()]);
         for (number, row) in after {
             let Some(n) = number.filter(|n| *n < self.rows.len()) else {
@@ -80,9 +80,9 @@ impl Target {
     }
 }
 
-/// Returns true if an upsert's row may have had a key that it lacks in the end, because a later row of the same
-/// statement has replaced or updated it. A stored row with that key would go unnoticed.
-fn may_hide_keys(execution: &Execution<'_>, insert: &Insert, table: &Table) -> bool {
+/// Returns true if an upsert's row may have had a key that it lacks in the end, because a later row of the
+/// same statement has replaced or updated it. A stored row with that key would go unnoticed.
+fn may_hide_keys(execution: &Invocation<'_>, insert: &InsertTree, table: &PgTable) -> bool {
     let is_generated = |column: usize| {
         let (column, listed) = (&table.columns[column], insert.columns.as_ref());
         column.is_auto_increment
@@ -113,12 +113,12 @@ impl Session {
     pub(super) async fn write(
         &mut self,
         request: &Request<'_>,
-        (execution, statement): (&Execution<'_>, &Statement),
+        (execution, statement): (&Invocation<'_>, &SyntaxTree),
         mut targets: Vec<Target>,
         attempt: Attempt,
     ) -> Outcome<Reply> {
         let table = targets[0].table.clone();
-        let generates_ids = !matches!(statement, Statement::Update(..) | Statement::Delete(..))
+        let generates_ids = !matches!(statement, SyntaxTree::Update(..) | SyntaxTree::Delete(..))
             && table.auto_increment().is_some();
         if generates_ids && targets.len() > 1 {
             return Err(unsupported("this syntax in a write on several tables"));
@@ -132,21 +132,17 @@ impl Session {
         };
         self.add_collisions(&mut targets[0], &Vec::from_iter(&attempt.rows))
             .await?;
+        let is_assignment = |token: &sql::Token| token.kind == TokenKind::Op(Op::Assign);
         let (mark, mut fruitless) = (self.responder.mark(), 0);
         for run in 0..RUNS_MAX {
-            if run > 0
-                && execution
-                    .tokens
-                    .iter()
-                    .any(|token| token.kind == TokenKind::Op(Op::Assign))
-            {
+            if run > 0 && execution.tokens.iter().any(is_assignment) {
                 return Err(unsupported(
                     "assigning user variables in a write that finds a key taken",
                 ));
             }
             self.responder.rewind(mark);
             let (reply, changes) = self.run_on_targets(request, &targets, ids.start).await?;
-            if let (Statement::Insert(insert), 0, Reply::Ok(ok)) = (statement, run, &reply)
+            if let (SyntaxTree::Insert(insert), 0, Reply::Ok(ok)) = (statement, run, &reply)
                 && attempt.rows.is_empty()
                 && ok.affected_rows > changes[0].inserted.len() as u64
                 && may_hide_keys(execution, insert, &table)
@@ -218,7 +214,7 @@ impl Session {
     /// others for the next run, and returns false.
     async fn claim_ids(
         &mut self,
-        table: &Table,
+        table: &PgTable,
         ids: &mut Range<u64>,
         rows: usize,
     ) -> Outcome<bool> {
@@ -227,7 +223,7 @@ impl Session {
             .copying(&self.variables.restore)
             .table_definition(&table.name.quoted())
             .await?;
-        let end = Table::parse(&table.name, &shown)
+        let end = PgTable::parse(&table.name, &shown)
             .map_err(unsupported)?
             .next_id;
         if end <= ids.end || self.advance_ids(&table.name, Some(ids.end), 0, end).await? == ids.end
@@ -243,8 +239,9 @@ impl Session {
         Ok(false)
     }
 
-    /// Locks the stored rows that have a unique key of one of `rows`, and returns how many are new to the target.
-    async fn add_collisions(&mut self, target: &mut Target, rows: &[&Row]) -> Outcome<usize> {
+    /// Locks the stored rows that have a unique key of one of `rows`, and returns how many are new to the
+    /// target.
+    async fn add_collisions(&mut self, target: &mut Target, rows: &[&PgRow]) -> Outcome<usize> {
         let (table, before) = (target.table.clone(), target.rows.len());
         let mut known: HashSet<String> = target.rows.iter().map(|(ctid, _)| ctid.clone()).collect();
         for some in rows.chunks(BATCH_ROWS) {

@@ -123,7 +123,8 @@ pub(super) async fn run(client: &Client, args: &AddArgs) -> CliResult {
     match known {
         Some(shard) => {
             let question = format!(
-                "This changes the address of shard {} from {}:{} to {address}; its data must already be there.",
+                "This changes the address of shard {} from {}:{} to {address}; its data must already be \
+                 there.",
                 shard.name, shard.host, shard.port
             );
             let summary = Summary::address_change(&shard.name, &address);

@@ -34,11 +34,8 @@ pub(super) async fn find(
     candidates: &[Candidate<'_>],
     lock: SearchLock,
 ) -> Result<Ownership, ExecError> {
-    let is_on_postgres = cx
-        .keys
-        .shards()
-        .iter()
-        .any(|shard| !s.worker.catalog().is_native(*shard));
+    let is_adapted = |shard: &ShardId| !s.worker.catalog().is_native(*shard);
+    let is_on_postgres = cx.keys.shards().iter().any(is_adapted);
     // PostgreSQL hides uncommitted rows from locking reads, so two racing writers would both succeed.
     if is_on_postgres && !key.has_all_entries() && !candidates.is_empty() {
         let (key, table) = (key.name.clone(), cx.keys.table.name.to_string());
