@@ -102,7 +102,10 @@ mod tests {
         let required = schema["required"].as_array().into_iter().flatten();
         vec![match schema["type"].as_str() {
             Some("object") => Value::Object(required.map(field).collect()),
-            Some("array") => Value::Array(examples(&schema["items"])),
+            Some("array") => Value::Array(match schema["prefixItems"].as_array() {
+                Some(tuple) => tuple.iter().map(|item| examples(item).remove(0)).collect(),
+                None => examples(&schema["items"]),
+            }),
             Some("integer") => json!(1),
             Some("boolean") => json!(true),
             // Privileges are parsed from their names, so the sample must be one.

@@ -53,11 +53,11 @@ area! {
         "Deadlock found when trying to get lock on shard {shard}; try restarting transaction";
 
     /// KILL QUERY has cancelled the statement.
-    PostgresCancelled { shard: String } = ER_QUERY_INTERRUPTED, Aborted, No:
+    PostgresCancelled { shard: String } = ER_QUERY_INTERRUPTED, Aborted, Statement:
         "Query execution was interrupted on shard {shard}";
 
     /// The statement ran longer than `max_statement_time` or `max_execution_time`.
-    PostgresTimeout { shard: String } = ER_STATEMENT_TIMEOUT, Aborted, No:
+    PostgresTimeout { shard: String } = ER_STATEMENT_TIMEOUT, Aborted, Statement:
         "Query execution was interrupted on shard {shard} (max_statement_time exceeded)";
 
     /// The table was altered after the transaction took its snapshot.

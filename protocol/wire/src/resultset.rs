@@ -99,8 +99,12 @@ pub fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
             let mut parts = datetime.split(['-', ' ', ':']);
             let mut next = || parts.next().and_then(|p| p.parse().ok()).unwrap_or(0u16);
             // Length, year, one byte each for month to second, and microseconds.
-            out.push(11);
+            // Some drivers choose the value's type by its length, so a DATE ends after the day.
+            out.push(if kind == t::DATE { 4 } else { 11 });
             out.extend(next().to_le_bytes());
+            if kind == t::DATE {
+                return out.extend((0..2).map(|_| next() as u8));
+            }
             out.extend((0..5).map(|_| next() as u8));
             out.extend(
                 format!("{fraction:0<6}")
@@ -110,5 +114,17 @@ pub fn put_binary_value(out: &mut Vec<u8>, kind: u8, text: &str) {
             );
         }
         _ => put_lenenc_bytes(out, text.as_bytes()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_binary_date_has_no_time() {
+        let mut out = Vec::new();
+        put_binary_value(&mut out, column_type::DATE, "1990-01-02");
+        assert_eq!(out, [4, 0xc6, 7, 1, 2]);
     }
 }

@@ -25,6 +25,9 @@ pub struct PgGather {
     /// Reads all rows in one snapshot. Its columns are the position in `tables`, the ctid, and an array of
     /// the values in stored text.
     pub query: PgQuery,
+    /// Takes the locks of `query` beforehand, if a write also reads rows that it does not lock. Those must
+    /// include what the holders of the locks commit.
+    pub locking: Option<PgQuery>,
 }
 
 /// Which conditions PostgreSQL evaluates.
@@ -362,9 +365,10 @@ pub fn plan(
     pushdown: Pushdown,
 ) -> Result<PgGather, Obstacle> {
     let mut t = Translator::new(execution, tables, true);
-    let (mut reads, mut copied) = (Vec::new(), Vec::new());
+    let (mut reads, mut copied, mut occurrences) = (Vec::new(), Vec::new(), 0);
     for (n, table) in tables.iter().enumerate() {
         let needs = t.needs(statement, table, pushdown);
+        occurrences += needs.len();
         let is_target = needs.iter().any(|need| need.is_target);
         // "FOR UPDATE" sorts after "FOR SHARE".
         let lock = needs
@@ -407,8 +411,12 @@ pub fn plan(
         ));
         copied.push((table.clone(), is_target));
     }
+    let sql = reads.join(" UNION ALL ");
+    let changes_rows = statement.is_write() && !matches!(statement, SyntaxTree::Insert(_));
     Ok(PgGather {
         tables: copied,
-        query: t.query(reads.join(" UNION ALL ")),
+        locking: (changes_rows && occurrences > 1)
+            .then(|| t.query(format!("SELECT count(*) FROM ({sql}) l"))),
+        query: t.query(sql),
     })
 }

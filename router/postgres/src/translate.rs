@@ -65,6 +65,17 @@ pub fn translate(
     let mut t = Translator::new(execution, tables, false);
     let translation = match statement {
         _ if execution.settings.is_unusual => return Err("this sql_mode or session setting".into()),
+        // After a lock wait, PostgreSQL would still evaluate it in the statement's old snapshot.
+        SyntaxTree::Update(..) | SyntaxTree::Delete(..)
+            if statement
+                .parts()
+                .iter()
+                .filter(|part| matches!(part, crate::syntax::Part::Block(_)))
+                .count()
+                > 1 =>
+        {
+            return Err("a subquery in a write".into());
+        }
         SyntaxTree::Select(block) => {
             let (sql, outputs) = t.result(block)?;
             PgTranslation::Select(t.query(sql), outputs)

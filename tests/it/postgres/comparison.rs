@@ -15,7 +15,7 @@ const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
 const OTHERS: [&str; 4] = ["mysql", "name_case", "session_state", "updatable_views"];
 /// Parts of the statements whose results differ, as `docs/guides/postgresql.md` describes, or because the
 /// previous statement is refused.
-const KNOWN: [&str; 10] = [
+const KNOWN: [&str; 12] = [
     "ANALYZE ",
     "CHECK TABLE",
     "OPTIMIZE ",
@@ -26,6 +26,8 @@ const KNOWN: [&str; 10] = [
     "SELECT @old",
     "CREATE TABLE notes (k INT",
     "/* any plan */",
+    "global_keys: INSERT INTO o (uid) VALUES (4)",
+    "global_keys: SELECT * FROM o ORDER BY id",
 ];
 
 /// Runs a corpus on both sides. Returns the differences, and the numbers of compared and refused statements.
@@ -72,7 +74,9 @@ async fn compare(name: &str) -> (Vec<String>, usize, usize) {
                 }
                 _ => seen.normalized() == expected.normalized(),
             };
-            let is_known = KNOWN.iter().any(|part| sql.contains(part));
+            let is_known = KNOWN
+                .iter()
+                .any(|part| format!("{name}: {sql}").contains(part));
             different.extend((!agree && !is_known).then(|| {
                 format!(
                     "{name}: {sql}\n  ours:   {}\n  theirs: {}",

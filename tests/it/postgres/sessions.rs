@@ -157,3 +157,43 @@ async fn explain_shard_shows_the_translation_or_why_there_is_none() {
         "{plan}"
     );
 }
+
+#[tokio::test]
+async fn subqueries_see_what_the_awaited_writer_commits() {
+    let (mut a, mut b) = two_sessions("awaited").await;
+    run(&mut a, &["CREATE TABLE item (v INT)"]).await;
+    for (write, expected) in [
+        (
+            "UPDATE p SET v = (SELECT COUNT(*) FROM item) WHERE id = 1",
+            "1",
+        ),
+        (
+            "UPDATE p SET v = (SELECT MAX(v) + 1 FROM p) WHERE id = 1",
+            "12",
+        ),
+        (
+            "DELETE FROM p WHERE id IN (SELECT id FROM p WHERE v = 12)",
+            "22",
+        ),
+    ] {
+        run(
+            &mut a,
+            &[
+                "BEGIN",
+                "UPDATE p SET v = v + 10",
+                "INSERT INTO item VALUES (1)",
+            ],
+        )
+        .await;
+        let commit = async {
+            until_blocked("awaited").await;
+            run(&mut a, &["COMMIT"]).await;
+        };
+        tokio::join!(b.query_drop(write), commit).0.unwrap();
+        assert_eq!(shown(&mut a, "SELECT v FROM p").await, expected, "{write}");
+    }
+    assert_eq!(
+        error_of(&mut a, "CHECKSUM TABLE p").await.0,
+        super::NOT_ON_POSTGRES
+    );
+}

@@ -83,7 +83,8 @@ impl Seen {
                 .split("Warnings")
                 .next()
                 .unwrap_or_default()
-                .to_string();
+                // A server omits this if its optimizer finds the condition impossible.
+                .replace("Rows matched: 0  Changed: 0  ", "");
         }
         out
     }

@@ -23,6 +23,8 @@ type Row = Vec<Option<String>>;
 struct TableResult {
     shards: Vec<ShardId>,
     is_sharded: bool,
+    /// True if some of its rows are only on PostgreSQL.
+    is_adapted: bool,
     /// The result rows for this table, merged from the shards so far.
     rows: Vec<Row>,
 }
@@ -48,6 +50,10 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         _ => locate_table(s, name, run),
     });
     let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
+    if checksum && tables.iter().any(|t| t.is_adapted) {
+        let what = "table checksums".to_string();
+        return Err(errors::PostgresError::NotOnPostgres { what }.into());
+    }
     let shards = BTreeSet::from_iter(tables.iter().flat_map(|t| t.shards.clone()));
     let same_shards = tables.iter().all(|t| t.shards.len() == shards.len());
     if let (Some(&shard), 1, true) = (shards.first(), shards.len(), same_shards) {
@@ -92,6 +98,7 @@ impl TableResult {
         Self {
             shards: Vec::new(),
             is_sharded: false,
+            is_adapted: false,
             rows: vec![vec![Some(format!("{database}.{}", name.name)), None]],
         }
     }
@@ -144,13 +151,18 @@ fn locate_table(
     run: Run<'_>,
 ) -> Result<TableResult, ExecError> {
     let executor = DdlExecutor::of(s);
-    let (shards, is_sharded) = match executor.table(name) {
+    let found = executor.table(name);
+    let is_adapted = found.as_ref().is_ok_and(|(_, t)| {
+        t.placement != catalog::Placement::Reference && run.catalog.is_adapted(&t.placement)
+    });
+    let (shards, is_sharded) = match found {
         Ok((_, table)) => (executor.shards_of(&table), table.sharding().is_some()),
         Err(_) => (vec![default_shard(s, run.catalog)?], false),
     };
     Ok(TableResult {
         shards,
         is_sharded,
+        is_adapted,
         rows: Vec::new(),
     })
 }

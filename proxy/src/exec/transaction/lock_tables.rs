@@ -103,7 +103,7 @@ fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<Shard
         Some(placement)
             if placement != Placement::Reference && run.catalog.is_adapted(&placement) =>
         {
-            let what = "locking tables (mysqldump needs --single-transaction)".to_string();
+            let what = "locking tables (dump with --single-transaction --skip-add-locks)".into();
             return Err(errors::PostgresError::NotOnPostgres { what }.into());
         }
         Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],

@@ -67,7 +67,16 @@ impl Session {
             if plan.takes_locks {
                 self.backend.begin_implicit().await?;
             }
-            match self.copy(execution, &gather, why.clone()).await {
+            let copied = async {
+                if let Some(locking) = &gather.locking {
+                    let parameters = locking.parameters(execution).map_err(Failure::Declined)?;
+                    self.backend
+                        .query(Sql::Translated(locking), &parameters)
+                        .await?;
+                }
+                self.copy(execution, &gather, why.clone()).await
+            };
+            match copied.await {
                 Err(failure)
                     if pushdown == Pushdown::All
                         && failure.needs_dialect()

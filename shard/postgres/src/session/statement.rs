@@ -28,8 +28,8 @@ use wire::command::prepare::Prepared;
 /// How often a statement is planned again because one of its tables has changed.
 const REPLANS_MAX: u32 = 3;
 /// The first words of statements that may read or write rows.
-const DATA_VERBS: [&str; 10] = [
-    "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO", "CHECKSUM",
+const DATA_VERBS: [&str; 9] = [
+    "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO",
 ];
 
 fn has_word(c: Cursor<'_>, word: &str) -> bool {
