@@ -268,14 +268,15 @@ pub(super) async fn attach(
             continue;
         }
         print_line(&format!("adding shard {name}"));
-        let command = AdminCommand::PutPostgresShard(PostgresShardRequest {
+        let shard = PostgresShardRequest {
             name: name.clone(),
             hosts: vec![("127.0.0.1".to_string(), *port)],
             database: OWNER.to_string(),
             force: false,
             // Only the port can have changed.
             accept_data_loss: true,
-        });
+        };
+        let command = AdminCommand::PutPostgresShard { shard };
         let request = CommandRequest {
             command,
             dry_run: false,

@@ -114,3 +114,9 @@ DELETE FROM other WHERE id % (id - 2) = 2
 COMMIT
 DELETE FROM n ORDER BY id
 SELECT id FROM n ORDER BY id
+-- REPLACE counts an equal row once, unless the table is referenced
+REPLACE INTO other SELECT * FROM other
+REPLACE INTO other VALUES (2, 'kept'), (10, 'changed')
+SELECT * FROM other ORDER BY id
+REPLACE INTO a SELECT * FROM a WHERE id = 10
+SELECT * FROM child ORDER BY id

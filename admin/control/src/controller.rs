@@ -41,6 +41,10 @@ fn invalid(why: impl Into<String>) -> MetaError {
     Rejected::Invalid(why.into()).into()
 }
 
+fn drop_rule(table: TableName) -> Change {
+    Change::Catalog(Command::DropRule { table })
+}
+
 fn rebuild_indexes(database: String, table: String) -> Change {
     let rebuild = IndexCommand::Rebuild(TableName::new(database, table));
     Change::Catalog(Command::Index(rebuild))
@@ -497,7 +501,9 @@ impl Controller {
                     .await?;
                 put_server((name, host, port), external)
             }
-            AdminCommand::PutPostgresShard(r) => return self.admit_postgres(r, dry_run).await,
+            AdminCommand::PutPostgresShard { shard } => {
+                return self.admit_postgres(shard, dry_run).await;
+            }
             AdminCommand::DisableShard { name, disabled } => {
                 self.check_not_last_enabled(&name, disabled)?;
                 Change::Catalog(Command::DisableShard { name, disabled })
@@ -508,8 +514,7 @@ impl Controller {
                 clause,
             } => self.put_rule(TableName::new(database, table), clause)?,
             AdminCommand::DropRule { database, table } => {
-                let table = TableName::new(database, table);
-                Change::Catalog(Command::DropRule { table })
+                drop_rule(TableName::new(database, table))
             }
             AdminCommand::RebuildIndexes { database, table } => rebuild_indexes(database, table),
             AdminCommand::RaiseSequence {

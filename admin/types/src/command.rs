@@ -35,7 +35,10 @@ pub enum AdminCommand {
         external: bool,
     },
     /// Adds a PostgreSQL shard, or changes its servers.
-    PutPostgresShard(PostgresShardRequest),
+    PutPostgresShard {
+        /// The shard and its servers.
+        shard: PostgresShardRequest,
+    },
     /// Disables or enables the placement of new tables on a shard.
     DisableShard {
         /// Shard name.
@@ -212,7 +215,7 @@ impl AdminCommand {
             }
             AdminCommand::Reshard { operation, .. } => operation.tables_mut(),
             AdminCommand::PutShard { .. }
-            | AdminCommand::PutPostgresShard(_)
+            | AdminCommand::PutPostgresShard { .. }
             | AdminCommand::DisableShard { .. }
             | AdminCommand::Set { .. }
             | AdminCommand::Drain { .. }

@@ -15,13 +15,12 @@ const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
 const OTHERS: [&str; 4] = ["mysql", "name_case", "session_state", "updatable_views"];
 /// Parts of the statements whose results differ, as `docs/guides/postgresql.md` describes, or because the
 /// previous statement is refused.
-const KNOWN: [&str; 12] = [
+const KNOWN: [&str; 11] = [
     "ANALYZE ",
     "CHECK TABLE",
     "OPTIMIZE ",
     "REPAIR ",
     "FROM wide ORDER BY b",
-    "REPLACE INTO t VALUES (2, NEXTVAL(s))",
     "flag + 0 FROM v",
     "SELECT @old",
     "CREATE TABLE notes (k INT",

@@ -14,11 +14,11 @@ use crate::responder::Reply;
 use catalog::SameName;
 use errors::PostgresError;
 use postgres_sql::argument::Invocation;
-use postgres_sql::names::array;
+use postgres_sql::names::{array, literal, quote_table};
 use postgres_sql::syntax::{InsertTree, SyntaxTree};
 use postgres_sql::{PgRow, PgTable, apply};
 use sql::{Op, TokenKind};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::rc::Rc;
 use tokio_postgres::error::SqlState;
@@ -32,6 +32,9 @@ const BATCH_ROWS: usize = 1000;
 pub(super) struct Target {
     pub table: Rc<PgTable>,
     pub rows: Vec<(String, PgRow)>,
+    /// False if the rows are recognized by their values. REPLACE counts an equal row only once, and a row
+    /// number would make it differ.
+    is_numbered: bool,
 }
 
 /// What a statement has done to a target.
@@ -58,12 +61,18 @@ impl Target {
         Self {
             table,
             rows: Vec::new(),
+            is_numbered: true,
         }
     }
 
     fn changes(&self, after: Vec<(Option<usize>, PgRow)>) -> Changes {
         let (mut changes, mut is_kept) = (Changes::default(), vec![false; self.rows.len()]);
+        let mut by_values = HashMap::<_, Vec<_>>::new();
+        for (n, (_, row)) in self.rows.iter().enumerate().filter(|_| !self.is_numbered) {
+            by_values.entry(row).or_default().push(n);
+        }
         for (number, row) in after {
+            let number = number.or_else(|| by_values.get_mut(&row)?.pop());
             let Some(n) = number.filter(|n| *n < self.rows.len()) else {
                 changes.inserted.push(row);
                 continue;
@@ -130,7 +139,7 @@ impl Session {
                 .map(|next| next..next)?,
             reserved => reserved.unwrap_or(1..1),
         };
-        self.add_collisions(&mut targets[0], &Vec::from_iter(&attempt.rows))
+        self.prepare_target(&mut targets[0], execution, &attempt.rows)
             .await?;
         let is_assignment = |token: &sql::Token| token.kind == TokenKind::Op(Op::Assign);
         let (mark, mut fruitless) = (self.responder.mark(), 0);
@@ -178,6 +187,25 @@ impl Session {
         .into())
     }
 
+    /// Adds the rows with which those of a translated INSERT collide, and decides how rows are recognized.
+    async fn prepare_target(
+        &mut self,
+        target: &mut Target,
+        execution: &Invocation<'_>,
+        rows: &[PgRow],
+    ) -> Outcome {
+        let c = sql::cursor::Cursor::new(execution.text, execution.tokens, execution.settings.mode);
+        if c.is_word("REPLACE") {
+            // In a referenced table, a server deletes even an equal row.
+            let table = literal(&quote_table(&target.table.name));
+            let sql = format!("SELECT 1 FROM pg_constraint WHERE confrelid = {table}::regclass");
+            target.is_numbered = !self.backend.run(&sql).await?.is_empty();
+        }
+        self.add_collisions(target, &Vec::from_iter(rows))
+            .await
+            .map(drop)
+    }
+
     async fn run_on_targets(
         &mut self,
         request: &Request<'_>,
@@ -185,7 +213,12 @@ impl Session {
         next_id: u64,
     ) -> Outcome<(Reply, Vec<Changes>)> {
         let restore = &self.variables.clone().restore;
-        for Target { table, rows } in targets {
+        for Target {
+            table,
+            rows,
+            is_numbered,
+        } in targets
+        {
             self.dialect
                 .create(restore, &table.name, &table.temporary_table(Some(next_id)));
             self.dialect
@@ -193,7 +226,7 @@ impl Session {
                     restore,
                     (&table.name, &table.columns),
                     rows.iter().map(|(_, row)| row),
-                    Some(0),
+                    is_numbered.then_some(0),
                 )
                 .await?;
         }
@@ -269,7 +302,7 @@ impl Session {
         changes: &[Changes],
         is_reversed: bool,
     ) -> Outcome {
-        for (Target { table, rows }, changes) in targets.iter().zip(changes) {
+        for (Target { table, rows, .. }, changes) in targets.iter().zip(changes) {
             if !changes.deleted.is_empty() {
                 let ctids = [Some(array(
                     changes.deleted.iter().map(|n| Some(&rows[*n].0)),

@@ -112,7 +112,7 @@ impl AddArgs {
             force,
             accept_data_loss: self.accept_data_loss,
         };
-        Ok((AdminCommand::PutPostgresShard(request), address))
+        Ok((AdminCommand::PutPostgresShard { shard: request }, address))
     }
 }
 
