@@ -530,9 +530,7 @@ impl Controller {
                 incarnation,
                 draining,
             },
-            AdminCommand::Fence { incarnation } => {
-                Change::Fence(Fence::new(incarnation, "by operator"))
-            }
+            AdminCommand::Fence { incarnation: id } => Change::Fence(Fence::new(id, "by operator")),
             AdminCommand::SetReshardGoal { job, goal } => {
                 reshard_step(job, ReshardStep::SetGoal(goal))
             }

@@ -64,7 +64,7 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
             external,
             ..
         } => (ADD, format!("{} {name} ({host}:{port})", kind(*external))),
-        C::PutPostgresShard(request) => (ADD, format!("PostgreSQL shard {}", request.name)),
+        C::PutPostgresShard { shard } => (ADD, format!("PostgreSQL shard {}", shard.name)),
         C::DisableShard { name, disabled } => (switch(*disabled), format!("shard {name}")),
         C::PutRule {
             database, table, ..
