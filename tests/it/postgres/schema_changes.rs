@@ -146,6 +146,7 @@ async fn adding_a_shard_lists_all_that_is_wrong() {
         "PostgreSQL",
     );
     assert!(ctl_ok(cluster, &["shard", "list"]).contains("postgres"));
+    cluster.stop();
 }
 
 #[tokio::test]

@@ -133,6 +133,17 @@ impl Response {
         agree(sql, &self.seen, &theirs.seen) && self.warnings == theirs.warnings
     }
 
+    /// Like [`Self::agrees_with`], if the sides examine different rows, and so warn about other conversions.
+    fn agrees_on_other_rows(&self, theirs: &Response, sql: &Sql) -> bool {
+        let others = |r: &Response| {
+            let is_other = |w: &&String| !w.starts_with(&format!("Warning {NOT_A_NUMBER} "));
+            Vec::from_iter(r.warnings.iter().filter(is_other).cloned())
+        };
+        sql.has_condition()
+            && agree(sql, &self.seen, &theirs.seen)
+            && others(self) == others(theirs)
+    }
+
     fn shown(&self) -> String {
         format!("{} {:?}", self.seen.shown(), self.warnings)
     }
@@ -198,7 +209,10 @@ impl DiffTest {
         }
         let theirs = Response::of(&mut self.theirs, sql, prepared).await;
         self.compared += 1;
-        if !ours.agrees_with(&theirs, sql) {
+        let is_on_postgres = self.database.starts_with("on_pg");
+        let agrees = ours.agrees_with(&theirs, sql)
+            || is_on_postgres && ours.agrees_on_other_rows(&theirs, sql);
+        if !agrees {
             let smallest = self.smallest(sql, prepared, theirs.error()).await;
             return Err(format!(
                 "seed {}, smallest: {smallest}\nfrom {text} after\n  {}\n  ours:   {}\n  theirs: {}",
