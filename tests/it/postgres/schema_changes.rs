@@ -114,7 +114,8 @@ async fn what_postgresql_cannot_hold_is_refused() {
 #[tokio::test]
 async fn adding_a_shard_lists_all_that_is_wrong() {
     // No shard is added while another test changes a schema.
-    let cluster = &super::Cluster::start("postgres_admission", 1, &["--postgres", "1"]);
+    let own = super::Cluster::start("postgres_admission", 1, &["--postgres", "1"]);
+    let cluster = &own;
     run(
         &mut database(cluster, "used").await,
         &["CREATE TABLE t (id INT)"],
@@ -146,7 +147,7 @@ async fn adding_a_shard_lists_all_that_is_wrong() {
         "PostgreSQL",
     );
     assert!(ctl_ok(cluster, &["shard", "list"]).contains("postgres"));
-    cluster.stop();
+    own.stop();
 }
 
 #[tokio::test]
