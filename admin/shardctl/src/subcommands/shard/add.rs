@@ -26,7 +26,7 @@ enum Engine {
 pub(crate) struct AddArgs {
     /// Shard name.
     name: String,
-    /// Host of the primary. For PostgreSQL, HOST[:PORT] of the primary and its standbys, separated by commas.
+    /// Host of the primary. For PostgreSQL, the primary and its standbys as HOST:PORT, separated by commas.
     host: String,
     /// Port of the primary [default: 3306, or 5432 for PostgreSQL].
     #[arg(long)]
