@@ -1,12 +1,13 @@
 //! The corpora and the random statements, with their tables on PostgreSQL, beside one MariaDB server.
 
 use super::{NOT_ON_POSTGRES, placed, shared};
-use crate::harness::cluster::{connect, plain};
+use crate::harness::cluster::{Cluster, connect};
 use crate::harness::tier::by_tier;
 use crate::query::compare::{Seen, see};
 use crate::query::random;
 use crate::query::schemas::script::has_order;
 use mysql_async::Params;
+use std::sync::OnceLock;
 
 /// The corpora that `make test` runs.
 const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
@@ -28,6 +29,12 @@ const KNOWN: [&str; 11] = [
     "global_keys: INSERT INTO o (uid) VALUES (4)",
     "global_keys: SELECT * FROM o ORDER BY id",
 ];
+
+/// The server to compare with. Other tests run the same corpora, which create databases by name, on theirs.
+fn plain() -> &'static Cluster {
+    static PLAIN: OnceLock<Cluster> = OnceLock::new();
+    PLAIN.get_or_init(|| Cluster::start("pg-plain", 1, &[]))
+}
 
 /// Runs a corpus on both sides. Returns the differences, and the numbers of compared and refused statements.
 async fn compare(name: &str) -> (Vec<String>, usize, usize) {
