@@ -54,7 +54,7 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
-postgres       all corpora, random statements and commit faults on PostgreSQL shards
+postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
 package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
@@ -90,7 +90,8 @@ soak_part() {
         on_mysql 8.4 mysql::backups ;;
     simulation)
       SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
-    postgres) run "$1" "--test it" postgres:: --show-output ;;
+    postgres)
+      run "$1" "--test it" postgres:: --skip mysql:: --show-output && on_mysql 8.4 mysql::postgres --show-output ;;
     compare)
       tests/compare/benchmarks.sh "$target/benchmarks" || return
       for shards in 1 2 4 7; do
@@ -119,7 +120,7 @@ case $1 in
   test-mysql)
     for version in 8.0 8.4; do
       on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move \
-        mysql::backups::dump mysql::diagnosis
+        mysql::backups::dump mysql::diagnosis mysql::postgres
     done ;;
   soak)
     [ "${2:-}" != list ] || exec echo "$parts"

@@ -15,6 +15,7 @@ mod locks;
 mod name_case;
 mod parameters;
 mod partitions;
+mod postgres;
 mod recovery;
 mod resharding;
 mod server_options;

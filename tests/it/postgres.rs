@@ -2,11 +2,12 @@
 
 mod backups;
 mod commit_faults;
-mod comparison;
+pub mod comparison;
 mod failover;
 mod resharding;
 mod schema_changes;
 mod sessions;
+pub mod tls_server;
 
 use crate::harness::cluster::{Cluster, connect};
 use crate::schema_change::stored_objects::run;
@@ -97,7 +98,7 @@ fn psql(cluster: &Cluster, shard: &str, sql: &str) -> String {
 }
 
 /// Returns the rows of a query, with commas between values and semicolons between rows.
-async fn shown(c: &mut Conn, sql: &str) -> String {
+pub async fn shown(c: &mut Conn, sql: &str) -> String {
     let rows: Vec<mysql_async::Row> = c.query(sql).await.unwrap_or_else(|e| panic!("{sql}: {e}"));
     let value = |value: &mysql_async::Value| value.as_sql(true).trim_matches('\'').to_string();
     let row = |row: mysql_async::Row| Vec::from_iter(row.unwrap().iter().map(value)).join(",");

@@ -247,7 +247,8 @@ fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
 
 fn estimate_notes(found: &PreflightReport) -> Vec<String> {
     let one = |e: &rebalance::preflight::job_checks::TableEstimate| {
-        let (mib, on) = (e.bytes >> 20, e.shards.join(", "));
+        let receivers = Vec::from_iter(e.shares.iter().map(|(shard, _)| shard.as_str()));
+        let (mib, on) = (e.bytes >> 20, receivers.join(", "));
         format!(
             "{}: about {} rows, {mib} MiB, to be copied to {on}",
             e.table, e.rows

@@ -55,10 +55,20 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);
+    let mut sent = None;
     for (item, value) in explain_tree(ctx, &planned, &cx) {
+        // A merge changes the statement before the shards translate it.
+        if item == "sql"
+            && value
+                .get(..6)
+                .is_some_and(|verb| verb.eq_ignore_ascii_case("select"))
+        {
+            sent = Some(value.clone());
+        }
         set.row([item, value]);
     }
-    if let Some(line) = translation(s, &planned, text, run).await? {
+    let sent = sent.as_ref().map_or(text, String::as_bytes);
+    if let Some(line) = translation(s, &planned, sent, run).await? {
         set.row(line);
     }
     let reads = replica_read::preference(s, &planned, (text, &lexed.tokens));

@@ -95,7 +95,7 @@ async fn unfit_values(
     Ok(found
         .map(|((column, (_, what)), count)| {
             format!(
-                "change the {count} rows on {} whose {column} has {what}",
+                "change the rows on {} whose {column} has {what} ({count} found)",
                 conn.shard
             )
         })

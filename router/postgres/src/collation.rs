@@ -1,6 +1,8 @@
 //! MySQL collations in PostgreSQL. Strings are stored with the collation "C", and are compared, sorted and
 //! indexed by a key function that is built from the dialect shard's weights.
 
+mod uca;
+
 use crate::names::literal;
 
 /// The collations that give each character one weight, and pad with spaces.
@@ -13,6 +15,9 @@ const WITH_KEYS: [&str; 7] = [
     "utf8mb4_bin",
     "utf8mb4_general_ci",
 ];
+
+/// MySQL's default collation, in which a character has any number of weights.
+const UCA: &str = "utf8mb4_0900_ai_ci";
 
 /// The characters of the bytes 0x80 to 0x9f in MySQL's latin1, which is Windows-1252.
 const LATIN1_EXTRA: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
@@ -85,7 +90,7 @@ impl PgCollation {
 
     /// Returns true if PostgreSQL can compare strings in this collation.
     pub fn has_key(&self) -> bool {
-        WITH_KEYS.contains(&self.name.as_str())
+        WITH_KEYS.contains(&self.name.as_str()) || self.name == UCA
     }
 
     /// Returns an expression that compares as the string `sql` does in this collation.
@@ -98,10 +103,17 @@ impl PgCollation {
         format!("shardwright_sys.fold_{}({sql})", self.name)
     }
 
+    /// Like [`Self::fold`], for the pattern. The expression fails if it cannot be matched exactly.
+    pub fn fold_pattern(&self, sql: &str) -> String {
+        let kind = if self.name == UCA { "pattern" } else { "fold" };
+        format!("shardwright_sys.{kind}_{}({sql})", self.name)
+    }
+
     /// Returns the characters whose weights [`Self::functions`] needs.
     pub fn repertoire(&self) -> String {
         let ascii = '\u{1}'..'\u{80}';
         match self.charset {
+            _ if self.name == UCA => uca::repertoire(),
             _ if self.name.ends_with("_bin") => String::new(),
             Charset::Ascii => ascii.collect(),
             Charset::Latin1 => ascii
@@ -113,8 +125,26 @@ impl PgCollation {
     }
 
     /// Returns the statements that define the functions behind [`Self::key`] and [`Self::fold`]. `weights` is
-    /// the WEIGHT_STRING of the repertoire; `None` if it does not have one weight per character.
+    /// the WEIGHT_STRING of the repertoire; `None` if it is not as expected for this collation.
     pub fn functions(&self, weights: &[u8]) -> Option<String> {
+        let bodies = if self.name == UCA {
+            uca::bodies(weights)?
+        } else {
+            self.bodies(weights)?
+        };
+        let function = |(kind, body): &(&str, String)| {
+            format!(
+                "CREATE OR REPLACE FUNCTION shardwright_sys.{kind}_{}(s text) RETURNS text LANGUAGE plpgsql \
+                 IMMUTABLE STRICT PARALLEL SAFE COST 20 AS {};",
+                self.name,
+                literal(body)
+            )
+        };
+        Some(bodies.iter().map(function).collect())
+    }
+
+    /// Returns the kind and body of each function, for a collation with one weight per character.
+    fn bodies(&self, weights: &[u8]) -> Option<Vec<(&'static str, String)>> {
         let repertoire = self.repertoire();
         let count = repertoire.chars().count();
         let width = weights.len().checked_div(count).unwrap_or(1);
@@ -149,14 +179,9 @@ impl PgCollation {
              s := regexp_replace(s COLLATE \"C\", ' (?= *[\\x01-\\x1f])', ' ' || chr(1), 'g'); END IF; \
              RETURN s || ' ' || chr(2);"
         );
-        let function = |kind: &str, body: &str| {
-            format!(
-                "CREATE OR REPLACE FUNCTION shardwright_sys.{kind}_{}(s text) RETURNS text LANGUAGE plpgsql \
-                 IMMUTABLE STRICT PARALLEL SAFE COST 20 AS {};",
-                self.name,
-                literal(&format!("BEGIN {body} END"))
-            )
-        };
-        Some(function("fold", &format!("RETURN {folded};")) + &function("key", &key))
+        Some(vec![
+            ("fold", format!("BEGIN RETURN {folded}; END")),
+            ("key", format!("BEGIN {key} END")),
+        ])
     }
 }

@@ -24,6 +24,12 @@ BEGIN
   IF char_length(s) > length THEN RAISE string_data_right_truncation; END IF;
   RETURN s;
 END $$;
+CREATE OR REPLACE FUNCTION shardwright_sys.in_calendar(t timestamp) RETURNS timestamp
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE AS $$
+BEGIN
+  IF t < '0001-01-01' OR t >= '10000-01-01' THEN RAISE datetime_field_overflow; END IF;
+  RETURN t;
+END $$;
 
 -- The aggregate `first` returns the first value that is not NULL.
 CREATE OR REPLACE FUNCTION shardwright_sys.first_of(a anyelement, b anyelement) RETURNS anyelement

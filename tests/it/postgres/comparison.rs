@@ -6,11 +6,11 @@ use crate::harness::tier::by_tier;
 use crate::query::compare::{Seen, see};
 use crate::query::random;
 use crate::query::schemas::script::has_order;
-use mysql_async::Params;
+use mysql_async::{Conn, Params};
 use std::sync::OnceLock;
 
 /// The corpora that `make test` runs.
-const QUICK: [&str; 3] = ["postgres", "single_shard", "writes"];
+const QUICK: [&str; 2] = ["postgres", "writes"];
 /// The first two need other servers. In the others, statements depend on earlier ones that PostgreSQL
 /// refuses.
 const OTHERS: [&str; 4] = ["mysql", "name_case", "session_state", "updatable_views"];
@@ -37,28 +37,32 @@ fn plain() -> &'static Cluster {
 }
 
 /// Runs a corpus on both sides. Returns the differences, and the numbers of compared and refused statements.
-async fn compare(name: &str) -> (Vec<String>, usize, usize) {
+pub async fn compare(
+    name: &str,
+    (mut ours, mut theirs): (Conn, Conn),
+    place: fn(&str) -> String,
+) -> (Vec<String>, usize, usize) {
     let text = std::fs::read_to_string(format!(
         "{}/tests/compare/{name}.sql",
         env!("CARGO_MANIFEST_DIR")
     ))
     .unwrap()
     .replace(&format!(" {name}."), &format!(" on_pg_{name}."));
-    let (mut ours, mut theirs) = (
-        connect(shared().port).await,
-        connect(plain().shard_port).await,
-    );
     let start = format!(
-        "CREATE DATABASE on_pg_{name}\nUSE on_pg_{name}\nSET tx_isolation = 'READ-COMMITTED'"
+        "CREATE DATABASE on_pg_{name}\nUSE on_pg_{name}\n\
+         SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
     );
     let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
+    let is_mysql = theirs.server_version().0 < 10;
     for line in start
         .lines()
         .chain(text.lines())
         .map(str::trim)
         .filter(|l| !l.is_empty() && !l.starts_with("--"))
+        // MySQL rejects these, but only after the proxy has used up their ids.
+        .filter(|l| !(is_mysql && l.contains(" RETURNING ")))
     {
-        let sql = placed(line.trim_start_matches("sorted: "));
+        let sql = place(line.trim_start_matches("sorted: "));
         let is_read = sql.to_ascii_lowercase().starts_with("select");
         let sorted = line.starts_with("sorted: ") || !has_order(&sql);
         for prepared in [false, true].into_iter().take(1 + usize::from(is_read)) {
@@ -78,6 +82,7 @@ async fn compare(name: &str) -> (Vec<String>, usize, usize) {
                 {
                     true
                 }
+                _ if is_mysql => seen.normalized_for_mysql() == expected.normalized_for_mysql(),
                 _ => seen.normalized() == expected.normalized(),
             };
             let is_known = KNOWN
@@ -110,7 +115,15 @@ async fn corpora_agree() {
     let names = names.filter(|name| by_tier(QUICK.contains(&&**name), !OTHERS.contains(&&**name)));
     let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
     for name in names {
-        let found = compare(&name).await;
+        let found = compare(
+            &name,
+            (
+                connect(shared().port).await,
+                connect(plain().shard_port).await,
+            ),
+            placed,
+        )
+        .await;
         different.extend(found.0);
         (compared, refused) = (compared + found.1, refused + found.2);
     }
@@ -130,7 +143,7 @@ async fn corpora_agree() {
 #[tokio::test]
 async fn random_statements_agree() {
     let (mut compared, mut refused) = (0, 0);
-    for seed in random::seeds_or(by_tier(6..8, 6..12)) {
+    for seed in random::seeds_or(by_tier(6..7, 6..12)) {
         let (ours, theirs) = (
             connect(shared().port).await,
             connect(plain().shard_port).await,

@@ -62,7 +62,7 @@ impl Drop for Standby {
 }
 
 /// Ends a server and all its processes without a shutdown.
-fn quit(pid: &str) {
+pub(super) fn quit(pid: &str) {
     Command::new("kill").args(["-QUIT", pid]).status().unwrap();
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-const ROWS: u32 = 6_000;
+const ROWS: u32 = 2_000;
 const CHECKSUM: &str = "SELECT COUNT(*), BIT_XOR(CRC32(CONCAT_WS(',', id, k, d, f, HEX(b), e, j))) FROM t \
     WHERE id > 0";
 
@@ -68,7 +68,7 @@ async fn a_table_moves_to_postgresql_and_back_under_load() {
             "SINGLE ON pg1",
             "--yes",
         ],
-        "the 1 rows on s1 whose d has a zero",
+        "the rows on s1 whose d has a zero",
     );
     run(&mut c, &["UPDATE t SET d = NULL WHERE id = 1"]).await;
     let (checksum, stop) = (

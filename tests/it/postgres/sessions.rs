@@ -156,6 +156,19 @@ async fn explain_shard_shows_the_translation_or_why_there_is_none() {
         plan.contains("not translated,") && plan.contains("a division"),
         "{plan}"
     );
+    let table =
+        "CREATE TABLE h (id INT PRIMARY KEY, s CHAR(9), d DATE) SHARD BY HASH (id) ON (pg1, pg2)";
+    run(&mut c, &[table]).await;
+    for (sql, expected) in [
+        (
+            "SELECT id FROM h WHERE d > NOW() - INTERVAL 1 DAY",
+            "postgresql sql,",
+        ),
+        ("SELECT id FROM h ORDER BY s", "the function WEIGHT_STRING"),
+    ] {
+        let plan = shown(&mut c, &format!("EXPLAIN SHARD {sql}")).await;
+        assert!(plan.contains(expected), "{plan}");
+    }
 }
 
 #[tokio::test]

@@ -139,9 +139,14 @@ impl Response {
             let is_other = |w: &&String| !w.starts_with(&format!("Warning {NOT_A_NUMBER} "));
             Vec::from_iter(r.warnings.iter().filter(is_other).cloned())
         };
-        sql.has_condition()
-            && agree(sql, &self.seen, &theirs.seen)
-            && others(self) == others(theirs)
+        // MySQL warns of this syntax, but does not see a translated statement.
+        let is_deprecated = sql.text().contains("= VALUES(");
+        let same_result = if is_deprecated {
+            self.seen.normalized() == theirs.seen.normalized()
+        } else {
+            sql.has_condition() && agree(sql, &self.seen, &theirs.seen)
+        };
+        same_result && others(self) == others(theirs)
     }
 
     fn shown(&self) -> String {
@@ -353,6 +358,8 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
         (Seen::Success { .. }, Seen::Success { .. }) if sql.rounds_a_key() => true,
         // Each shard reports the first error among its own rows.
         (Seen::Error(..), Seen::Error(..)) if sql.is_multi_row_insert() => true,
+        // MySQL rejects a subquery on the target table before running it, and the proxy runs it first.
+        (Seen::Error(1242, ..), Seen::Error(1093, ..)) => sql.is_insert(),
         (Seen::Error(a, ..), Seen::Error(b, ..)) => {
             a == b || sql.has_condition() && [a, b].contains(&&NOT_A_NUMBER)
         }

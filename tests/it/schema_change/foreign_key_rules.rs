@@ -199,9 +199,12 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
     )
     .await;
     check_not_enforced(&mut c, &mut theirs, &db).await;
-    let (_, report) = ctl_at(shared().admin, &["inspect"]);
     let orphan = format!("{db}.account has 1 of the values of (a), such as (404)");
-    assert!(report.contains(&orphan), "{report}");
+    // The search has one time limit for the keys of all tests.
+    crate::harness::wait::eventually("the inspection finds the orphan", async || {
+        ctl_at(shared().admin, &["inspect"]).1.contains(&orphan)
+    })
+    .await;
     run(&mut c, &["DELETE FROM payment"]).await;
 
     let (mut copy, copy_db) = database().await;

@@ -74,6 +74,37 @@ async fn temporary_tables_hide_permanent_ones_in_cross_shard_queries() {
 }
 
 #[tokio::test]
+async fn temporary_tables_join_an_unsharded_table_of_any_shard() {
+    let (mut c, _) = six_rows().await;
+    run(&mut c, &["CREATE TEMPORARY TABLE tt AS SELECT 2 a"]).await;
+    for shard in ["s1", "s2"] {
+        let create = format!("CREATE TABLE {shard} (a INT PRIMARY KEY) SHARD BY SINGLE ON {shard}");
+        run(
+            &mut c,
+            &[&create, &format!("INSERT INTO {shard} VALUES (1), (2)")],
+        )
+        .await;
+        let join = format!("SELECT a FROM {shard} JOIN tt USING (a)");
+        assert_eq!(numbers(&mut c, &join).await, [2]);
+        assert_eq!(
+            error_of(&mut c, &join.replace("tt", "absent")).await.0,
+            1146
+        );
+        run(
+            &mut c,
+            &[&format!(
+                "DELETE FROM {shard} WHERE a IN (SELECT a FROM tt)"
+            )],
+        )
+        .await;
+        assert_eq!(
+            numbers(&mut c, &format!("SELECT a FROM {shard}")).await,
+            [1]
+        );
+    }
+}
+
+#[tokio::test]
 async fn temporary_tables_can_be_created_from_sharded_tables() {
     let (mut c, _) = six_rows().await;
     let tables = [

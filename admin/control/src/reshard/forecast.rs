@@ -24,7 +24,7 @@ pub(super) fn disk_space(found: &[PreflightReport]) -> (Vec<String>, Vec<String>
     let (mut notes, mut obstacles) = (Vec::new(), Vec::new());
     for (shard, bytes) in needed {
         let needs = format!(
-            "{shard} needs about {} MiB for shadow tables and their binary log",
+            "{shard} needs about {} MiB for shadow tables and their logs",
             bytes.div_ceil(1 << 20)
         );
         match found.iter().find_map(|f| f.free_bytes.get(shard)) {

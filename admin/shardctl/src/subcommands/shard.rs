@@ -204,20 +204,19 @@ fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {
             (_, true) => "disabled",
             _ => "enabled",
         };
+        let (replicas, failover, engine) = match s.postgres_database {
+            Some(_) => ("-".to_string(), "external", "postgres"),
+            None => (s.replicas.to_string(), s.failover.name(), "mysql"),
+        };
         vec![
             s.name.clone(),
             s.host.clone(),
             s.port.to_string(),
             state.to_string(),
             s.tables.to_string(),
-            s.replicas.to_string(),
-            s.failover.name().to_string(),
-            if s.postgres_database.is_some() {
-                "postgres"
-            } else {
-                "mysql"
-            }
-            .to_string(),
+            replicas,
+            failover.to_string(),
+            engine.to_string(),
         ]
     };
     let rows = list.iter().map(row).collect();

@@ -1,5 +1,5 @@
-//! Runs a partition job (see [`catalog::partition_job`]). Every step is idempotent, so whoever resumes the
-//! job starts its stage again.
+//! Runs a partition job (see [`catalog::partition_job`]). Every step is idempotent, so a resumed job
+//! repeats its current stage.
 
 use super::ownership::message;
 use super::progress::{ActiveJob, is_transient};

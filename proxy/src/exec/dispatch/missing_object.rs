@@ -19,15 +19,10 @@ const BEFORE_MESSAGE: usize = 9;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
 pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_>) -> ExecResult {
-    let (err, mark) = match &done {
-        Err(ExecError::Server(err)) => (Some(err), Some(s.io.mark())),
-        Ok(outcome) => {
-            let err = outcome.error.as_deref();
-            (err, err.and_then(|err| queued_at(&s.io, err)))
-        }
-        Err(_) => (None, None),
-    };
-    let Some(((name, kind), mark)) = err.and_then(missing_object).zip(mark) else {
+    let unsent = unsent_error(&s.io, &done);
+    let Some(((name, kind), mark)) =
+        unsent.and_then(|(err, mark)| Some((missing_object(err)?, mark)))
+    else {
         return done;
     };
     let Some(owner) = run.catalog.default_shard(Some(&name.database)) else {
@@ -55,6 +50,27 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
         run.catalog.shard_name(owner).to_string(),
     );
     Err(ReadError::OnDefaultShard { object, shard }.into())
+}
+
+/// Returns a shard's error and its position in the client's output buffer, if it can still be taken back.
+pub(super) fn unsent_error<'d>(
+    io: &ClientIo,
+    done: &'d ExecResult,
+) -> Option<(&'d ErrPacket, (usize, u8))> {
+    match done {
+        Err(ExecError::Server(err)) => Some((err, io.mark())),
+        Ok(outcome) => {
+            let err = outcome.error.as_deref()?;
+            Some((err, queued_at(io, err)?))
+        }
+        Err(_) => None,
+    }
+}
+
+/// Returns the table that an error reports as missing.
+pub(super) fn missing_table(err: &ErrPacket) -> Option<TableName> {
+    let (name, _) = missing_object(err).filter(|_| err.code == NO_TABLE)?;
+    Some(name)
 }
 
 /// Returns the position of `err` if it is the last packet in the client's output buffer, or `None` if it has

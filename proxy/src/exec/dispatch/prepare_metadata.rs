@@ -1,5 +1,6 @@
 //! Column and parameter metadata of a statement being prepared, obtained from a shard.
 
+use super::temporary_join::{missed_table, owning_shard};
 use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
@@ -7,6 +8,7 @@ use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId};
+use errors::ReadError;
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use sql::Lexed;
@@ -53,6 +55,23 @@ async fn describe_text(
     let text = replaced.as_deref().unwrap_or(text);
     match prepare_on(s, shard, text, plan, is_one_off).await {
         Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
+            if let Some(table) = Box::pin(missed_table(s, &err, run)).await? {
+                let refusal = ReadError::CrossShardTemporary {
+                    table: table.to_string(),
+                };
+                return match Box::pin(prepare_on(
+                    s,
+                    owning_shard(s).unwrap_or(shard),
+                    text,
+                    plan,
+                    true,
+                ))
+                .await
+                {
+                    Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => Err(refusal.into()),
+                    prepared => prepared.map(Some),
+                };
+            }
             let prepared = Box::pin(describe_with_gather(s, run, text)).await?;
             prepared.map(Some).ok_or(ExecError::Server(err))
         }
@@ -104,7 +123,7 @@ fn metadata_shard(
         },
         Plan::Ddl(_) => Ok(None),
         // The connection that has the session's temporary tables knows the other tables too.
-        Plan::Temporary(t) => match super::temporary_join::owning_shard(s) {
+        Plan::Temporary(t) => match owning_shard(s) {
             Some(owner) => Ok(Some(owner)),
             None => Err(t.refusal.clone().into()),
         },

@@ -26,8 +26,10 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
         return Box::pin(set_var_hints::run(s, run, run_substitute)).await;
     }
     let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
+    let mut may_have_temporary = false;
     if is_routed && !run.plan.tables.is_empty() {
-        if s.branches.iter().any(|b| b.pins.may_have_tables()) {
+        may_have_temporary = s.branches.iter().any(|b| b.pins.may_have_tables());
+        if may_have_temporary {
             Box::pin(temporary_tables::check_shadowed(s, run)).await?;
         }
         if s.client.transactions.consistent_read.is_on() {
@@ -36,11 +38,15 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
     }
     let flags = run.plan.flags;
     // Sequences count as non-deterministic.
-    if (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
+    let done = if (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
         Box::pin(with_stored_objects(s, run)).await
     } else {
         dispatch_plan(s, run).await
+    };
+    if may_have_temporary {
+        return Box::pin(temporary_join::retry_if_missed(s, done, run, self::run)).await;
     }
+    done
 }
 
 /// Executes a statement that may use stored functions or sequences, which the catalog does not track.

@@ -4,6 +4,7 @@
 //! list of values; otherwise the rows of the other tables are gathered on that connection.
 
 use super::admission::Executor;
+use super::missing_object::{missing_table, unsent_error};
 use super::planned_statement::PlannedText;
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -25,6 +26,7 @@ use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind};
 use std::ops::Range;
 use wire::column::{ResultColumn, column_type as t};
+use wire::reply::ErrPacket;
 
 /// Id of the `binary` collation.
 const BINARY: u16 = 63;
@@ -62,6 +64,46 @@ pub(crate) async fn run(
         Some(at) => gather_on_session(s, owner, at, run).await,
         None => Err(ReadError::CrossShardTemporary { table }.into()),
     }
+}
+
+/// Runs a statement again if its shard has reported a temporary table of the session as missing. Statements
+/// on one shard's tables are routed without parsing, so the planner has not seen that name.
+pub(super) async fn retry_if_missed(
+    s: &mut Session,
+    done: ExecResult,
+    run: Run<'_>,
+    rerun: impl Executor,
+) -> ExecResult {
+    let Some((err, mark)) = unsent_error(&s.io, &done) else {
+        return done;
+    };
+    let Some(table) = missed_table(s, err, run).await? else {
+        return done;
+    };
+    s.io.rewind(mark);
+    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let (sql, kind) = (
+        (run.text, &run.lexed.tokens[..]),
+        (&run.plan.statement, run.plan.flags),
+    );
+    let plan = TemporaryPlan::of(ctx, sql, kind, table);
+    self::run(s, &plan, run, rerun).await
+}
+
+/// Returns the table that `err` reports as missing, if it is a temporary table of the session.
+pub(super) async fn missed_table(
+    s: &mut Session,
+    err: &ErrPacket,
+    run: Run<'_>,
+) -> Result<Option<TableName>, ExecError> {
+    // Stored code may have had effects before it failed.
+    let is_plain = !run.plan.flags.stored_code && !run.plan.tables.is_empty();
+    let table =
+        missing_table(err).filter(|name| is_plain && !run.catalog.tables.contains_key(name));
+    let Some((table, owner)) = table.zip(owning_shard(s)) else {
+        return Ok(None);
+    };
+    Ok(table_exists(s, owner, &table, run).await?.then_some(table))
 }
 
 /// Returns the shard on which the session has, or may have, temporary tables.

@@ -11,6 +11,8 @@ const CHAIN_MAX: usize = 32;
 /// The keywords that end a clause of a query block.
 const CLAUSES: &str = "FROM WHERE GROUP HAVING ORDER LIMIT FOR LOCK UNION EXCEPT INTERSECT INTO WINDOW \
     PROCEDURE OFFSET FETCH WITH RETURNING";
+/// The units of INTERVAL that mean the same in PostgreSQL.
+const UNITS: [&str; 7] = ["YEAR", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND"];
 const COMPARISONS: [(Op, &str); 7] = [
     (Op::Eq, "="),
     (Op::Ne, "<>"),
@@ -134,6 +136,7 @@ impl Parser<'_> {
     fn operand(&mut self) -> Option<Expr> {
         let expr = match self.value() {
             Some(value) => Expr::Value(value),
+            None if self.eat("INTERVAL") => return self.interval(),
             None if self.eat_op(Op::Minus) => Expr::Negative(Box::new(self.primary()?)),
             None => self.primary()?,
         };
@@ -141,6 +144,12 @@ impl Parser<'_> {
             return Some(Expr::Collate(Box::new(expr), self.column_name()?));
         }
         Some(expr)
+    }
+
+    fn interval(&mut self) -> Option<Expr> {
+        let amount = self.value().map(Expr::Value).or_else(|| self.column())?;
+        let unit = UNITS.into_iter().find(|unit| self.eat(unit))?;
+        Some(Expr::Interval(Box::new(amount), unit))
     }
 
     /// Consumes a literal or parameter.

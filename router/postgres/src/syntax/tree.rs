@@ -26,6 +26,8 @@ pub enum Expr {
     Subquery(Box<Select>),
     Row(Vec<Expr>),
     Collate(Box<Expr>, String),
+    /// The amount and the unit.
+    Interval(Box<Expr>, &'static str),
     /// The conditions, and the results with that of ELSE last.
     Case(Vec<Expr>, Vec<Expr>),
     /// A function, with its name in upper case. `COUNT(*)` has no arguments.
@@ -160,6 +162,7 @@ impl Expr {
             | Expr::Not(a)
             | Expr::IsNull(a)
             | Expr::InQuery(a, _)
+            | Expr::Interval(a, _)
             | Expr::Collate(a, _) => {
                 vec![a]
             }

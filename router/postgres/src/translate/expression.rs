@@ -91,6 +91,7 @@ impl Translator<'_> {
                 arguments,
             } => self.call(name, *is_distinct, arguments),
             Expr::Row(_) | Expr::Collate(..) => Err("a row constructor or COLLATE".into()),
+            Expr::Interval(..) => Err("INTERVAL in this position".into()),
             Expr::Unknown(tokens) => {
                 let text = String::from_utf8_lossy(super::text_of(self.execution, tokens));
                 let word = text
@@ -351,7 +352,7 @@ impl Translator<'_> {
                 boolean(format!(
                     "{} LIKE {}",
                     c.fold(&both[0].sql),
-                    c.fold(&both[1].sql)
+                    c.fold_pattern(&both[1].sql)
                 ))
             }
             _ => Err("LIKE with these types or this collation".into()),
@@ -395,6 +396,9 @@ impl Translator<'_> {
     }
 
     fn arithmetic(&mut self, operator: &str, [left, right]: &[Expr; 2]) -> Translated {
+        if matches!((operator, right), ("+" | "-", Expr::Interval(..))) {
+            return self.date_add(left, operator, right);
+        }
         let (left, right) = (self.value(left)?, self.value(right)?);
         let sql = |kind: &str| format!("({}::{kind} {operator} {}::{kind})", left.sql, right.sql);
         let is_double = |kind: &Type| matches!(*kind, Type::Double | Type::SIGNED);

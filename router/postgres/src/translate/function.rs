@@ -62,10 +62,42 @@ impl Translator<'_> {
                     Type::DateTime { fraction },
                 ))
             }
+            ("CURDATE", []) => {
+                let now = self.call("NOW", false, &[])?;
+                Ok(Typed::new(format!("({}::date)", now.sql), Type::Date))
+            }
+            ("DATE_ADD", [date, interval]) => self.date_add(date, "+", interval),
+            ("DATE_SUB", [date, interval]) => self.date_add(date, "-", interval),
             (_, [argument]) if !is_distinct && !matches!(argument, Expr::Value(_)) => {
                 self.unary(name, argument)
             }
             _ => Err(unsupported(name)),
+        }
+    }
+
+    /// Translates `date + INTERVAL ...` or `date - INTERVAL ...`.
+    pub(super) fn date_add(
+        &mut self,
+        date: &Expr,
+        sign: &str,
+        interval: &Expr,
+    ) -> Result<Typed, Obstacle> {
+        let refused = || Obstacle::from("date arithmetic on these types");
+        let Expr::Interval(amount, unit) = interval else {
+            return Err(refused());
+        };
+        let (date, amount) = (self.value(date)?, self.value(amount)?);
+        let sql = format!(
+            "shardwright_sys.in_calendar({} {sign} {}::int * interval '1 {unit}')",
+            date.sql, amount.sql
+        );
+        match (date.kind, amount.kind, *unit) {
+            (Type::Date, Type::SIGNED, "HOUR" | "MINUTE" | "SECOND") => {
+                Ok(Typed::new(sql, Type::DateTime { fraction: 0 }))
+            }
+            (Type::Date, Type::SIGNED, _) => Ok(Typed::new(format!("({sql}::date)"), Type::Date)),
+            (kind @ Type::DateTime { .. }, Type::SIGNED, _) => Ok(Typed::new(sql, kind)),
+            _ => Err(refused()),
         }
     }
 

@@ -2,12 +2,12 @@
 //! only a session's connection knows whether it has a temporary table of that name.
 
 use crate::Refusal;
-use crate::plan::{Plan, Planner};
-use crate::statement_flags::is_word;
+use crate::plan::{Plan, PlanContext, Planner};
+use crate::statement_flags::{StatementFlags, is_word};
 use catalog::TableName;
 use errors::{Cause, NameError};
-use sql::Statement;
 use sql::insert::InsertSource;
+use sql::{Statement, Token};
 
 /// How to run the statement if the unknown table is a temporary table.
 #[derive(Debug, Clone)]
@@ -26,6 +26,42 @@ pub struct TemporaryPlan {
     pub query: Option<usize>,
 }
 
+impl TemporaryPlan {
+    /// Plans a statement in which `table` is not in the catalog.
+    pub fn of(
+        ctx: PlanContext<'_>,
+        (text, tokens): (&[u8], &[Token]),
+        (statement, flags): (&Statement, StatementFlags),
+        table: TableName,
+    ) -> Self {
+        let has = |w: &[u8]| tokens.iter().any(|t| is_word(text, *t, w));
+        let uses_session = flags.uses_session_values() || flags.last_insert_id;
+        let query = match statement {
+            Statement::Query => (!flags.locking).then_some(0),
+            Statement::Insert(Some(insert)) => {
+                let database = insert.table.database.as_deref().or(ctx.database);
+                let known = ctx
+                    .catalog
+                    .table(database.unwrap_or_default(), &insert.table.name);
+                known.is_none().then_some(match insert.source {
+                    InsertSource::Select(at) => at as usize,
+                    _ => 0,
+                })
+            }
+            _ => None,
+        };
+        Self {
+            refusal: Refusal::no_such_table(&table.database, &table.table),
+            table,
+            // With a WITH clause, the name may refer to a CTE.
+            takes_values: !uses_session && !has(b"WITH"),
+            returns_no_rows: matches!(statement, Statement::Update | Statement::Delete)
+                && !has(b"RETURNING"),
+            query,
+        }
+    }
+}
+
 impl Planner<'_> {
     /// The plan for a refused statement: `Plan::Temporary` if the cause is an unknown table, else the
     /// refusal.
@@ -36,34 +72,12 @@ impl Planner<'_> {
         if matches!(statement, Statement::Show(_)) {
             return Plan::Refuse(refusal);
         }
-        let has = |w: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, w));
-        let uses_session = self.flags.uses_session_values() || self.flags.last_insert_id;
-        Plan::Temporary(Box::new(TemporaryPlan {
-            table: TableName::new(database, table),
-            // With a WITH clause, the name may refer to a CTE.
-            takes_values: !uses_session && !has(b"WITH"),
-            returns_no_rows: matches!(statement, Statement::Update | Statement::Delete)
-                && !has(b"RETURNING"),
-            query: self.only_reads_from(statement),
-            refusal,
-        }))
-    }
-
-    fn only_reads_from(self, statement: &Statement) -> Option<usize> {
-        match statement {
-            Statement::Query => (!self.flags.locking).then_some(0),
-            Statement::Insert(Some(insert)) => {
-                let database = insert.table.database.as_deref().or(self.ctx.database);
-                let known = self
-                    .ctx
-                    .catalog
-                    .table(database.unwrap_or_default(), &insert.table.name);
-                known.is_none().then_some(match insert.source {
-                    InsertSource::Select(at) => at as usize,
-                    _ => 0,
-                })
-            }
-            _ => None,
-        }
+        let (sql, table) = ((self.text, self.tokens), TableName::new(database, table));
+        Plan::Temporary(Box::new(TemporaryPlan::of(
+            self.ctx,
+            sql,
+            (statement, self.flags),
+            table,
+        )))
     }
 }

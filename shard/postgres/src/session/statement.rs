@@ -27,6 +27,8 @@ use wire::command::prepare::Prepared;
 
 /// How often a statement is planned again because one of its tables has changed.
 const REPLANS_MAX: u32 = 3;
+/// ER_CANT_REOPEN_TABLE: MySQL opens a temporary table only once per statement.
+const CANT_REOPEN_TABLE: u16 = 1137;
 /// The first words of statements that may read or write rows.
 const DATA_VERBS: [&str; 9] = [
     "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO",
@@ -431,7 +433,15 @@ impl Session {
                 done => return done,
             },
         };
-        Box::pin(self.run_gathered(request, execution, plan, (attempt, why))).await
+        match Box::pin(self.run_gathered(request, execution, plan, (attempt, why.clone()))).await {
+            Err(Failure::Client(err)) if err.code == CANT_REOPEN_TABLE => {
+                Err(unsupported(format!(
+                    "{} in a statement that uses a table twice, with MySQL as the dialect shard",
+                    why.0
+                )))
+            }
+            done => done,
+        }
     }
 
     /// Undoes a failed attempt at a statement. Returns the failure if that has ended the transaction.
