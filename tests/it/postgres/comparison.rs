@@ -53,7 +53,7 @@ pub async fn compare(
          SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
     );
     let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
-    let is_mysql = theirs.server_version().0 < 10;
+    let (is_mysql, mut was_refused) = (theirs.server_version().0 < 10, false);
     for line in start
         .lines()
         .chain(text.lines())
@@ -63,13 +63,16 @@ pub async fn compare(
         .filter(|l| !(is_mysql && l.contains(" RETURNING ")))
     {
         let sql = place(line.trim_start_matches("sorted: "));
+        if std::mem::take(&mut was_refused) && sql == "SHOW WARNINGS" {
+            continue;
+        }
         let is_read = sql.to_ascii_lowercase().starts_with("select");
         let sorted = line.starts_with("sorted: ") || !has_order(&sql);
         for prepared in [false, true].into_iter().take(1 + usize::from(is_read)) {
             let seen = see(&mut ours, &sql, prepared, Params::Empty, sorted).await;
             if let Seen::Error(NOT_ON_POSTGRES | 1235, _, why) = &seen {
                 println!("refused: {sql}\n  {why}");
-                refused += 1;
+                (refused, was_refused) = (refused + 1, true);
                 continue;
             }
             let expected = see(&mut theirs, &sql, prepared, Params::Empty, sorted).await;
