@@ -74,7 +74,8 @@ pub fn delete(table: &PgTable) -> String {
 }
 
 /// Returns for each unique key the query that locks and reads the stored rows with which the given ones
-/// collide. Its result has the columns of a gather.
+/// collide. Its result has the columns of a gather. A row of NULLs says that it has to be repeated,
+/// because a row that it has waited for may have been replaced.
 pub fn collisions(table: &PgTable) -> Vec<String> {
     let query = |parts: &[PgKeyPart]| {
         let list = |value: &dyn Fn(usize) -> String| {
@@ -85,14 +86,18 @@ pub fn collisions(table: &PgTable) -> Vec<String> {
             )
             .join(", ")
         };
-        format!(
-            "SELECT '0'::text, {} FROM {} r WHERE {} AND ({}) IN (SELECT {} FROM {}) FOR UPDATE OF r",
-            row_items(table),
+        let rows = format!(
+            "FROM {} r WHERE {} AND ({}) IN (SELECT {} FROM {})",
             quote_table(&table.name),
             table.version_check(),
             list(&|n| format!("r.{}", table.columns[n].quoted())),
             list(&|n| table.columns[n].kind.parse_text(&format!("v.c{n}"))),
             parameter_table(table.columns.len())
+        );
+        format!(
+            "WITH l AS MATERIALIZED (SELECT '0'::text, {} {rows} FOR UPDATE OF r) SELECT * FROM l \
+             UNION ALL SELECT NULL, NULL, NULL WHERE (SELECT count(*) FROM l) < (SELECT count(*) {rows})",
+            row_items(table)
         )
     };
     table.unique_keys().map(|key| query(&key.parts)).collect()

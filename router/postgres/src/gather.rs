@@ -25,8 +25,8 @@ pub struct PgGather {
     /// Reads all rows in one snapshot. Its columns are the position in `tables`, the ctid, and an array of
     /// the values in stored text.
     pub query: PgQuery,
-    /// Takes the locks of `query` beforehand, if a write also reads rows that it does not lock. Those must
-    /// include what the holders of the locks commit.
+    /// Takes the locks of `query` beforehand, so that its snapshot includes what their holders commit.
+    /// Returns a NULL if it has to be repeated, because a row that it has waited for may have been replaced.
     pub locking: Option<PgQuery>,
 }
 
@@ -365,10 +365,9 @@ pub fn plan(
     pushdown: Pushdown,
 ) -> Result<PgGather, Obstacle> {
     let mut t = Translator::new(execution, tables, true);
-    let (mut reads, mut copied, mut occurrences) = (Vec::new(), Vec::new(), 0);
+    let (mut reads, mut copied, mut locks) = (Vec::new(), Vec::new(), Vec::new());
     for (n, table) in tables.iter().enumerate() {
         let needs = t.needs(statement, table, pushdown);
-        occurrences += needs.len();
         let is_target = needs.iter().any(|need| need.is_target);
         // "FOR UPDATE" sorts after "FOR SHARE".
         let lock = needs
@@ -398,25 +397,33 @@ pub fn plan(
                 .map(|need| need.condition.as_str())
                 .chain(["false"]),
         );
+        let (name, version) = (quote_table(&table.name), table.version_check());
+        let rows = format!(
+            "FROM {name} r WHERE {version} AND ({}){order}",
+            conditions.join(" OR ")
+        );
+        let clause = lock.map_or(String::new(), |lock| {
+            format!(" {} OF r{}", lock.mode, lock.wait)
+        });
         reads.push(format!(
-            "SELECT * FROM (SELECT '{n}'::text, {} FROM {} r WHERE {} AND ({}){order}{}) g",
-            row_items(table),
-            quote_table(&table.name),
-            table.version_check(),
-            conditions.join(" OR "),
-            lock.map_or(String::new(), |lock| format!(
-                " {} OF r{}",
-                lock.mode, lock.wait
-            ))
+            "SELECT * FROM (SELECT '{n}'::text, {} {rows}{clause}) g",
+            row_items(table)
         ));
+        let may_wait = lock.is_some_and(|lock| !lock.wait.contains("SKIP"));
+        if may_wait && conditions.iter().any(|condition| *condition != "false") {
+            let count = |clause: &str| format!("(SELECT count(*) FROM (SELECT {rows}{clause}) l)");
+            locks.push(format!("{} >= {}", count(&clause), count("")));
+        }
         copied.push((table.clone(), is_target));
     }
-    let sql = reads.join(" UNION ALL ");
-    let changes_rows = statement.is_write() && !matches!(statement, SyntaxTree::Insert(_));
     Ok(PgGather {
         tables: copied,
-        locking: (changes_rows && occurrences > 1)
-            .then(|| t.query(format!("SELECT count(*) FROM ({sql}) l"))),
-        query: t.query(sql),
+        locking: (!locks.is_empty()).then(|| {
+            t.query(format!(
+                "SELECT NULL::text WHERE NOT ({})",
+                locks.join(" AND ")
+            ))
+        }),
+        query: t.query(reads.join(" UNION ALL ")),
     })
 }

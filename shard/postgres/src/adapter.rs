@@ -43,7 +43,7 @@ impl Adapter for PostgresAdapter {
 /// Prepares a new connection, and returns the process id of its backend.
 async fn start(connection: &Connection, is_manager: bool) -> Result<u32, ConnectError> {
     // The function is the newest of setup.sql, so that an upgrade repeats the setup.
-    let sql = "SELECT pg_backend_pid(), to_regprocedure('shardwright_sys.in_calendar(timestamp)') \
+    let sql = "SELECT pg_backend_pid(), to_regprocedure('shardwright_sys.all_locked(bigint, bigint)') \
                IS NULL, pg_is_in_recovery(), current_setting('synchronous_commit') = 'off'";
     let sql = if is_manager {
         sql.to_string()

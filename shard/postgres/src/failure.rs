@@ -81,6 +81,11 @@ impl Failure {
         matches!(self, Self::Server(error) if error.code() == state)
     }
 
+    /// True if rows that the statement was to lock have changed meanwhile; see `all_locked` in setup.sql.
+    pub(crate) fn has_missed_rows(&self) -> bool {
+        matches!(self, Self::Server(error) if error.code().code() == "22SW1")
+    }
+
     /// True if a table is no longer as it was when the statement was translated.
     pub(crate) fn is_outdated(&self) -> bool {
         let names_version = |error: &DbError| error.message().contains("shardwright_sys.version_");

@@ -31,6 +31,15 @@ BEGIN
   RETURN t;
 END $$;
 
+-- PostgreSQL skips a row that the awaited transaction has deleted and inserted again, whereas InnoDB finds the
+-- new one. So a statement that has locked fewer rows than its snapshot has must run again.
+CREATE OR REPLACE FUNCTION shardwright_sys.all_locked(locked bigint, seen bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+  IF locked < seen THEN RAISE SQLSTATE '22SW1'; END IF;
+  RETURN locked;
+END $$;
+
 -- The aggregate `first` returns the first value that is not NULL.
 CREATE OR REPLACE FUNCTION shardwright_sys.first_of(a anyelement, b anyelement) RETURNS anyelement
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE AS 'SELECT a';

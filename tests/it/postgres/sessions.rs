@@ -210,3 +210,62 @@ async fn subqueries_see_what_the_awaited_writer_commits() {
         super::NOT_ON_POSTGRES
     );
 }
+
+#[tokio::test]
+async fn a_row_that_the_awaited_writer_replaces_is_found() {
+    let (mut a, mut b) = two_sessions("replaced").await;
+    // Statements with DIV are gathered.
+    for (sql, result, after) in [
+        ("SELECT v FROM p WHERE id = 1 FOR UPDATE", "10", "10"),
+        ("SELECT v DIV 1 FROM p LOCK IN SHARE MODE", "10", "10"),
+        ("UPDATE p SET v = v + 1 WHERE id = 1", "", "11"),
+        ("UPDATE p SET v = v DIV 1 + 1", "", "11"),
+        (
+            "INSERT INTO p VALUES (1, 0) ON DUPLICATE KEY UPDATE v = v + 1",
+            "",
+            "11",
+        ),
+        ("DELETE FROM p WHERE id = 1", "", ""),
+    ] {
+        run(
+            &mut a,
+            &["BEGIN", "DELETE FROM p", "INSERT INTO p VALUES (1, 10)"],
+        )
+        .await;
+        let commit = async {
+            until_blocked("replaced").await;
+            run(&mut a, &["COMMIT"]).await;
+        };
+        assert_eq!(tokio::join!(shown(&mut b, sql), commit).0, result, "{sql}");
+        assert_eq!(shown(&mut a, "SELECT v FROM p").await, after, "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn upserts_succeed_while_their_row_keeps_being_replaced() {
+    let (mut a, _) = two_sessions("contended").await;
+    let session = async |statements: &[&str]| {
+        let mut c = connect(shared().port).await;
+        run(&mut c, &["USE contended"]).await;
+        for _ in 0..30 {
+            run(&mut c, statements).await;
+        }
+    };
+    let replace = [
+        "BEGIN",
+        "INSERT INTO saved SELECT v FROM p FOR UPDATE",
+        "DELETE FROM p",
+        "INSERT INTO p SELECT 1, v + 1 FROM saved",
+        "DELETE FROM saved",
+        "COMMIT",
+    ];
+    run(&mut a, &["CREATE TABLE saved (v INT)"]).await;
+    let upsert = ["INSERT INTO p VALUES (1, 0) ON DUPLICATE KEY UPDATE v = v + 1"];
+    tokio::join!(
+        session(&replace),
+        session(&replace),
+        session(&replace),
+        session(&upsert)
+    );
+    assert_eq!(shown(&mut a, "SELECT v FROM p").await, "120");
+}

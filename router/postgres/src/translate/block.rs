@@ -37,7 +37,19 @@ impl Translator<'_> {
         let (columns, rest) = self.clauses(block, true)?;
         let outputs = columns.iter().map(|(_, column)| column.output());
         let (list, outputs): (Vec<_>, _) = outputs.collect::<Result<_, _>>()?;
-        Ok((format!("SELECT {}{rest}", list.join(", ")), outputs))
+        let sql = format!("SELECT {}{rest}", list.join(", "));
+        let waiting = block.lock.filter(|lock| !lock.wait.contains("SKIP"));
+        let Some(unlocked) =
+            waiting.and_then(|lock| sql.strip_suffix(&[lock.mode, lock.wait].concat()))
+        else {
+            return Ok((sql, outputs));
+        };
+        // The condition is evaluated once, before the first row, and a scan of `l` keeps its order.
+        let checked = format!(
+            "WITH l AS MATERIALIZED ({sql}) SELECT * FROM l WHERE shardwright_sys.all_locked(\
+             (SELECT count(*) FROM l), (SELECT count(*) FROM ({unlocked}) s)) >= 0"
+        );
+        Ok((checked, outputs))
     }
 
     /// Translates a nested block. Its columns are named `c0`, `c1` and so on.

@@ -85,6 +85,21 @@ impl Translator<'_> {
         ))
     }
 
+    /// Returns the number of changed rows, as text. It fails if a row was missed while waiting for a lock.
+    fn checked_count(
+        &mut self,
+        block: &Select,
+        table: &PgTable,
+        condition: &str,
+    ) -> Result<String, Obstacle> {
+        Ok(format!(
+            "shardwright_sys.all_locked(count(*), \
+             (SELECT count(*) FROM (SELECT FROM {} {TARGET} WHERE {condition}{}) s))::text",
+            quote_table(&table.name),
+            self.limit(block.limit, None)?
+        ))
+    }
+
     pub(super) fn delete(&mut self, block: &Select) -> Result<String, Obstacle> {
         let (table, condition) = self.target(block)?;
         let rows = match block.limit {
@@ -95,8 +110,9 @@ impl Translator<'_> {
             None => format!("WHERE {condition}"),
         };
         Ok(format!(
-            "DELETE FROM {} {TARGET} {rows}",
-            quote_table(&table.name)
+            "WITH d AS (DELETE FROM {} {TARGET} {rows} RETURNING 1) SELECT {} FROM d",
+            quote_table(&table.name),
+            self.checked_count(block, &table, &condition)?
         ))
     }
 
@@ -162,11 +178,12 @@ impl Translator<'_> {
         }
         Ok(format!(
             "WITH u AS (UPDATE {} {TARGET} SET {} FROM {} RETURNING {} AS is_changed) \
-             SELECT count(*)::text, (count(*) FILTER (WHERE is_changed))::text FROM u",
+             SELECT {}, (count(*) FILTER (WHERE is_changed))::text FROM u",
             quote_table(&table.name),
             assignments.join(", "),
             self.locked_rows(block, (&table, &condition), &old)?,
-            differs(&old)
+            differs(&old),
+            self.checked_count(block, &table, &condition)?
         ))
     }
 

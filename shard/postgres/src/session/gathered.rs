@@ -14,9 +14,12 @@ use postgres_sql::argument::Invocation;
 use postgres_sql::gather::{self, PgGather, Pushdown};
 use postgres_sql::{Obstacle, PgRow, PgTable, syntax};
 use std::ops::Range;
+use tokio_postgres::Row;
 
 /// Limit on the rows that one statement copies. Those of a write's target stay in memory.
 const GATHER_MIB: u64 = 256;
+/// How often rows may be replaced while a statement waits for their locks.
+const LOCK_PASSES_MAX: u32 = 1_000;
 /// What a value costs beyond its text.
 const VALUE_BYTES: usize = 8;
 /// The rows that are read before they are copied.
@@ -33,7 +36,7 @@ pub(super) struct Attempt {
 
 /// Decodes a row of a gather: the position of its table, its ctid, and its values.
 pub(super) fn decode<'t>(
-    row: &tokio_postgres::Row,
+    row: &Row,
     table_at: impl Fn(usize) -> Option<&'t PgTable>,
 ) -> Outcome<(usize, String, PgRow)> {
     let position = row.try_get::<_, &str>(0)?.parse().unwrap_or(usize::MAX);
@@ -70,8 +73,7 @@ impl Session {
             let copied = async {
                 if let Some(locking) = &gather.locking {
                     let parameters = locking.parameters(execution).map_err(Failure::Declined)?;
-                    self.backend
-                        .query(Sql::Translated(locking), &parameters)
+                    self.lock_rows(Sql::Translated(locking), &parameters)
                         .await?;
                 }
                 self.copy(execution, &gather, why.clone()).await
@@ -101,6 +103,23 @@ impl Session {
             self.responder.rewind(mark);
         }
         done
+    }
+
+    /// Repeats a locking query until no row of its result starts with NULL, which reports a missed row. Each
+    /// pass keeps the locks of the previous ones.
+    pub(super) async fn lock_rows(
+        &mut self,
+        sql: Sql<'_>,
+        parameters: &[Option<String>],
+    ) -> Outcome<Vec<Row>> {
+        for _ in 0..LOCK_PASSES_MAX {
+            let (rows, _) = self.backend.query(sql, parameters).await?;
+            if rows.iter().all(|row| row.try_get::<_, &str>(0).is_ok()) {
+                return Ok(rows);
+            }
+        }
+        let shard = self.login.shard.to_string();
+        Err(PostgresError::PostgresLockTimeout { shard }.into())
     }
 
     /// Runs the statement on the temporary tables, and keeps its warnings.

@@ -11,13 +11,13 @@ use crate::responder::Reply;
 use crate::variables::Variables;
 use catalog::Placement;
 use chrono::{DateTime, NaiveDateTime};
+use postgres_sql::PgTable;
 use postgres_sql::argument::Invocation;
 use postgres_sql::gather::{mentions, takes_locks};
 use postgres_sql::names::{literal, quote_table};
 use postgres_sql::rows::RowEncoder;
 use postgres_sql::syntax::{self, SimpleRows};
 use postgres_sql::translate::{PgTranslation, Pins, translate};
-use postgres_sql::{Obstacle, PgTable};
 use sql::cursor::Cursor;
 use sql::{Lexed, Op};
 use std::rc::Rc;
@@ -27,6 +27,9 @@ use wire::command::prepare::Prepared;
 
 /// How often a statement is planned again because one of its tables has changed.
 const REPLANS_MAX: u32 = 3;
+/// How often a translated statement that has missed rows is repeated. It is then gathered, which keeps its
+/// locks between attempts.
+const RETRIES_MAX: u32 = 8;
 /// ER_CANT_REOPEN_TABLE: MySQL opens a temporary table only once per statement.
 const CANT_REOPEN_TABLE: u16 = 1137;
 /// The first words of statements that may read or write rows.
@@ -406,32 +409,41 @@ impl Session {
             Attempt::default(),
         );
         self.prepare_server(plan).await?;
-        let why = match &plan.translation {
-            Err(why) => why.clone(),
-            Ok((translation, encoder)) => match self
-                .run_translated(
-                    request,
-                    execution,
-                    (translation, encoder.as_ref()),
-                    (rows, &mut attempt),
-                )
-                .await
-            {
+        let mut retries = 0;
+        let why = loop {
+            let (translation, encoder) = match &plan.translation {
+                Ok((translation, encoder)) => (translation, encoder.as_ref()),
+                Err(why) => break why.clone(),
+            };
+            let done = self.run_translated(
+                request,
+                execution,
+                (translation, encoder),
+                (rows, &mut attempt),
+            );
+            let failure = match done.await {
                 Err(failure)
                     if failure.needs_dialect()
                         && !failure.is_outdated()
                         && self.responder.rewind(mark) =>
                 {
-                    tracing::debug!(?failure, "a translated statement runs on the dialect shard");
-                    let why = match &failure {
-                        Failure::Declined(why) => why.clone(),
-                        _ => Obstacle::from("a value that PostgreSQL has refused"),
-                    };
-                    self.start_over(plan, failure, was_open).await?;
-                    why
+                    failure
                 }
                 done => return done,
-            },
+            };
+            tracing::debug!(?failure, "a translated statement has to run again");
+            let why = match &failure {
+                Failure::Declined(why) => Some(why.clone()),
+                _ if !failure.has_missed_rows() => {
+                    Some("a value that PostgreSQL has refused".into())
+                }
+                _ => (retries == RETRIES_MAX).then(|| "rows that keep changing".into()),
+            };
+            self.start_over(plan, failure, was_open).await?;
+            retries += 1;
+            if let Some(why) = why {
+                break why;
+            }
         };
         match Box::pin(self.run_gathered(request, execution, plan, (attempt, why.clone()))).await {
             Err(Failure::Client(err)) if err.code == CANT_REOPEN_TABLE => {

@@ -22,6 +22,14 @@ fn declined(why: &str) -> Failure {
     Failure::Declined(why.into())
 }
 
+/// Returns a count in the result of UPDATE or DELETE.
+fn count(rows: &[tokio_postgres::Row], column: usize) -> u64 {
+    let text = rows
+        .first()
+        .and_then(|row| row.try_get::<_, &str>(column).ok());
+    text.and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
 /// Returns the value above the ids of these rows.
 pub(super) fn next_id<'r>(table: &PgTable, rows: impl Iterator<Item = &'r PgRow>) -> u64 {
     let ids = rows.filter_map(|row| row[table.auto_increment()?].as_ref()?.parse::<u64>().ok());
@@ -47,11 +55,7 @@ impl Session {
                     .backend
                     .query(Sql::Translated(query), &parameters(query)?)
                     .await?;
-                let count = |n: usize| {
-                    rows.first()
-                        .and_then(|row| row.try_get::<_, &str>(n).ok()?.parse().ok())
-                };
-                let (matched, changed) = (count(0).unwrap_or(0), count(1).unwrap_or(0));
+                let (matched, changed) = (count(&rows, 0), count(&rows, 1));
                 let info = format!("Rows matched: {matched}  Changed: {changed}  Warnings: 0")
                     .into_bytes();
                 Ok(Reply::Ok(OkPacket {
@@ -65,12 +69,12 @@ impl Session {
                 }))
             }
             (PgTranslation::Delete(query), ..) => {
-                let (_, affected_rows) = self
+                let (rows, _) = self
                     .backend
                     .query(Sql::Translated(query), &parameters(query)?)
                     .await?;
                 Ok(Reply::Ok(OkPacket {
-                    affected_rows,
+                    affected_rows: count(&rows, 0),
                     ..OkPacket::default()
                 }))
             }

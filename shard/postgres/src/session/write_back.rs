@@ -281,10 +281,8 @@ impl Session {
             let columns = apply::columns_of(&table, some);
             for sql in apply::collisions(&table) {
                 for row in self
-                    .backend
-                    .query(Sql::OnArrays(&sql, columns.len()), &columns)
+                    .lock_rows(Sql::OnArrays(&sql, columns.len()), &columns)
                     .await?
-                    .0
                 {
                     let (_, ctid, row) = decode(&row, |_| Some(&*table))?;
                     target
