@@ -120,10 +120,8 @@ case $1 in
   test-mysql)
     for version in 8.0 8.4; do
       on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move \
-        mysql::backups::dump mysql::diagnosis
-    done
-    # Through the proxy, 8.0 reports foreign key violations as 1216 and 1217.
-    on_mysql 8.4 mysql::postgres ;;
+        mysql::backups::dump mysql::diagnosis mysql::postgres
+    done ;;
   soak)
     [ "${2:-}" != list ] || exec echo "$parts"
     export SHARDWRIGHT_SOAK=1

@@ -210,7 +210,7 @@ pub fn views_naming(catalog: &Catalog, name: &TableName) -> Vec<Arc<Table>> {
 }
 
 /// True for a view that is defined on one shard but needs rows of other shards.
-pub(crate) fn needs_gather(catalog: &Catalog, table: &Table) -> bool {
+pub fn needs_gather(catalog: &Catalog, table: &Table) -> bool {
     let Placement::View(defined_on) = table.placement else {
         return false;
     };
@@ -295,7 +295,7 @@ pub(crate) fn is_materialized(ctx: PlanContext<'_>, view: &Table) -> bool {
     judged == Some(true)
 }
 
-/// True for a view over a sharded or reference table.
+/// True for a view over a sharded or reference table, or over a table on PostgreSQL.
 pub(crate) fn is_cross_shard_view(catalog: &Catalog, table: &Table) -> bool {
     match table.placement {
         _ if table.definition.view.is_none() => false,
@@ -306,11 +306,11 @@ pub(crate) fn is_cross_shard_view(catalog: &Catalog, table: &Table) -> bool {
     }
 }
 
-/// True if a view reads a sharded or reference table, directly or through other views.
+/// True if a view reads a sharded, reference or PostgreSQL table, directly or through other views.
 fn reads_distributed_table(catalog: &Catalog, view: &Table) -> bool {
     view_references(catalog, view).is_some_and(|(names, _)| {
         names.tables.iter().any(|t| match t.placement {
-            Placement::Single(_) => false,
+            Placement::Single(shard) => !catalog.is_native(shard),
             Placement::View(_) => t.id != view.id && reads_distributed_table(catalog, t),
             Placement::Reference | Placement::Sharded(_) => true,
         })

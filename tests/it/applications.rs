@@ -115,6 +115,8 @@ async fn django_auth_installs_and_works_on_postgresql() {
             c.query_drop(crate::postgres::placed(sql)).await.unwrap();
         }
         run_driver(&cluster, "django");
+        c.query_drop("USE django").await.unwrap();
+        crate::postgres::assert_default_is_postgres(&mut c).await;
         cluster.stop();
     }
 }

@@ -19,6 +19,9 @@ use std::sync::OnceLock;
 /// The code of a refusal by a PostgreSQL shard.
 pub const NOT_ON_POSTGRES: u16 = 1178;
 
+/// The clause that [`placed`] appends to CREATE DATABASE. A plain server does not accept it.
+pub const ON_PG1: &str = " DEFAULT SHARD pg1";
+
 /// A cluster with the shards s1, pg1 and pg2.
 fn shared() -> &'static Cluster {
     static CLUSTER: OnceLock<Cluster> = OnceLock::new();
@@ -43,7 +46,7 @@ async fn database(cluster: &Cluster, name: &str) -> Conn {
 pub fn placed(sql: &str) -> String {
     let lower = sql.to_ascii_lowercase();
     if lower.starts_with("create database") {
-        return format!("{sql} /*!999990 DEFAULT SHARD pg1 */");
+        return format!("{sql}{ON_PG1}");
     }
     let Some(at) = lower.find("shard by").or(lower.find("sharding rule")) else {
         return sql.to_string();
@@ -59,6 +62,14 @@ pub fn placed(sql: &str) -> String {
         rule.insert_str(end, " on (pg1, pg2)");
     }
     format!("{}{rule}", &sql[..at])
+}
+
+/// Asserts that an unsharded table of the session's database is stored on PostgreSQL.
+pub async fn assert_default_is_postgres(c: &mut Conn) {
+    run(c, &["CREATE TABLE placement (id INT)"]).await;
+    let plan = shown(c, "EXPLAIN SHARD SELECT id FROM placement").await;
+    assert!(plan.contains("postgresql sql"), "{plan}");
+    run(c, &["DROP TABLE placement"]).await;
 }
 
 fn port_of(cluster: &Cluster, shard: &str) -> u16 {

@@ -26,7 +26,7 @@ pub fn rule_of(catalog: &Catalog, table: &Table) -> Option<Rule> {
         Placement::Sharded(sharding) => by_key(catalog, sharding)?,
         Placement::Reference => ShardBy::Reference,
         Placement::Single(shard) | Placement::View(shard) => {
-            let default_shard = catalog.default_shard(Some(&table.name.database));
+            let default_shard = catalog.unsharded_tables_shard(Some(&table.name.database));
             let is_default = default_shard == Some(*shard);
             if is_default && rule_options(table).foreign_keys.is_empty() {
                 return None;

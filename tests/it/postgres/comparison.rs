@@ -1,11 +1,12 @@
 //! The corpora and the random statements, with their tables on PostgreSQL, beside one MariaDB server.
 
-use super::{NOT_ON_POSTGRES, placed, shared};
+use super::{NOT_ON_POSTGRES, ON_PG1, assert_default_is_postgres, placed, shared};
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::tier::by_tier;
 use crate::query::compare::{Seen, see};
 use crate::query::random;
 use crate::query::schemas::script::has_order;
+use crate::schema_change::stored_objects::run;
 use mysql_async::{Conn, Params};
 use std::sync::OnceLock;
 
@@ -48,15 +49,19 @@ pub async fn compare(
     ))
     .unwrap()
     .replace(&format!(" {name}."), &format!(" on_pg_{name}."));
-    let start = format!(
-        "CREATE DATABASE on_pg_{name}\nUSE on_pg_{name}\n\
-         SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"
-    );
+    for (c, clause) in [(&mut ours, ON_PG1), (&mut theirs, "")] {
+        let start = [
+            &*format!("CREATE DATABASE on_pg_{name}{clause}"),
+            &format!("USE on_pg_{name}"),
+            "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+        ];
+        run(c, &start).await;
+    }
+    assert_default_is_postgres(&mut ours).await;
     let (mut different, mut compared, mut refused) = (Vec::new(), 0, 0);
     let (is_mysql, mut was_refused) = (theirs.server_version().0 < 10, false);
-    for line in start
+    for line in text
         .lines()
-        .chain(text.lines())
         .map(str::trim)
         .filter(|l| !l.is_empty() && !l.starts_with("--"))
         // MySQL rejects these, but only after the proxy has used up their ids.
@@ -75,7 +80,14 @@ pub async fn compare(
                 (refused, was_refused) = (refused + 1, true);
                 continue;
             }
-            let expected = see(&mut theirs, &sql, prepared, Params::Empty, sorted).await;
+            let expected = see(
+                &mut theirs,
+                sql.trim_end_matches(ON_PG1),
+                prepared,
+                Params::Empty,
+                sorted,
+            )
+            .await;
             compared += 1;
             let agree = match (&seen, &expected) {
                 (Seen::Error(a, ..), Seen::Error(b, ..)) => a == b,
@@ -86,6 +98,11 @@ pub async fn compare(
                     true
                 }
                 _ if is_mysql => seen.normalized_for_mysql() == expected.normalized_for_mysql(),
+                // Only one side has a temporary table: the server for the groups, the proxy for the view.
+                _ if sql.contains(" GROUP BY a.id ") || sql.contains(" FROM sv ") => {
+                    seen.normalized().without_auto_increment()
+                        == expected.normalized().without_auto_increment()
+                }
                 _ => seen.normalized() == expected.normalized(),
             };
             let is_known = KNOWN

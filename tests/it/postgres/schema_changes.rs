@@ -3,7 +3,7 @@
 use super::{NOT_ON_POSTGRES, database, psql, shared, shown};
 use crate::harness::cluster::error_of;
 use crate::operation::shardctl::{ctl_ok, refused};
-use crate::schema_change::stored_objects::run;
+use crate::schema_change::stored_objects::{check_trigger_blocks_views, run};
 
 #[tokio::test]
 async fn alter_table_keeps_the_rows_or_changes_nothing() {
@@ -187,4 +187,87 @@ async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
     }
     run(&mut c, &["INSERT INTO u (k, mail) VALUES (1, 'M8')"]).await;
     assert_eq!(shown(&mut c, "SELECT COUNT(*) FROM u").await, "8");
+}
+
+#[tokio::test]
+async fn the_size_of_a_new_table_includes_its_long_values() {
+    let mut c = database(shared(), "sized").await;
+    let statements = [
+        "CREATE TABLE t (id INT PRIMARY KEY, b BLOB)",
+        "INSERT INTO t SELECT seq, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), RANDOM_BYTES(1024)) \
+         FROM seq_1_to_400",
+    ];
+    run(&mut c, &statements).await;
+    let plan = ctl_ok(
+        shared(),
+        &["reshard", "plan", "--rule", "sized.t", "SINGLE ON s1"],
+    );
+    assert!(plan.contains(" rows, 1 MiB, to be copied"), "{plan}");
+}
+
+#[tokio::test]
+async fn create_table_select_stores_its_rows_on_postgresql_or_is_refused() {
+    let mut c = database(shared(), "selected").await;
+    let sources = [
+        "CREATE TABLE p (id INT PRIMARY KEY) SELECT 1 AS id",
+        "CREATE TABLE m (id INT) SHARD BY SINGLE ON s1",
+        "INSERT INTO m VALUES (1)",
+        "CREATE TEMPORARY TABLE own SELECT 1 AS id",
+        "CREATE TABLE from_p SELECT * FROM p",
+        "CREATE TABLE from_m SELECT * FROM m",
+    ];
+    run(&mut c, &sources).await;
+    for table in ["p", "from_p", "from_m"] {
+        let sql = format!("SELECT id FROM selected.{table}");
+        assert_eq!(psql(shared(), "pg1", &sql), "1", "{table}");
+    }
+    for (rest, code) in [
+        ("SELECT * FROM own", 1235),
+        (
+            "(FOREIGN KEY (id) REFERENCES p (id)) SELECT * FROM p",
+            NOT_ON_POSTGRES,
+        ),
+        ("(twice INT AS (id * 2)) SELECT * FROM p", NOT_ON_POSTGRES),
+    ] {
+        let (found, text) = error_of(&mut c, &format!("CREATE TABLE t {rest}")).await;
+        assert_eq!(found, code, "{rest}: {text}");
+        run(&mut c, &["CREATE TABLE t (id INT)", "DROP TABLE t"]).await;
+    }
+    // Only a table outside the database's default shard needs a rule in a dump.
+    assert!(
+        !shown(&mut c, "SHOW CREATE TABLE p")
+            .await
+            .contains("SHARD BY")
+    );
+    assert!(
+        shown(&mut c, "SHOW CREATE TABLE m")
+            .await
+            .contains("SINGLE ON s1")
+    );
+}
+
+#[tokio::test]
+async fn nothing_writes_to_the_dialect_shard_through_a_view() {
+    let mut c = database(shared(), "viewed").await;
+    run(
+        &mut c,
+        &[
+            "CREATE TABLE t (id INT PRIMARY KEY)",
+            "INSERT INTO t VALUES (1)",
+        ],
+    )
+    .await;
+    check_trigger_blocks_views(&mut c).await;
+    for sql in [
+        "INSERT INTO later VALUES (2)",
+        "UPDATE later SET id = 2",
+        "DELETE FROM later",
+    ] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert!(
+            code == 1235 && text.contains("modify the base tables"),
+            "{sql}: {text}"
+        );
+    }
+    assert_eq!(shown(&mut c, "SELECT id FROM later").await, "1");
 }

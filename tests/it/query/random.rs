@@ -16,10 +16,11 @@ mod shrink;
 mod warnings;
 
 use crate::harness::cluster::{connect, plain, shared};
+use crate::postgres::{ON_PG1, assert_default_is_postgres};
 use crate::query::compare::{Seen, see};
 use grammar::{Grammar, Kind, Sql};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Params};
+use mysql_async::{Conn, Error, Params};
 use schema::TABLES;
 use std::ops::Range;
 
@@ -181,6 +182,9 @@ impl DiffTest {
             self.both(&(self.place)(&format!("{verb} {}", self.database)))
                 .await;
         }
+        if self.is_on_postgres() {
+            assert_default_is_postgres(&mut self.ours).await;
+        }
         for t in &TABLES {
             self.both(&(self.place)(&t.create())).await;
         }
@@ -189,13 +193,17 @@ impl DiffTest {
             .await;
     }
 
+    fn is_on_postgres(&self) -> bool {
+        self.database.starts_with("on_pg")
+    }
+
     async fn both(&mut self, sql: &str) {
         self.ours
             .query_drop(sql)
             .await
             .unwrap_or_else(|e| panic!("ours: {sql}: {e}"));
         self.theirs
-            .query_drop(sql)
+            .query_drop(sql.trim_end_matches(ON_PG1))
             .await
             .unwrap_or_else(|e| panic!("theirs: {sql}: {e}"));
     }
@@ -214,9 +222,8 @@ impl DiffTest {
         }
         let theirs = Response::of(&mut self.theirs, sql, prepared).await;
         self.compared += 1;
-        let is_on_postgres = self.database.starts_with("on_pg");
         let agrees = ours.agrees_with(&theirs, sql)
-            || is_on_postgres && ours.agrees_on_other_rows(&theirs, sql);
+            || self.is_on_postgres() && ours.agrees_on_other_rows(&theirs, sql);
         if !agrees {
             let smallest = self.smallest(sql, prepared, theirs.error()).await;
             return Err(format!(
@@ -238,6 +245,17 @@ impl DiffTest {
     async fn run(&mut self, sql: &Sql, prepared: bool) -> Response {
         let response = self.try_run(sql, prepared).await;
         response.unwrap_or_else(|report| panic!("{report}"))
+    }
+
+    /// True for an `INSERT ... VALUES` with a subquery on its own table, if the plain server rejects it.
+    /// MySQL does, while the proxy may run it; see known-differences.md.
+    async fn is_known_to_differ(&mut self, sql: &Sql) -> bool {
+        let text = sql.text();
+        let has_subquery =
+            sql.is_insert() && text.contains("VALUES (") && text.contains("(SELECT ");
+        has_subquery
+            && self.theirs.server_version().0 < 10
+            && matches!(self.theirs.prep(text).await, Err(Error::Server(e)) if e.code == 1093)
     }
 
     /// Recreates, in a new database, the rows as they were before a write that differed.
@@ -396,7 +414,9 @@ pub async fn compare_placed(
         };
         // MySQL cannot prepare transaction control statements.
         let prepared = sql.kind != Kind::Session && grammar.rng.chance(40);
-        test.run(&sql, prepared).await;
+        if !test.is_known_to_differ(&sql).await {
+            test.run(&sql, prepared).await;
+        }
         if n % COMPARE_TABLES_EVERY == COMPARE_TABLES_EVERY - 1 {
             test.compare_tables().await;
         }

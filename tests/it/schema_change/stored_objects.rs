@@ -101,6 +101,43 @@ async fn check_dependent_blocks_sharding(c: &mut Conn, create: &str, drop: &str,
     .await;
 }
 
+/// Checks that a name that a trigger uses cannot become a view of `t`, whose rows the trigger cannot reach.
+pub async fn check_trigger_blocks_views(c: &mut Conn) {
+    let objects = [
+        "CREATE TABLE fires (id INT) SHARD BY SINGLE ON s1",
+        "CREATE TRIGGER x AFTER INSERT ON fires FOR EACH ROW INSERT INTO later VALUES (NEW.id)",
+        "CREATE TRIGGER y AFTER UPDATE ON fires FOR EACH ROW DELETE FROM outermost",
+        "CREATE VIEW innermost AS SELECT 1 AS id",
+        "CREATE VIEW outermost AS SELECT id FROM innermost",
+        "CREATE VIEW gathered AS SELECT MAX(id) AS id FROM t",
+    ];
+    run(c, &objects).await;
+    for sql in [
+        "CREATE VIEW later AS SELECT id FROM t",
+        "CREATE OR REPLACE VIEW innermost AS SELECT id FROM t",
+        "RENAME TABLE gathered TO later",
+    ] {
+        let (code, text) = error_of(c, sql).await;
+        assert!(code == 1235 && text.contains("trigger"), "{sql}: {text}");
+    }
+    run(
+        c,
+        &["DROP TABLE fires", "CREATE VIEW later AS SELECT id FROM t"],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_trigger_prevents_a_cross_shard_view_of_a_name_that_it_uses() {
+    let (mut c, _) = database().await;
+    run(
+        &mut c,
+        &["CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)"],
+    )
+    .await;
+    check_trigger_blocks_views(&mut c).await;
+}
+
 #[tokio::test]
 async fn existing_dependent_objects_prevent_sharding_a_table() {
     let (mut c, db) = database().await;

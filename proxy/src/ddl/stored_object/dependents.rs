@@ -11,7 +11,7 @@ use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameList};
 use futures_util::future::join_all;
 use router::plan::ddl::steps;
-use router::views::views_naming;
+use router::views::{ViewRows, views_naming};
 use schema::dependents::{SearchScope, StoredObject, TableDistribution, dependents};
 use schema::routine::{RoutineSync, lock};
 use shard::{ServerConn, ShardError};
@@ -85,18 +85,24 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Installs the routines that use `name`, which is about to become a cross-shard view.
-    pub(crate) async fn adopt_routines_of_view(
+    /// Installs the routines that use `name`, which is about to become a cross-shard view. Fails if a trigger
+    /// or event uses it, unless every shard has all its rows.
+    pub(crate) async fn adopt_dependents_of_view(
         &mut self,
         name: &TableName,
+        rows: &ViewRows,
     ) -> Result<(), ExecError> {
-        let (shards, spread) = (
-            self.worker.catalog().native_shards(),
-            TableDistribution::Sharded,
-        );
-        let is_routine = |object: &StoredObject| object.routine_id().is_some();
-        self.adopt_dependents(name, spread, &shards, &is_routine)
-            .await
+        let catalog = self.worker.catalog();
+        let matters = |object: &StoredObject| match rows {
+            ViewRows::Reference => object.routine_id().is_some(),
+            ViewRows::Sharded(_) | ViewRows::Gathered => object.kind != "view",
+        };
+        let (views, shards) = (views_naming(&catalog, name), catalog.native_shards());
+        for used in views.iter().map(|view| &view.name).chain([name]) {
+            self.adopt_dependents(used, TableDistribution::Sharded, &shards, &matters)
+                .await?;
+        }
+        Ok(())
     }
 
     async fn adopt_dependents(

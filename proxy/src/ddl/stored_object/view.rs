@@ -48,8 +48,8 @@ impl DdlExecutor<'_> {
             return Err(crate::ddl::table_exists_error(&name).into());
         }
         let ViewLocation { shards, rows } = self.locate_view(&name, query, run)?;
-        if rows.is_some() {
-            Box::pin(self.adopt_routines_of_view(&name)).await?;
+        if let Some(rows) = &rows {
+            Box::pin(self.adopt_dependents_of_view(&name, rows)).await?;
         }
         let first = shards
             .first()

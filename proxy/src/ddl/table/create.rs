@@ -9,7 +9,7 @@ use crate::worker::partition_maintenance::utc_now;
 use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
-use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
+use errors::{AvailabilityError, ClientError, DdlError, PostgresError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::plan::ddl::check::{check_definition, check_replaced};
 use router::plan::ddl::steps::{JobStep, shards_by};
@@ -338,6 +338,11 @@ impl DdlExecutor<'_> {
         if names.information_schema {
             let what = "CREATE TABLE ... SELECT";
             return Err(DdlError::InformationSchemaInDdl { what }.into());
+        }
+        if !catalog.is_native(default_shard) {
+            // The rows would end up on the dialect shard.
+            let what = "this form of CREATE TABLE ... SELECT (use INSERT ... SELECT)".to_string();
+            return Err(ClientError::from(PostgresError::NotOnPostgres { what }).into());
         }
         match names.common_placement() {
             CommonPlacement::NoTables | CommonPlacement::Reference => Ok(()),

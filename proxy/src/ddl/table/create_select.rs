@@ -119,7 +119,8 @@ pub(crate) fn definition_settings(s: &Session, is_permanent: bool) -> Assigned {
         .collect()
 }
 
-/// Returns true if the new table, and all that the query at token `at` reads, are on the default shard.
+/// Returns true if the new table, and all that the query at token `at` reads, are on the default shard, and
+/// its server can run the statement.
 pub(crate) fn is_single_shard(
     s: &Session,
     t: &CreateTable,
@@ -133,14 +134,13 @@ pub(crate) fn is_single_shard(
         &run.lexed.tokens[at..],
     );
     let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
+    let target = run.catalog.unsharded_tables_shard(Some(&name.database));
     let is_local = match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => true,
-        CommonPlacement::OneShard(shard) => {
-            Some(shard) == run.catalog.default_shard(Some(&name.database))
-        }
+        CommonPlacement::OneShard(shard) => Some(shard) == target,
         _ => false,
     };
-    is_local && !has_rule
+    is_local && !has_rule && target.is_none_or(|shard| run.catalog.is_native(shard))
 }
 
 /// Like [`run`], for a temporary table, which lives on the session's connection to shard `owner`.

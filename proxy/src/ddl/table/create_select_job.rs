@@ -65,7 +65,8 @@ impl DdlExecutor<'_> {
             if !self.shards_with_table(&name, &shards).await?.is_empty() {
                 return Err(table_exists_error(&name).into());
             }
-            self.run_job(&mut job, &sql).await?;
+            let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
+            self.run_job_or_undo(&mut job, &sql, Some(&drop)).await?;
             let mut table = self
                 .new_table_entry(t, (&name, target), shards[0], run)
                 .await?;

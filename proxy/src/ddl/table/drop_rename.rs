@@ -205,7 +205,15 @@ impl DdlExecutor<'_> {
             return Err(self.exchange_in_doubt(&job, n));
         }
         for (name, placement) in placements {
-            let spread = TableDistribution::of(&self.worker.catalog(), placement);
+            let catalog = self.worker.catalog();
+            let mut sources = renames
+                .iter()
+                .filter_map(|(from, to)| self.find(from).filter(|_| to == name));
+            let spread = if sources.any(|table| router::views::needs_gather(&catalog, &table)) {
+                Some(TableDistribution::Sharded)
+            } else {
+                TableDistribution::of(&catalog, placement)
+            };
             self.check_dependents(&job, name, spread, &step.shards)
                 .await?;
         }

@@ -26,12 +26,13 @@ const ACTIVITY: &str = "SELECT pid, usename, client_addr, '', CASE WHEN state = 
     CASE WHEN state = 'active' THEN left(query, 1000) END FROM pg_stat_activity WHERE wait_event = \
     'relation' OR pid";
 
-/// Tables that were never analyzed report no rows, so the statistics collector's count is used too.
+/// Tables that were never analyzed report no rows, so the statistics collector's count is used too. Measuring
+/// the files would wait for a schema change, during which the size from the last ANALYZE is used.
 const TABLE_SIZES: &str = "SELECT nspname, relname, greatest(reltuples::bigint, \
-    pg_stat_get_live_tuples(c.oid)), coalesce(relpages::bigint * 8192 + (SELECT coalesce(sum(i.relpages), \
-    0) * 8192 FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid), 0), 'InnoDB' \
-    FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace WHERE relkind = 'r' AND relowner = \
-    'shardwright_owner'::regrole";
+    pg_stat_get_live_tuples(c.oid)), coalesce(CASE WHEN c.oid NOT IN (SELECT relation FROM pg_locks \
+    WHERE relation IS NOT NULL AND mode = 'AccessExclusiveLock') THEN pg_total_relation_size(c.oid) END, \
+    relpages::bigint * 8192), 'InnoDB' FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace \
+    WHERE relkind = 'r' AND relowner = 'shardwright_owner'::regrole";
 
 /// How long an index build waits for open transactions before it tries again.
 const WRITERS_WAIT_S: u64 = 30;
