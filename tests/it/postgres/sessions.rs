@@ -269,3 +269,22 @@ async fn upserts_succeed_while_their_row_keeps_being_replaced() {
     );
     assert_eq!(shown(&mut a, "SELECT v FROM p").await, "120");
 }
+
+#[tokio::test]
+async fn explain_shard_follows_a_schema_change_by_another_session() {
+    // Enough sessions to reach several worker threads, each of which caches definitions.
+    let mut all = vec![database(shared(), "reexplained").await];
+    for _ in 0..3 {
+        all.push(connect(shared().port).await);
+    }
+    for change in [
+        "CREATE TABLE t (id INT PRIMARY KEY)",
+        "ALTER TABLE t ADD v INT",
+    ] {
+        run(&mut all[0], &[change]).await;
+        for c in &mut all {
+            let plan = shown(c, "EXPLAIN SHARD SELECT id FROM reexplained.t").await;
+            assert!(plan.contains("postgresql sql"), "{change}: {plan}");
+        }
+    }
+}

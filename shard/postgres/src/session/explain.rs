@@ -26,6 +26,18 @@ const COLUMNS: [&str; 10] = [
 impl Session {
     /// Explains the statement that starts at byte `start` of the request, without running it.
     pub(super) async fn explain(&mut self, request: &Request<'_>, start: usize) -> Outcome<Reply> {
+        let was_open = self.backend.is_in_transaction();
+        match self.explain_once(request, start).await {
+            // Another thread or proxy has altered the table since its definition was cached.
+            Err(failure) if failure.is_outdated() => {
+                self.forget_definitions(failure, was_open).await?;
+                self.explain_once(request, start).await
+            }
+            done => done,
+        }
+    }
+
+    async fn explain_once(&mut self, request: &Request<'_>, start: usize) -> Outcome<Reply> {
         let (text, variables) = (&request.text[start..], self.variables.clone());
         let lexed =
             Lexed::new(text, variables.settings.mode, self.dialect.flavor).map_err(unsupported)?;

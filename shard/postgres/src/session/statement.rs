@@ -372,12 +372,7 @@ impl Session {
                         && replans < REPLANS_MAX
                         && self.responder.rewind(mark) =>
                 {
-                    self.backend.undo_statement(&failure).await?;
-                    self.dialect.clean_up(&variables.restore).await?;
-                    plans::forget_all();
-                    if was_open != self.backend.is_in_transaction() {
-                        return Err(failure);
-                    }
+                    self.forget_definitions(failure, was_open).await?;
                     replans += 1;
                 }
                 done => {
@@ -386,6 +381,18 @@ impl Session {
                 }
             }
         }
+    }
+
+    /// Undoes a statement whose table has changed, so that it can be planned again. Returns the failure if
+    /// that has ended the transaction.
+    pub(super) async fn forget_definitions(&mut self, failure: Failure, was_open: bool) -> Outcome {
+        self.backend.undo_statement(&failure).await?;
+        self.dialect.clean_up(&self.variables.restore).await?;
+        plans::forget_all();
+        if was_open != self.backend.is_in_transaction() {
+            return Err(failure);
+        }
+        Ok(())
     }
 
     async fn run_plan(
