@@ -7,6 +7,7 @@ use crate::query::compare::{Seen, see};
 use crate::query::random;
 use crate::query::schemas::script::has_order;
 use crate::schema_change::stored_objects::run;
+use mysql_async::consts::ColumnFlags;
 use mysql_async::{Conn, Params};
 use std::sync::OnceLock;
 
@@ -35,6 +36,17 @@ const KNOWN: [&str; 11] = [
 fn plain() -> &'static Cluster {
     static PLAIN: OnceLock<Cluster> = OnceLock::new();
     PLAIN.get_or_init(|| Cluster::start("pg-plain", 1, &[]))
+}
+
+/// Normalizes a result, and removes the AUTO_INCREMENT flag, which a column loses in a temporary table.
+fn without_auto_increment(seen: &Seen) -> Seen {
+    let mut out = seen.normalized();
+    if let Seen::Success { columns, .. } = &mut out {
+        columns
+            .iter_mut()
+            .for_each(|c| c.3 &= !ColumnFlags::AUTO_INCREMENT_FLAG.bits());
+    }
+    out
 }
 
 /// Runs a corpus on both sides. Returns the differences, and the numbers of compared and refused statements.
@@ -100,8 +112,7 @@ pub async fn compare(
                 _ if is_mysql => seen.normalized_for_mysql() == expected.normalized_for_mysql(),
                 // Only one side has a temporary table: the server for the groups, the proxy for the view.
                 _ if sql.contains(" GROUP BY a.id ") || sql.contains(" FROM sv ") => {
-                    seen.normalized().without_auto_increment()
-                        == expected.normalized().without_auto_increment()
+                    without_auto_increment(&seen) == without_auto_increment(&expected)
                 }
                 _ => seen.normalized() == expected.normalized(),
             };

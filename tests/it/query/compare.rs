@@ -131,14 +131,6 @@ impl Seen {
         out
     }
 
-    /// Removes the AUTO_INCREMENT flag, which a column loses in a temporary table.
-    pub fn without_auto_increment(mut self) -> Seen {
-        if let Seen::Success { columns, .. } = &mut self {
-            columns.iter_mut().for_each(|c| c.3 &= !AUTO_INCREMENT_FLAG);
-        }
-        self
-    }
-
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
         if let Seen::Success { columns, .. } = &mut out {
