@@ -77,20 +77,6 @@ async fn a_new_primary_is_followed_only_after_synchronous_commits() {
     let program = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
     let program = std::path::Path::new(program.split('\0').next().unwrap());
     let second = Standby::of(&cluster, program, first).await;
-    psql(
-        &cluster,
-        "pg1",
-        "ALTER SYSTEM SET synchronous_standby_names = '*'",
-    );
-    psql(&cluster, "pg1", "SELECT pg_reload_conf()");
-    eventually("commits are synchronous", async || {
-        psql(
-            &cluster,
-            "pg1",
-            "SELECT sync_state FROM pg_stat_replication",
-        ) == "sync"
-    })
-    .await;
     let hosts = format!("127.0.0.1:{},127.0.0.1:{first}", second.1);
     ctl_ok(
         &cluster,
@@ -98,6 +84,17 @@ async fn a_new_primary_is_followed_only_after_synchronous_commits() {
             "shard", "add", "pg1", &hosts, "--engine", "postgres", "--yes",
         ],
     );
+    psql(
+        &cluster,
+        "pg1",
+        "ALTER SYSTEM SET synchronous_standby_names = '*'",
+    );
+    psql(&cluster, "pg1", "SELECT pg_reload_conf()");
+    // The proxy follows a failover only once a health check has seen synchronous commits.
+    eventually("synchronous commits are recorded", async || {
+        ctl_ok(&cluster, &["audit", "--output", "json"]).contains("its commits are synchronous")
+    })
+    .await;
     run(
         &mut c,
         &[
