@@ -33,7 +33,11 @@ pub(super) fn met_broken_trigger(done: &Result<Outcome, ExecError>) -> bool {
         Err(ExecError::Server(err)) => Some(err),
         Err(_) => None,
     };
-    err.is_some_and(|err| err.code == PARSE_ERROR && err.message.starts_with("Trigger '"))
+    // The trigger is unknown if parsing ended before its name.
+    let prefixes = ["Trigger '", "Unknown trigger "];
+    err.is_some_and(|err| {
+        err.code == PARSE_ERROR && prefixes.iter().any(|p| err.message.starts_with(p))
+    })
 }
 
 /// Returns true if the lock check rejected the statement. Rewrites the error if it has not been sent to the

@@ -2,6 +2,7 @@
 
 use crate::harness::cluster::{Cluster, connect, database, shared};
 use crate::harness::configured::servers_of;
+use crate::harness::wait::eventually;
 use crate::operation::shardctl::json;
 use crate::query::syntax::all_fail_with;
 use crate::schema_change::stored_objects::run;
@@ -140,23 +141,21 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
         "CREATE TRIGGER {db}.slow AFTER INSERT ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
     );
     victim.query_drop(trigger).await.unwrap();
-    let (insert, kill) = (
-        format!("INSERT INTO {db}.t VALUES (1)"),
-        format!("DO SLEEP(0.003); KILL QUERY {}", victim.id()),
-    );
-    for _ in 0..20 {
-        killer
-            .query_drop(format!("FLUSH LOCAL TABLES {db}.t"))
-            .await
-            .unwrap();
-        let _ = tokio::join!(victim.query_drop(&insert), killer.query_drop(&kill));
-        if c.query_drop(&insert).await.is_err() {
-            break;
+    let insert = format!("INSERT INTO {db}.t VALUES (1)");
+    // The error depends on whether the KILL arrives before or after the trigger's name is parsed.
+    for error in ["Unknown trigger", "Trigger 'slow'"] {
+        for attempt in 0..300 {
+            run(&mut killer, &[&format!("FLUSH LOCAL TABLES {db}.t")]).await;
+            let (micros, id) = (attempt % 30 * 100, victim.id());
+            let kill = format!("DO SLEEP({micros}e-6); KILL QUERY {id}");
+            let _ = tokio::join!(victim.query_drop(&insert), killer.query_drop(&kill));
+            let written = killer.query_drop(&insert).await;
+            if written.is_err_and(|e| e.to_string().contains(error)) {
+                break;
+            }
         }
+        let what = format!("the table can be written after \"{error}\"");
+        eventually(&what, async || c.query_drop(&insert).await.is_ok()).await;
     }
-    crate::harness::wait::eventually("the table can be written", async || {
-        c.query_drop(&insert).await.is_ok()
-    })
-    .await;
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
