@@ -6,6 +6,7 @@ use crate::table_references::{is_table_position, referenced_tables};
 use crate::views::reads_reference_table;
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
+use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
 /// Refuses a definition with a FOR UPDATE that may apply to a reference table, or to a view of one.
@@ -32,16 +33,26 @@ pub fn check_temporary(
     Err(ReadError::ReferenceLock { table, block })
 }
 
+/// True if a FOR UPDATE in the definition may apply to a table or view named `table`, which need not exist.
+pub fn may_lock((text, tokens): (&[u8], &[Token]), table: &str) -> bool {
+    let mut names = locked_names(text, tokens).flatten();
+    names.any(|name| name_of(text, name).is_some_and(|n| n.eq_ignore_ascii_case(table)))
+}
+
+/// For each FOR UPDATE clause, the identifiers of the tables that it may lock.
+fn locked_names(text: &[u8], tokens: &[Token]) -> impl Iterator<Item = Vec<Token>> {
+    let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
+    let clauses = (1..tokens.len()).filter(move |at| is(at - 1, b"FOR") && is(*at, b"UPDATE"));
+    clauses.map(|at| table_names(text, &locked_part(text, &tokens[..at - 1])))
+}
+
 fn locked_reference(
     catalog: &Catalog,
     database: Option<&str>,
     (text, tokens): (&[u8], &[Token]),
 ) -> Option<String> {
-    let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
-    let mut clauses = (1..tokens.len()).filter(|at| is(at - 1, b"FOR") && is(*at, b"UPDATE"));
-    clauses.find_map(|at| {
-        let part = locked_part(text, &tokens[..at - 1]);
-        let names = referenced_tables(catalog, database, text, &table_names(text, &part));
+    locked_names(text, tokens).find_map(|locked| {
+        let names = referenced_tables(catalog, database, text, &locked);
         let table = names
             .tables
             .iter()

@@ -9,7 +9,8 @@ use catalog::routine::{
 };
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
-use router::routine::{calls, has_dynamic_sql};
+use router::routine::{calls, changes, has_dynamic_sql};
+use router::stored_locks::may_lock;
 use shard::account::{Definer, ManagementConn, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
 use sql::cursor::Cursor;
@@ -83,6 +84,13 @@ impl StoredObject {
         let mut kinds = [RoutineKind::Procedure, RoutineKind::Function].into_iter();
         let kind = kinds.find(|k| k.keyword().eq_ignore_ascii_case(&self.kind))?;
         Some(RoutineId::new(kind, &self.name.database, &self.name.table))
+    }
+
+    /// True if the definition may modify a table or view named `table`, or lock it FOR UPDATE.
+    pub fn may_modify_or_lock(&self, table: &str, flavor: Flavor) -> bool {
+        self.may_satisfy(flavor, |text, lexed| {
+            changes(text, &lexed.tokens, table) || may_lock((text, &lexed.tokens), table)
+        })
     }
 
     /// Applies `test` to the tokenized definition; true if that cannot be read.

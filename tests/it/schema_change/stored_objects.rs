@@ -139,6 +139,34 @@ async fn a_trigger_prevents_a_cross_shard_view_of_a_name_that_it_uses() {
 }
 
 #[tokio::test]
+async fn only_a_reading_trigger_allows_a_view_of_a_reference_table() {
+    let (mut c, _) = database().await;
+    let objects = [
+        "CREATE TABLE r (id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "CREATE TABLE fires (id INT)",
+        "CREATE TRIGGER w AFTER UPDATE ON fires FOR EACH ROW INSERT INTO written VALUES (NEW.id)",
+        "CREATE TRIGGER l AFTER DELETE ON fires FOR EACH ROW SET @n = (SELECT id FROM locked FOR UPDATE)",
+        "CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM purged",
+        // As in a dump, which creates views after triggers.
+        "CREATE TRIGGER x BEFORE INSERT ON fires FOR EACH ROW SET NEW.id = (SELECT MAX(id) FROM v)",
+        "CREATE VIEW v AS SELECT id FROM r",
+    ];
+    run(&mut c, &objects).await;
+    for (view, kind) in [
+        ("written", "trigger"),
+        ("locked", "trigger"),
+        ("purged", "event"),
+    ] {
+        let (code, text) =
+            error_of(&mut c, &format!("CREATE VIEW {view} AS SELECT id FROM r")).await;
+        assert!(
+            code == 1235 && text.contains(&format!("{kind} db")),
+            "{view}: {text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn existing_dependent_objects_prevent_sharding_a_table() {
     let (mut c, db) = database().await;
     let other = format!("{db}_other");

@@ -86,19 +86,22 @@ impl DdlExecutor<'_> {
     }
 
     /// Installs the routines that use `name`, which is about to become a cross-shard view. Fails if a trigger
-    /// or event uses it, unless every shard has all its rows.
+    /// or event uses it, unless that only reads it and every shard has all its rows.
     pub(crate) async fn adopt_dependents_of_view(
         &mut self,
         name: &TableName,
         rows: &ViewRows,
     ) -> Result<(), ExecError> {
-        let catalog = self.worker.catalog();
-        let matters = |object: &StoredObject| match rows {
-            ViewRows::Reference => object.routine_id().is_some(),
-            ViewRows::Sharded(_) | ViewRows::Gathered => object.kind != "view",
-        };
+        let (catalog, flavor) = (self.worker.catalog(), self.worker.flavor.get());
         let (views, shards) = (views_naming(&catalog, name), catalog.native_shards());
         for used in views.iter().map(|view| &view.name).chain([name]) {
+            let matters = |object: &StoredObject| match rows {
+                _ if object.kind == "view" => false,
+                ViewRows::Reference => {
+                    object.routine_id().is_some() || object.may_modify_or_lock(&used.table, flavor)
+                }
+                ViewRows::Sharded(_) | ViewRows::Gathered => true,
+            };
             self.adopt_dependents(used, TableDistribution::Sharded, &shards, &matters)
                 .await?;
         }
