@@ -97,7 +97,7 @@ impl Planner<'_> {
                 }
                 old => {
                     if let Some((old, step)) = old.zip(self.create_table(t)) {
-                        check::check_replaced(old, &step.shards)?;
+                        check::check_replaced(catalog, old, &step.shards)?;
                     }
                     let is_reference = t.rule.as_ref().is_some_and(|r| r.by == ShardBy::Reference);
                     check::check_definition(text, tokens, is_reference)

@@ -271,3 +271,27 @@ async fn nothing_writes_to_the_dialect_shard_through_a_view() {
     }
     assert_eq!(shown(&mut c, "SELECT id FROM later").await, "1");
 }
+
+#[tokio::test]
+async fn a_refused_create_or_replace_leaves_no_job() {
+    let mut c = database(shared(), "replaced").await;
+    let tables = [
+        "CREATE TABLE kept (id INT PRIMARY KEY)",
+        "INSERT INTO kept VALUES (1)",
+        "CREATE TABLE native (id INT) SHARD BY SINGLE ON s1",
+    ];
+    run(&mut c, &tables).await;
+    for table in ["kept", "native", "missing"] {
+        let sql = format!("CREATE OR REPLACE TABLE {table} (a TEXT, FULLTEXT (a))");
+        let (code, text) = error_of(&mut c, &sql).await;
+        assert_eq!(code, NOT_ON_POSTGRES, "{table}: {text}");
+    }
+    assert_eq!(shown(&mut c, "SELECT id FROM kept").await, "1");
+    let again = [
+        "DROP TABLE kept",
+        // As on MariaDB, a failed replacement has dropped the old table.
+        "CREATE TABLE native (id INT)",
+        "CREATE OR REPLACE TABLE missing (id INT)",
+    ];
+    run(&mut c, &again).await;
+}

@@ -82,7 +82,7 @@ impl DdlExecutor<'_> {
         let rules = [rule.clone(), t.rule.clone(), self.pending_rule(name)?];
         let (shards, target) = self.placement_for(t, name, rule, run)?;
         if let Some(old) = self.find(name) {
-            check_replaced(&old, &shards)?;
+            check_replaced(&self.worker.catalog(), &old, &shards)?;
         }
         let is_reference = matches!(target, TargetPlacement::Fixed(Placement::Reference));
         check_definition(run.text, &run.lexed.tokens, is_reference)?;
@@ -136,9 +136,10 @@ impl DdlExecutor<'_> {
         }
         // Never drop a table that existed before this statement.
         let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
-        let undo = (is_new && !t.or_replace).then_some(drop.as_str());
+        let undo = is_new.then_some(drop.as_str());
         if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
-            if t.or_replace && !job.may_have_begun() {
+            let is_abandoned = !self.worker.catalog().jobs.contains_key(&job.id);
+            if t.or_replace && (is_abandoned || !job.may_have_begun()) {
                 self.remove_if_dropped(&name).await;
             }
             return Err(stop);

@@ -3,8 +3,8 @@
 use crate::Refusal;
 use crate::functions::{Effects, effects};
 use crate::statement_flags::{StatementFlags, is_word};
-use catalog::{Placement, ShardId, Table};
-use errors::DdlError;
+use catalog::{Catalog, Placement, ShardId, Table};
+use errors::{DdlError, PostgresError};
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
@@ -87,9 +87,14 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses a CREATE OR REPLACE on `shards` that would not reach the `old` table.
-pub fn check_replaced(old: &Table, shards: &[ShardId]) -> Result<(), Refusal> {
+/// Refuses a CREATE OR REPLACE on `shards` that would not reach the `old` table, or might replace only its
+/// definition on the dialect shard.
+pub fn check_replaced(catalog: &Catalog, old: &Table, shards: &[ShardId]) -> Result<(), Refusal> {
     match old.placement {
+        Placement::Single(shard) if !catalog.is_native(shard) => {
+            let what = "CREATE OR REPLACE of an existing table (drop the table first)".to_string();
+            Err(PostgresError::NotOnPostgres { what }.into())
+        }
         Placement::Single(shard) if !shards.contains(&shard) => {
             let table = old.name.to_string();
             Err(DdlError::ReplaceOnOtherShard { table }.into())
