@@ -274,7 +274,7 @@ async fn nothing_writes_to_the_dialect_shard_through_a_view() {
 
 #[tokio::test]
 async fn a_refused_create_or_replace_leaves_no_job() {
-    let mut c = database(shared(), "replaced").await;
+    let mut c = database(shared(), "or_replace").await;
     let tables = [
         "CREATE TABLE kept (id INT PRIMARY KEY)",
         "INSERT INTO kept VALUES (1)",
