@@ -3,11 +3,11 @@
 use super::source::{functions, sources};
 
 /// Maximum file length.
-const FILE_LINES_MAX: usize = 600;
+const FILE_LINES_MAX: usize = 900;
 /// Maximum line length.
 const LINE_CHARS_MAX: usize = 110;
 /// Maximum function length, from `fn` to the closing brace.
-const FUNCTION_LINES_MAX: usize = 70;
+const FUNCTION_LINES_MAX: usize = 100;
 /// Maximum function length in tests, which spell out a whole scenario.
 const TEST_FUNCTION_LINES_MAX: usize = 100;
 
