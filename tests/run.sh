@@ -13,6 +13,20 @@ packages=(--workspace --all-features)
 # These need a download.
 no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications:: --skip backups::external_tools)
 
+# Waits for the processes that the tests started to exit. Kills and reports those that do not.
+no_servers_left() {
+  local left
+  for _ in $(seq 90); do
+    left=$(grep -lszxF "SHARDWRIGHT_TEST_RUN=$$" /proc/[0-9]*/environ | cut -d/ -f3 || true)
+    [ -n "$left" ] || return 0
+    sleep 1
+  done
+  echo "error: the tests have left these processes running:" >&2
+  ps -o pid,args -p "$(paste -sd, <<<"$left")" | cut -c1-200 >&2
+  kill -9 $left
+  return 1
+}
+
 # run NAME CARGO_OPTIONS HARNESS_OPTION...: keeps what the servers log in NAME.log, and test times in NAME.times.
 run() {
   local name=$1 status=0
@@ -20,7 +34,8 @@ run() {
   # Built first, so that compiler errors are not hidden in the log.
   cargo test "${packages[@]}" $2 --no-run --quiet || return
   # The harness reports times only with its unstable options; the runner enables them for it alone.
-  cargo --config "target.'cfg(unix)'.runner='env RUSTC_BOOTSTRAP=1'" test "${packages[@]}" $2 --no-fail-fast -- \
+  cargo --config "target.'cfg(unix)'.runner='env RUSTC_BOOTSTRAP=1 SHARDWRIGHT_TEST_RUN=$$'" \
+    test "${packages[@]}" $2 --no-fail-fast -- \
     -Zunstable-options --report-time --test-threads "$threads" "${@:3}" 2>"$logs/$name.log" |
     tee "$logs/$name.out" || status=$?
   sed -nE 's/^test (\S+) .*<([0-9.]+)s>$/\2 \1/p' "$logs/$name.out" | sort -rn >"$logs/$name.times"
@@ -34,6 +49,7 @@ run() {
     echo "$name: no test matches" >&2
     status=1
   fi
+  no_servers_left || status=1
   return "$status"
 }
 
@@ -116,12 +132,14 @@ soak_part() {
 case $1 in
   # `cargo build` lists the sources of shardctl; without that list the tests would build it once more.
   build) cargo build "${packages[@]}" --bins --tests ;;
-  test) run test --tests "${no_downloads[@]}" "${@:2}" ;;
+  test)
+    # A filter also selects the tests that are otherwise left to `make soak`.
+    selection=("${@:2}")
+    [ $# -gt 1 ] || selection=($(sed -n 's/^[a-z]/--skip &/p' tests/soak_only.txt))
+    run test --tests "${no_downloads[@]}" "${selection[@]}" ;;
   test-mysql)
-    for version in 8.0 8.4; do
-      on_mysql "$version" mysql::smoke mysql::recovery mysql::dump mysql::deadlocks mysql::rows_move \
-        mysql::backups::dump mysql::diagnosis mysql::postgres
-    done ;;
+    on_mysql 8.4 $(grep '^[a-z]' tests/mysql_in_ci.txt)
+    on_mysql 8.0 mysql::smoke mysql::recovery::in_doubt ;;
   soak)
     [ "${2:-}" != list ] || exec echo "$parts"
     export SHARDWRIGHT_SOAK=1

@@ -8,8 +8,6 @@ const FILE_LINES_MAX: usize = 900;
 const LINE_CHARS_MAX: usize = 110;
 /// Maximum function length, from `fn` to the closing brace.
 const FUNCTION_LINES_MAX: usize = 100;
-/// Maximum function length in tests, which spell out a whole scenario.
-const TEST_FUNCTION_LINES_MAX: usize = 100;
 
 /// Collects all violations, so that one run reports everything.
 #[test]
@@ -26,15 +24,9 @@ fn files_lines_and_functions_stay_small() {
                 large.push(format!("{shown}:{} has {chars} characters", i + 1));
             }
         }
-        let tests_begin = s.tests_begin();
         for f in functions(&s.code) {
             let lines = f.last - f.first + 1;
-            let max = if f.first < tests_begin {
-                FUNCTION_LINES_MAX
-            } else {
-                TEST_FUNCTION_LINES_MAX
-            };
-            if lines > max {
+            if lines > FUNCTION_LINES_MAX {
                 large.push(format!("{shown}:{} {} has {lines} lines", f.first, f.name));
             }
         }

@@ -11,7 +11,6 @@ mod session_variables;
 mod statements;
 mod unsupported_tables;
 
-use crate::harness::cluster::ScopedCluster;
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::configured::servers_of;
 use crate::schema_change::stored_objects::run;
@@ -25,9 +24,9 @@ pub const MODES: [&str; 2] = ["xa", "compensating"];
 
 /// The calling test's private cluster. To find one table's triggers, a server scans all its triggers, which
 /// on a shared cluster would include those left by other tests.
-fn cluster() -> Arc<ScopedCluster> {
+fn cluster() -> Arc<Cluster> {
     thread_local! {
-        static OWN: Arc<ScopedCluster> = Arc::new(ScopedCluster(Some(Cluster::start("aborted", 2, &[]))));
+        static OWN: Arc<Cluster> = Arc::new(Cluster::start("aborted", 2, &[]));
     }
     OWN.with(Arc::clone)
 }

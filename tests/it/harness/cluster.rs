@@ -2,17 +2,36 @@
 
 use crate::harness::ports::{free_block, free_port};
 use crate::harness::temp_dir::{TestDir, run_dir};
+use crate::harness::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use std::io::{BufRead, BufReader};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
 
 /// The file in which a quickstart caches the machine's time zones.
 const TIME_ZONES: &str = "time_zones.sql";
 
-/// A running quickstart. It stops when the test process exits, which closes its standard input.
+/// A quickstart's process. It stops its servers and exits when its standard input is closed: on drop, or when
+/// the test process exits.
+struct Quickstart(Child);
+
+impl Drop for Quickstart {
+    fn drop(&mut self) {
+        drop(self.0.stdin.take());
+        let until = Instant::now() + DEADLINE;
+        while matches!(self.0.try_wait(), Ok(None)) && Instant::now() < until {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        // A failed test may have left it frozen.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A running quickstart, which is stopped on drop.
 pub struct Cluster {
     /// Port of the proxy.
     pub port: u16,
@@ -20,10 +39,10 @@ pub struct Cluster {
     pub admin: u16,
     /// Port of the first shard.
     pub shard_port: u16,
+    /// Dropped before the directory, in which it looks up the servers to stop.
+    process: Quickstart,
     /// The quickstart's data directory.
     pub dir: TestDir,
-    _stdin: ChildStdin,
-    child: std::sync::Mutex<Child>,
 }
 
 impl Cluster {
@@ -51,7 +70,6 @@ impl Cluster {
         Self::start_in(self.end(), shards, more)
     }
 
-    #[allow(clippy::zombie_processes)] // waited for in stop(), or exits with the test process
     fn start_in(dir: TestDir, shards: u16, more: &[&str]) -> Cluster {
         let (port, admin) = (free_port(), free_port());
         // The first quickstart of a test run generates the time zone file; later ones reuse it.
@@ -84,8 +102,8 @@ impl Cluster {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let stdin = child.stdin.take().unwrap();
         let out = BufReader::new(child.stdout.take().unwrap());
+        let process = Quickstart(child);
         let mut seen = Vec::new();
         for line in out.lines() {
             let line = line.unwrap();
@@ -93,14 +111,12 @@ impl Cluster {
                 let _ = std::fs::hard_link(dir.join(TIME_ZONES), zones);
                 let text = std::fs::read_to_string(dir.join("shards/s1/port")).unwrap();
                 let shard_port = text.trim().parse().unwrap();
-                let child = std::sync::Mutex::new(child);
                 return Cluster {
                     port,
                     admin,
                     shard_port,
+                    process,
                     dir,
-                    _stdin: stdin,
-                    child,
                 };
             }
             seen.push(line);
@@ -110,17 +126,13 @@ impl Cluster {
 
     /// Process id of the proxy.
     pub fn pid(&self) -> i32 {
-        self.child.lock().unwrap().id() as i32
+        self.process.0.id() as i32
     }
 
     /// Kills the quickstart and restarts it immediately, before its death has been detected.
-    pub fn kill_and_start(self, shards: u16) -> Cluster {
-        let Cluster { dir, child, .. } = self;
-        let mut child = child.into_inner().unwrap();
-        child.kill().unwrap();
-        let again = Self::start_in(dir, shards, &[]);
-        child.wait().unwrap();
-        again
+    pub fn kill_and_start(mut self, shards: u16) -> Cluster {
+        self.process.0.kill().unwrap();
+        Self::start_in(self.dir, shards, &[])
     }
 
     /// Kills a shard's server with `kill -9`.
@@ -136,12 +148,8 @@ impl Cluster {
     }
 
     fn end(self) -> TestDir {
-        let Cluster {
-            dir, _stdin, child, ..
-        } = self;
-        drop(_stdin);
-        child.into_inner().unwrap().wait().unwrap();
-        dir
+        drop(self.process);
+        self.dir
     }
 }
 
@@ -228,21 +236,4 @@ pub async fn with_large_packets() -> (Cluster, Conn) {
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
     (cluster, c)
-}
-
-/// A cluster that is stopped when dropped, for example when its test's thread ends.
-pub struct ScopedCluster(pub Option<Cluster>);
-
-impl std::ops::Deref for ScopedCluster {
-    type Target = Cluster;
-
-    fn deref(&self) -> &Cluster {
-        self.0.as_ref().unwrap()
-    }
-}
-
-impl Drop for ScopedCluster {
-    fn drop(&mut self) {
-        self.0.take().unwrap().stop();
-    }
 }
