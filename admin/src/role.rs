@@ -6,8 +6,9 @@ use admin_types::instance::ReplicationCommand;
 use admin_types::reshard::ReshardOperation;
 use aws_lc_rs::constant_time;
 use axum::http::Method;
-use catalog::Catalog;
 use catalog::administrator::AccessRole;
+use catalog::backup::BackupTask;
+use catalog::{Catalog, JobId, JobKind};
 
 /// Returns the role required to execute an admin command.
 pub(crate) fn required_for_command(command: &AdminCommand, catalog: &Catalog) -> AccessRole {
@@ -21,8 +22,11 @@ pub(crate) fn required_for_command(command: &AdminCommand, catalog: &Catalog) ->
             request: admin_types::job::JobRequest::ForceCancel,
             ..
         } => AccessRole::Admin,
-        AdminCommand::ControlJob { .. }
-        | AdminCommand::Replication(
+        AdminCommand::ControlJob { job, .. }
+        | AdminCommand::SetReshardGoal { job, .. }
+        | AdminCommand::SetReshardLimits { job, .. }
+            if is_operator_job(JobId(*job), catalog) => AccessRole::Operator,
+        AdminCommand::Replication(
             ReplicationCommand::Switchover { .. }
             | ReplicationCommand::EvacuateZone { .. }
             | ReplicationCommand::Failover {
@@ -36,11 +40,32 @@ pub(crate) fn required_for_command(command: &AdminCommand, catalog: &Catalog) ->
         })
         | AdminCommand::Traffic(_)
         | AdminCommand::Silence(_)
-        | AdminCommand::Drain { .. }
-        | AdminCommand::SetReshardGoal { .. }
-        | AdminCommand::SetReshardLimits { .. } => AccessRole::Operator,
+        | AdminCommand::Drain { .. } => AccessRole::Operator,
         _ => AccessRole::Admin,
     }
+}
+
+/// Returns true if operators may control a job: they could have started it, or it runs a client's DDL.
+fn is_operator_job(id: JobId, catalog: &Catalog) -> bool {
+    if let Some(job) = catalog.jobs.get(&id) {
+        return matches!(job.kind, JobKind::Ddl(_));
+    }
+    if let Some(reshard) = catalog.reshards.get(&id) {
+        let spec = &reshard.spec;
+        let is_internal = spec.tables.iter().all(|table| table.translation.is_none());
+        return is_internal && spec.joins.is_empty() && spec.leaves.is_empty();
+    }
+    if let Some(job) = catalog.backups.jobs.get(&id) {
+        return matches!(
+            job.task,
+            BackupTask::Create {
+                is_scheduled: false,
+                ..
+            }
+        ) && catalog.backups.destination.as_ref() == Some(&job.destination);
+    }
+    // A job that has ended gets its own error. One that this proxy has not seen yet could be of any type.
+    catalog.provisioning_job(id).is_none() && id.0 <= catalog.last_id
 }
 
 /// Returns true if a resharding operation can do nothing but move rows between the cluster's shards.
@@ -146,6 +171,35 @@ mod tests {
         let server = catalog::Shard::new(id, "old", catalog::InstanceId(1), ("host", 3306));
         catalog.external_servers.insert(id, server);
         assert_eq!(of(drain, &catalog), AccessRole::Admin);
+    }
+
+    #[test]
+    fn only_admins_control_the_removal_of_a_shard() {
+        let commands = [
+            r#"{"control_job": {"job": 1, "request": "cancel"}}"#,
+            r#"{"set_reshard_goal": {"job": 1, "goal": "finished"}}"#,
+            r#"{"set_reshard_limits": {"job": 1, "limits": {"paused": true}}}"#,
+        ];
+        for (leaves, role) in [("[]", AccessRole::Operator), ("[2]", AccessRole::Admin)] {
+            let limits =
+                serde_json::to_string(&catalog::reshard::ReshardLimits::default()).unwrap();
+            let job = format!(
+                r#"{{"spec": {{"text": "", "tables": [], "leaves": {leaves}, "goal": "ready",
+                    "limits": {limits}}}, "phase": "copying", "driver": 0, "since": 0}}"#
+            );
+            let mut catalog = Catalog::default();
+            catalog
+                .reshards
+                .insert(JobId(1), serde_json::from_str(&job).unwrap());
+            for command in commands {
+                let command = serde_json::from_str(command).unwrap();
+                assert_eq!(
+                    required_for_command(&command, &catalog),
+                    role,
+                    "{command:?}"
+                );
+            }
+        }
     }
 
     #[test]

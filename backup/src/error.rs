@@ -75,7 +75,7 @@ impl From<SnapshotError> for BackupError {
     fn from(error: SnapshotError) -> Self {
         match error {
             SnapshotError::Unsupported(why) => Self::Refused(format!(
-                "{why} (on MariaDB, --method physical copies any table)"
+                "{why} (--method physical copies any table; on MySQL, any InnoDB table)"
             )),
             other => failed(other),
         }

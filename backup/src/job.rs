@@ -177,7 +177,7 @@ async fn create(
     (kind, options): (ManifestKind, BackupOptions),
     uses_replicas: bool,
 ) -> Result<(), BackupError> {
-    repository.check_writer(&cx.shared.catalog().cluster)?;
+    cx.check_repository(repository).await?;
     cx.progress.begin("starting");
     // One backup runs at a time, so these were interrupted.
     for name in repository

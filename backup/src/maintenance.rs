@@ -3,7 +3,7 @@
 use crate::error::{BackupError, refused};
 use crate::progress::TransferProgress;
 use crate::repository::{ManifestList, Repository};
-use crate::timeline::Timeline;
+use crate::timeline::{Retention, Timeline};
 use stats::UtcTimestamp;
 use std::collections::BTreeMap;
 
@@ -66,7 +66,8 @@ pub async fn verify(
         .damaged
         .iter()
         .filter(|path| backup.is_none_or(|name| path.contains(name)));
-    let mut problems = Vec::from_iter(manifests.map(|path| format!("the file {path} is damaged")));
+    let mut problems =
+        Vec::from_iter(manifests.map(|path| format!("the file {path} is damaged or altered")));
     problems.extend(damaged.values().map(|(_, why)| why.clone()));
     let timeline = Timeline::new(list.iter(), |file| !damaged.contains_key(&file.path));
     let broken = timeline
@@ -124,15 +125,18 @@ pub async fn delete(repository: &Repository, name: &str) -> Result<(), BackupErr
     repository.delete(name).await
 }
 
-/// Deletes the scheduled backups and the parts of the archive that no restore point since `cutoff_ms` needs.
-pub(crate) async fn expire(repository: &Repository, cutoff_ms: u64) -> Result<(), BackupError> {
+/// Deletes the scheduled backups and the parts of the archive that no retained restore point needs.
+pub(crate) async fn expire(
+    repository: &Repository,
+    retention: Retention,
+) -> Result<(), BackupError> {
     let list = repository.summaries().await?;
     if let Some(path) = list.damaged.first() {
         return refused(format!(
             "retention is suspended while the file {path} is damaged: repair or remove it"
         ));
     }
-    let expired = Timeline::new(list.iter(), |_| true).expired(cutoff_ms);
+    let expired = Timeline::new(list.iter(), |_| true).expired(retention);
     // Newest first, so that an interruption leaves no gap.
     for manifest in list
         .iter()

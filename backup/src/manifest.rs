@@ -80,7 +80,41 @@ pub struct RestorePoint {
     pub shards: BTreeMap<ShardId, ShardPoint>,
 }
 
+/// A restore point's place in the history of the cluster. The fields compare in this order, so that a clock
+/// decides only between points with the same content.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HistoryPosition {
+    /// It rises with every failover and every new shard, so the transactions of one epoch only grow.
+    epoch: u64,
+    transactions: u64,
+    /// A point follows the base copy and the binlog that it continues.
+    lacks_base: bool,
+    transactions_before_binlog: u64,
+    until_ms: u64,
+}
+
 impl RestorePoint {
+    pub(crate) fn position(&self) -> HistoryPosition {
+        let count = |gtids: &str| gtids.parse().map_or(0, |set: GtidSet| set.count());
+        let parts = || self.shards.values();
+        HistoryPosition {
+            epoch: self.epoch,
+            transactions: parts()
+                .map(|part| count(&part.gtids))
+                .fold(0, u64::saturating_add),
+            lacks_base: parts().all(|part| part.base.is_none()),
+            transactions_before_binlog: parts()
+                .map(|part| count(&part.from))
+                .fold(0, u64::saturating_add),
+            until_ms: self.until_ms,
+        }
+    }
+
+    /// True if `time_ms` follows this point without a long pause, and without a step back of the clock.
+    pub(crate) fn is_shortly_before(&self, time_ms: u64) -> bool {
+        (self.until_ms..=self.until_ms + WINDOW_GAP_MS).contains(&time_ms)
+    }
+
     /// Returns the point's own files.
     pub fn files(&self) -> impl Iterator<Item = &StoredFile> {
         self.shards
@@ -92,7 +126,7 @@ impl RestorePoint {
     /// True if both points have only binlogs, and `next` continues this one's without a long pause.
     fn is_continued_by(&self, next: &RestorePoint) -> bool {
         let mut pairs = self.shards.values().zip(next.shards.values());
-        next.time_ms <= self.until_ms + WINDOW_GAP_MS
+        self.is_shortly_before(next.time_ms)
             && self.shards.keys().eq(next.shards.keys())
             && pairs.all(|(a, b)| a.base.is_none() && b.base.is_none() && a.to == b.from)
     }

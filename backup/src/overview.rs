@@ -23,8 +23,11 @@ pub struct BackupOverview {
     pub backups: Vec<BackupView>,
     /// The stored size of the binlog archive.
     pub archive_bytes: u64,
-    /// The paths of unreadable manifests.
+    /// The paths of unreadable or altered manifests.
     pub damaged: Vec<String>,
+    /// Set if the files are encrypted, but altered manifests would go unnoticed.
+    #[serde(default)]
+    pub warning: Option<String>,
 }
 
 /// A period in which restore points are at most a minute apart.
@@ -113,6 +116,7 @@ impl BackupOverview {
                 .map(|m| m.bytes)
                 .sum(),
             damaged: list.damaged.clone(),
+            warning: repository.authentication_warning(),
         })
     }
 

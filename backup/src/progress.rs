@@ -9,6 +9,7 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub struct TransferProgress {
     state: RefCell<CopyProgress>,
+    warnings: RefCell<Vec<String>>,
     bytes_per_second: u64,
     /// When the bytes counted so far are paid for.
     due: Cell<Instant>,
@@ -19,6 +20,7 @@ impl TransferProgress {
     pub fn new(bytes_per_second: u64) -> Self {
         Self {
             state: RefCell::default(),
+            warnings: RefCell::default(),
             bytes_per_second,
             due: Cell::new(Instant::now()),
         }
@@ -27,6 +29,15 @@ impl TransferProgress {
     /// Returns the current stage and byte counts.
     pub fn get(&self) -> CopyProgress {
         self.state.borrow().clone()
+    }
+
+    /// Returns the warnings since the last call, which the user should see at once.
+    pub fn take_warnings(&self) -> Vec<String> {
+        self.warnings.take()
+    }
+
+    pub(crate) fn warn(&self, warning: String) {
+        self.warnings.borrow_mut().push(warning);
     }
 
     /// Begins a stage, with no bytes counted or expected.

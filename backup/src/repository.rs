@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! repository.json            the format, and fingerprints of the cluster and the key
-//! manifests/NAME.json.zst    a Manifest; never encrypted, so that listing needs no key
+//! manifests/NAME.json.zst    a Manifest; authenticated but not encrypted, so that listing needs no key
 //! data/NAME/*.zst[.enc]      its files
 //! ```
 //!
@@ -12,9 +12,9 @@ pub(crate) mod codec;
 mod location;
 
 use crate::error::{BackupError, failed, refused};
-use crate::manifest::{Manifest, StoredFile};
+use crate::manifest::{Manifest, RestorePoint, StoredFile};
 use catalog::backup::BackupDestination;
-use codec::EncryptionKey;
+use codec::{EncryptionKey, MasterKey};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
@@ -22,7 +22,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-const FORMAT: u32 = 1;
+/// The format of a repository without a key, and of an encrypted one from an earlier version.
+const PLAIN_MANIFESTS: u32 = 1;
+/// The format with keys that are derived for the cluster, and with authenticated manifests.
+const AUTHENTICATED_MANIFESTS: u32 = 2;
 const IDENTITY: &str = "repository.json";
 const MANIFESTS: &str = "manifests";
 const MANIFEST_SUFFIX: &str = ".json.zst";
@@ -68,12 +71,9 @@ fn fingerprint(cluster: &str) -> String {
     codec::sha256(format!("backup cluster {cluster}").as_bytes())
 }
 
-fn read_key(destination: &BackupDestination) -> Result<Option<Arc<EncryptionKey>>, BackupError> {
-    let key = destination
-        .key_file
-        .as_ref()
-        .map(|file| EncryptionKey::read(file.as_ref()));
-    Ok(key.transpose()?.map(Arc::new))
+fn read_key(destination: &BackupDestination) -> Result<Option<MasterKey>, BackupError> {
+    let file = destination.key_file.as_ref();
+    file.map(|file| MasterKey::read(file.as_ref())).transpose()
 }
 
 async fn blocking<T: Send + 'static>(
@@ -95,7 +95,8 @@ impl Repository {
     /// # Errors
     /// The storage is unreachable, or the key is not the repository's. No key is needed to list and verify.
     pub async fn find(destination: &BackupDestination) -> Result<Option<Self>, BackupError> {
-        let (location, key) = (destination.location.clone(), read_key(destination)?);
+        let location = destination.location.clone();
+        let master = read_key(destination)?;
         let Some(store) = location::open(&location, false)? else {
             return Ok(None);
         };
@@ -104,20 +105,29 @@ impl Repository {
             return Ok(None);
         };
         let identity = serde_json::from_slice::<Identity>(&text).ok();
-        let Some(identity) = identity.filter(|identity| identity.format == FORMAT) else {
+        let Some(identity) = identity.filter(|identity| {
+            [PLAIN_MANIFESTS, AUTHENTICATED_MANIFESTS].contains(&identity.format)
+        }) else {
             return refused(format!(
                 "{location}/{IDENTITY} is damaged, or is from a newer version"
             ));
         };
+        let key = master.map(|master| match identity.format {
+            PLAIN_MANIFESTS => master.underived(),
+            _ => master.derive(&identity.cluster),
+        });
+        let key = key.transpose()?.map(Arc::new);
         match (key.as_ref().map(|key| &key.fingerprint), &identity.key) {
             (Some(_), None) => {
                 return refused(format!(
-                    "{location} is not encrypted: omit the key, or use a new location"
+                    "{location} is not encrypted. If it was, its files have been replaced: do not restore \
+                     them. Otherwise omit the key, or use a new location"
                 ));
             }
             (Some(given), Some(own)) if given != own => {
                 return refused(format!(
-                    "wrong key: the backups in {location} are encrypted with another one"
+                    "wrong key: the backups in {location} are encrypted with another one, or {IDENTITY} was \
+                     altered"
                 ));
             }
             _ => {}
@@ -152,10 +162,16 @@ impl Repository {
         else {
             return Ok(());
         };
+        let cluster = fingerprint(cluster);
+        let key = read_key(destination)?.map(|master| master.derive(&cluster));
         let identity = Identity {
-            format: FORMAT,
-            cluster: fingerprint(cluster),
-            key: read_key(destination)?.map(|key| key.fingerprint.clone()),
+            format: if key.is_some() {
+                AUTHENTICATED_MANIFESTS
+            } else {
+                PLAIN_MANIFESTS
+            },
+            cluster,
+            key: key.transpose()?.map(|key| key.fingerprint),
         };
         let text = serde_json::to_vec(&identity).map_err(failed)?;
         let written = store.put(&IDENTITY.into(), text.into()).await;
@@ -189,6 +205,22 @@ impl Repository {
     /// Returns true if the files are encrypted.
     pub fn is_encrypted(&self) -> bool {
         self.identity.key.is_some()
+    }
+
+    /// For an encrypted repository, returns the reason if altered manifests would go unnoticed.
+    pub fn authentication_warning(&self) -> Option<String> {
+        let location = &self.location;
+        match self.identity.format {
+            _ if !self.is_encrypted() => None,
+            PLAIN_MANIFESTS => Some(format!(
+                "the manifests in {location} are not authenticated, because an earlier version created it: \
+                 back up to a new location, with a new key"
+            )),
+            _ if self.key.is_none() => Some(format!(
+                "the manifests in {location} are not authenticated without --key-file"
+            )),
+            _ => None,
+        }
     }
 
     fn unreadable(&self, error: object_store::Error) -> BackupError {
@@ -286,18 +318,29 @@ impl Repository {
 
     /// Writes or replaces a manifest.
     pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
-        let bytes = codec::compress(&serde_json::to_vec(manifest).map_err(failed)?)?;
-        self.put(&manifest_path(&manifest.name), bytes).await
+        let path = manifest_path(&manifest.name);
+        let mut bytes = codec::compress(&serde_json::to_vec(manifest).map_err(failed)?)?;
+        if let Some(key) = &self.key {
+            key.sign_manifest(&path, &mut bytes);
+        }
+        self.put(&path, bytes).await
     }
 
-    /// Reads a manifest. Fails with [`BackupError::Damaged`] if it is missing or unreadable.
+    /// Reads a manifest. Fails with [`BackupError::Damaged`] if it is missing, unreadable or, with
+    /// the key, not authentic.
     pub async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
         let path = manifest_path(name);
         let stored = get(&*self.store, &path.as_str().into())
             .await
             .map_err(|e| self.unreadable(e))?;
+        let key = self.key.clone();
+        let signed_path = path.clone();
         let decode = move || {
-            let text = zstd::decode_all(&stored.ok_or(MISSING)?[..]).ok();
+            let stored = stored.ok_or(MISSING)?;
+            if key.is_some_and(|key| !key.accepts_manifest(&signed_path, &stored)) {
+                return Err("is damaged or altered");
+            }
+            let text = zstd::decode_all(&stored[..]).ok();
             text.and_then(|text| serde_json::from_slice::<Manifest>(&text).ok())
                 .ok_or("is damaged")
         };
@@ -311,7 +354,8 @@ impl Repository {
         self.read_all(self.list(MANIFESTS).await?, false).await
     }
 
-    /// Returns all manifests without their files. Only those that changed since the last call are read.
+    /// Returns all manifests without their files, oldest first. Only those that changed since the last call
+    /// are read.
     pub async fn summaries(&self) -> Result<ManifestList, BackupError> {
         let listed = self.list(MANIFESTS).await?;
         let mut unchanged = Vec::new();
@@ -334,7 +378,8 @@ impl Repository {
         };
         let mut list = self.read_all(changed, true).await?;
         list.manifests.extend(unchanged);
-        list.manifests.sort_by_key(|manifest| manifest.started_ms);
+        list.manifests
+            .sort_by_cached_key(|manifest| manifest.points.last().map(RestorePoint::position));
         Ok(list)
     }
 

@@ -8,6 +8,7 @@ mod loader;
 mod metadata_only;
 mod postgres_target;
 mod target;
+mod watchdog;
 
 pub use handoff::import_metadata;
 
@@ -26,6 +27,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 use std::io::Write;
 use target::RestoreTarget;
+use watchdog::Watchdog;
 
 /// The length of a cluster's random name, in bytes.
 const NAME_BYTES: usize = 16;
@@ -127,7 +129,7 @@ impl ClusterRestore {
         {
             let nearest = self.timeline(None).describe_nearest(u64::MAX);
             return refused(format!(
-                "the file {path} is damaged; {nearest}: pass it to --to-time"
+                "the file {path} is damaged or altered; {nearest}: pass it to --to-time"
             ));
         }
         // Names a file if the point would be usable with all files.
@@ -146,7 +148,10 @@ impl ClusterRestore {
             let mut lost = needed.filter(|file| self.sizes.get(&file.path) != Some(&file.bytes));
             match lost.next() {
                 Some(file) => error.on(&format!("the file {} is missing or truncated", file.path)),
-                None => error,
+                None => match self.manifests.damaged.first() {
+                    Some(path) => error.on(&format!("the file {path} is damaged or altered")),
+                    None => error,
+                },
             }
         })
     }
@@ -190,7 +195,7 @@ impl ClusterRestore {
             point_ms,
             epoch: plan.point.epoch,
             shards,
-            notes: Vec::new(),
+            notes: Vec::from_iter(self.repository.authentication_warning()),
         })
     }
 
@@ -225,6 +230,7 @@ impl ClusterRestore {
         }
         progress.begin("restoring");
         progress.expect_bytes(report.shards.iter().map(|shard| shard.bytes).sum());
+        let watchdog = Watchdog::new(&targets, progress);
         let loads = targets
             .iter_mut()
             .zip(
@@ -242,23 +248,21 @@ impl ClusterRestore {
         let dumps = postgres
             .iter()
             .map(|target| target.load(&self.repository, &state.catalog, progress));
-        let loaded = tokio::try_join!(try_join_all(loads), try_join_all(dumps));
+        let loading = async { tokio::try_join!(try_join_all(loads), try_join_all(dumps)) };
+        let loaded = watchdog.guard(loading).await;
         for target in &targets {
             target.reset_globals().await;
         }
-        report.notes = loaded
-            .map_err(|error| self.explain(error, plan.point))?
-            .0
-            .concat();
+        let (notes, _) = loaded.map_err(|error| self.explain(error, plan.point))?;
+        report.notes.extend(notes.concat());
         progress.begin("finishing");
         report.notes.extend(losses(&state));
         let mut name = [0; NAME_BYTES];
         aws_lc_rs::rand::fill(&mut name).map_err(failed)?;
         state.relocate(codec::hex(&name), &addresses);
         state.catalog.backups.restored_ms = Some(report.point_ms);
-        report
-            .notes
-            .extend(hand_over(&mut targets, &postgres, &mut state).await?);
+        let handing_over = hand_over(&mut targets, &postgres, &mut state);
+        report.notes.extend(watchdog.guard(handing_over).await?);
         Ok(report)
     }
 

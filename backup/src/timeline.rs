@@ -1,7 +1,8 @@
 //! Works out which restore points are usable, what each needs, and what retention may delete. No I/O.
 //!
 //! Points are linked by their GTIDs, not by their order: after a failover that lost transactions, the archive
-//! continues from an earlier point, and both branches stay usable.
+//! continues from an earlier point, and both branches stay usable. They are ordered by catalog epoch and
+//! GTIDs. Their times are only labels, because clocks step and differ between proxies.
 
 use crate::error::BackupError;
 use crate::manifest::{
@@ -23,6 +24,18 @@ pub enum PointChoice {
     Time(u64),
     /// That of the backup with this name.
     Backup(String),
+}
+
+/// Which restore points to keep. Times are in milliseconds.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// The Unix time of this host's clock.
+    pub now_ms: u64,
+    /// The age up to which every time stays restorable.
+    pub keep_ms: u64,
+    /// The longest pause between the points of a working schedule. A longer one is an outage or a jump of
+    /// the clock, and the excess does not age the earlier points.
+    pub pause_max_ms: u64,
 }
 
 /// The ways to restore a shard up to the start of a point's binlog. None is set for a base copy.
@@ -76,7 +89,7 @@ impl<'m> Timeline<'m> {
             .into_iter()
             .flat_map(|m| m.points.iter().map(move |p| (m, p)));
         let mut points = Vec::from_iter(points);
-        points.sort_by_key(|(_, point)| point.until_ms);
+        points.sort_by_cached_key(|(_, point)| point.position());
         let is_intact = |part: &ShardPoint| part.files().all(&intact);
         let mut bases = BTreeMap::<ShardId, Vec<(usize, &ShardPoint)>>::new();
         for (n, (_, point)) in points.iter().enumerate() {
@@ -94,10 +107,8 @@ impl<'m> Timeline<'m> {
             for (id, part) in point.shards.iter().filter(|(_, part)| is_intact(part)) {
                 let mut link = Link::default();
                 if part.base.is_none() {
-                    // A cut's time is noted a moment after it, so a base copy may sort after a later cut.
                     let near = bases.get(id).into_iter().flatten().rev();
-                    let near = near
-                        .filter(|(at, _)| points[*at].1.time_ms <= point.until_ms + WINDOW_GAP_MS);
+                    let near = near.filter(|(at, _)| *at < n);
                     let fits = |base: &ShardPoint| {
                         includes(&base.to, &part.from) && includes(&part.gtids, &base.gtids)
                     };
@@ -147,7 +158,7 @@ impl<'m> Timeline<'m> {
 
     /// Returns the manifests whose last point is not usable.
     pub(crate) fn broken_manifests(&self) -> impl Iterator<Item = &'m Manifest> {
-        let is_last = |e: &&Entry<'m>| e.point.until_ms == e.manifest.until_ms();
+        let is_last = |e: &&Entry<'m>| e.manifest.points.last() == Some(e.point);
         self.0
             .iter()
             .filter(is_last)
@@ -184,6 +195,27 @@ impl<'m> Timeline<'m> {
         })
     }
 
+    /// Returns the last entry at or before a time. Of a time that the clock has shown twice, the first
+    /// occurrence counts: the second would add commits that the user may want to be rid of.
+    fn entry_at(&self, at_ms: u64) -> Option<(usize, &Entry<'m>)> {
+        let start = |entry: &Entry<'_>| entry.since_ms.unwrap_or(entry.point.time_ms);
+        let last_among = |count: usize| {
+            let entries = self.0.iter().enumerate().take(count);
+            entries
+                .filter(|(_, entry)| start(entry) <= at_ms)
+                .max_by_key(|(_, entry)| start(entry))
+        };
+        let reached = self.0.iter().position(|entry| {
+            !entry.manifest.is_backup()
+                && at_ms <= entry.point.until_ms
+                && entry.point.time_ms <= at_ms.saturating_add(WINDOW_GAP_MS)
+        });
+        reached
+            .and_then(|n| last_among(n + 1))
+            .filter(|(_, entry)| at_ms <= entry.point.until_ms + WINDOW_GAP_MS)
+            .or_else(|| last_among(self.0.len()))
+    }
+
     /// Chooses a restore point.
     ///
     /// # Errors
@@ -208,10 +240,7 @@ impl<'m> Timeline<'m> {
                 (Some(found), found.1.point.time_ms, name.clone())
             }
             PointChoice::Time(ms) => {
-                let start = |e: &Entry<'_>| e.since_ms.unwrap_or(e.point.time_ms);
-                let found = entries
-                    .filter(|(_, e)| start(e) <= *ms)
-                    .max_by_key(|(_, e)| start(e));
+                let found = self.entry_at(*ms);
                 let is_covered = self
                     .windows()
                     .iter()
@@ -276,9 +305,33 @@ impl<'m> Timeline<'m> {
         }
     }
 
-    /// Returns the names of the manifests that no point since `cutoff_ms` needs. Manual backups, the last
-    /// backup and the last usable point are always kept.
-    pub fn expired(&self, cutoff_ms: u64) -> BTreeSet<&'m str> {
+    /// Returns the start of the retention period as the clock of each entry would show it. An entry is old
+    /// only if both this host's clock and the points recorded since then say so.
+    fn cutoffs(&self, retention: Retention) -> Vec<u64> {
+        let mut cutoffs = Vec::new();
+        // The recorded time from the entry's end to the last point, and from the earliest start so far.
+        let mut age_ms = 0;
+        let mut start_age_ms = 0_u64;
+        let mut later_ms = 0_u64;
+        for Entry { point, .. } in self.0.iter().rev() {
+            age_ms += later_ms.saturating_sub(point.until_ms);
+            age_ms = age_ms.min(start_age_ms.saturating_add(retention.pause_max_ms));
+            start_age_ms = start_age_ms.max(age_ms + point.until_ms.saturating_sub(point.time_ms));
+            later_ms = point.until_ms;
+            let mut present_ms = point.until_ms + age_ms;
+            // A point from a clock that was years ahead must expire too.
+            if point.until_ms <= retention.now_ms + WINDOW_GAP_MS {
+                present_ms = present_ms.min(retention.now_ms);
+            }
+            cutoffs.push(present_ms.saturating_sub(retention.keep_ms));
+        }
+        cutoffs.reverse();
+        cutoffs
+    }
+
+    /// Returns the names of the manifests that no retained point needs. Manual backups, the last backup and
+    /// the last usable point are always kept.
+    pub fn expired(&self, retention: Retention) -> BTreeSet<&'m str> {
         let last = self.usable().next_back().map(|(n, _)| n);
         let last_backup = self
             .usable()
@@ -288,7 +341,7 @@ impl<'m> Timeline<'m> {
         let mut expired =
             BTreeSet::from_iter(self.0.iter().map(|entry| entry.manifest.name.as_str()));
         let mut visited = BTreeSet::new();
-        for (n, entry) in self.0.iter().enumerate() {
+        for ((n, entry), cutoff_ms) in self.0.iter().enumerate().zip(self.cutoffs(retention)) {
             let is_kept =
                 entry.manifest.kind == ManifestKind::Manual || entry.point.until_ms >= cutoff_ms;
             // The cutoff itself is restored from the last point before it.

@@ -33,6 +33,13 @@ impl GtidSet {
         self.0.is_empty()
     }
 
+    /// Returns the number of transactions; on MariaDB, the sum of the domains' last sequence numbers.
+    pub fn count(&self) -> u64 {
+        let ranges = self.latest().flat_map(|(_, ranges)| ranges);
+        let lengths = ranges.map(|(first, last)| last - first.saturating_sub(1));
+        lengths.fold(0, u64::saturating_add)
+    }
+
     /// Returns true if `self` has every transaction of `other`.
     pub fn contains(&self, other: &GtidSet) -> bool {
         other.minus(self).is_empty()

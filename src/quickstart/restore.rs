@@ -99,6 +99,9 @@ async fn restore_with_progress(restore: &ClusterRestore, targets: &RestoreServer
         if let Ok(report) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
             break report?;
         }
+        for warning in progress.take_warnings() {
+            print_line(&format!("warning: {warning}"));
+        }
         let now = progress.get();
         print_line(&format!(
             "{}: {} of {} MiB",

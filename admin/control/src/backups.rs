@@ -3,6 +3,7 @@
 use crate::Cluster;
 use admin_types::backup::BackupCommand;
 use admin_types::report::{Finding, Severity};
+use backup::manifest::WINDOW_GAP_MS;
 use backup::overview::BackupOverview;
 use backup::{BackupError, Repository, maintenance};
 use catalog::backup::{BackupDestination, BackupJob, BackupMethod, BackupSchedule, BackupTask};
@@ -79,7 +80,10 @@ pub(crate) async fn problems(
         Err(_) => return vec![("BackupUnreadable", "the storage is not responding".into())],
     };
     let last_backup = overview.backups.last().map(|backup| backup.point_ms);
-    let last_point = overview.windows.last().map(|window| window.to_ms);
+    // A window from a clock that was ahead would hide the age of the others.
+    let mut windows = overview.windows.iter();
+    let last_window = windows.rfind(|window| window.from_ms <= now_ms + WINDOW_GAP_MS);
+    let last_point = last_window.map(|window| window.to_ms);
     let backup_limit_s = schedule.every_s.saturating_add(schedule.every_s / 2);
     let point_limit_s = restore_point_s * u64::from(schedule.point_interval_ms.is_some());
     let check = |(name, what, last_ms, limit_s): (_, _, Option<u64>, u64)| {

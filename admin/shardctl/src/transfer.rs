@@ -82,6 +82,9 @@ impl ByteBar {
             if let Ok(result) = tokio::time::timeout(POLL_INTERVAL, &mut work).await {
                 return result;
             }
+            for warning in progress.take_warnings() {
+                self.0.suspend(|| eprintln!("warning: {warning}"));
+            }
             let now = progress.get();
             self.show(&now.stage, (now.done_bytes, now.total_bytes));
         }

@@ -162,8 +162,9 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         overview
             .damaged
             .iter()
-            .map(|path| format!("the file {path} is damaged")),
+            .map(|path| format!("the file {path} is damaged or altered")),
     );
+    layout.warnings.extend(overview.warning.clone());
     let start = overview
         .windows
         .first()

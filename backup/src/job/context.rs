@@ -2,6 +2,7 @@
 
 use crate::error::{BackupError, failed};
 use crate::progress::TransferProgress;
+use crate::repository::Repository;
 use catalog::{Catalog, Change, Instance, JobLease, Shard};
 use ha::server::InstanceConn;
 use meta_client::{MetaError, MetaService};
@@ -94,6 +95,27 @@ impl JobContext {
             unfinished: Cell::default(),
             error: RefCell::default(),
         }
+    }
+
+    /// Fails if this cluster must not add restore points to the repository.
+    pub(super) async fn check_repository(
+        &self,
+        repository: &Repository,
+    ) -> Result<(), BackupError> {
+        repository.check_writer(&self.shared.catalog().cluster)?;
+        let list = repository.summaries().await?;
+        let last = list
+            .iter()
+            .next_back()
+            .and_then(|manifest| manifest.points.last());
+        // New points would sort before the existing ones.
+        if last.is_some_and(|point| point.epoch > self.shared.catalog().epoch) {
+            return Err(failed(format!(
+                "{} has restore points from a later catalog than the cluster's: use a new location",
+                repository.location
+            )));
+        }
+        Ok(())
     }
 
     /// Fails if the catalog is no longer at `epoch`.

@@ -133,10 +133,12 @@ impl<'r> ManifestWriter<'r> {
         let has_same_state = last.as_ref().is_some_and(|last| last.state == point.state);
         let is_same = |last: &&mut RestorePoint| {
             let mut pairs = last.shards.values().zip(point.shards.values());
-            has_same_state && pairs.all(|(a, b)| a.gtids == b.gtids && b.base.is_none())
+            has_same_state
+                && last.is_shortly_before(point.time_ms)
+                && pairs.all(|(a, b)| a.gtids == b.gtids && b.base.is_none())
         };
         match last.filter(is_same) {
-            Some(last) => last.until_ms = last.until_ms.max(point.until_ms),
+            Some(last) => last.until_ms = point.until_ms,
             None => {
                 let bytes: u64 = point.files().map(|file| file.bytes).sum();
                 self.manifest.bytes += bytes - if has_same_state { point.state.bytes } else { 0 };

@@ -5,9 +5,9 @@ use super::manifest_writer::{ARCHIVE, ManifestWriter};
 use super::recorder::Recorder;
 use crate::error::{BackupError, failed};
 use crate::maintenance;
-use crate::manifest::ManifestKind;
+use crate::manifest::{ManifestKind, WINDOW_GAP_MS};
 use crate::repository::Repository;
-use crate::timeline::Timeline;
+use crate::timeline::{Retention, Timeline};
 use catalog::Command;
 use catalog::backup::{BackupDestination, BackupJob, BackupSchedule, BackupTask};
 use meta_client::clock::now_ms;
@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of recent manifests that are searched for a point to continue from.
 const RESUME_MANIFESTS_MAX: usize = 8;
 /// The age at which files of the archive without a manifest are deleted.
-const ABANDONED_MS: u64 = 7 * 86_400_000;
+const ABANDONED_MS: u64 = 7 * DAY_MS;
+const DAY_MS: u64 = 86_400_000;
 
 struct ScheduleRun<'a> {
     cx: &'a JobContext,
@@ -45,7 +46,7 @@ pub(super) async fn run(
     repository: &Repository,
     (destination, schedule): (&BackupDestination, &BackupSchedule),
 ) -> Result<(), BackupError> {
-    repository.check_writer(&cx.shared.catalog().cluster)?;
+    cx.check_repository(repository).await?;
     let run = ScheduleRun {
         cx,
         repository,
@@ -116,7 +117,7 @@ impl ScheduleRun<'_> {
         // An idle cluster only extends its last point.
         let is_full = |writer: &ManifestWriter<'_>| {
             let last = writer.manifest.points.last();
-            last.is_some_and(|last| last.time_ms > writer.manifest.started_ms + MANIFEST_MS)
+            last.is_some_and(|last| last.time_ms.abs_diff(writer.manifest.started_ms) > MANIFEST_MS)
         };
         let writer = match writer.take().filter(|writer| !is_full(writer)) {
             Some(open) => writer.insert(open),
@@ -194,8 +195,8 @@ impl ScheduleRun<'_> {
                 self.report(1, &result).await;
             }
             let is_due = last_backup_ms.is_some_and(|last: Option<u64>| {
-                let is_late =
-                    |ms: u64| now_ms().saturating_sub(ms) / 1_000 >= self.schedule.every_s;
+                // A backup from a clock that was ahead must not suspend the schedule until its time.
+                let is_late = |ms: u64| now_ms().abs_diff(ms) / 1_000 >= self.schedule.every_s;
                 self.has_gap.get()
                     || last.is_none_or(|ms| is_late(ms) && self.schedule.between.contains(now_ms()))
             });
@@ -213,9 +214,8 @@ impl ScheduleRun<'_> {
         let list = self.repository.summaries().await?;
         Ok(list
             .iter()
-            .filter(|manifest| manifest.is_backup())
-            .map(|manifest| manifest.started_ms)
-            .max())
+            .rfind(|manifest| manifest.is_backup())
+            .map(|manifest| manifest.started_ms))
     }
 
     async fn start_backup(&self) -> Result<(), BackupError> {
@@ -236,8 +236,17 @@ impl ScheduleRun<'_> {
     }
 
     async fn expire(&self) -> Result<(), BackupError> {
-        let cutoff_ms = now_ms().saturating_sub(self.schedule.keep_s.saturating_mul(1_000));
-        maintenance::expire(self.repository, cutoff_ms).await?;
+        let every_ms = self.schedule.every_s.saturating_mul(1_000);
+        let retention = Retention {
+            now_ms: now_ms(),
+            keep_ms: self.schedule.keep_s.saturating_mul(1_000),
+            pause_max_ms: match self.schedule.point_interval_ms {
+                Some(_) => WINDOW_GAP_MS,
+                None if self.schedule.between == Default::default() => every_ms,
+                None => every_ms.max(DAY_MS),
+            },
+        };
+        maintenance::expire(self.repository, retention).await?;
         let day = UtcTimestamp(now_ms().saturating_sub(ABANDONED_MS))
             .date_and_time()
             .replace('-', "");

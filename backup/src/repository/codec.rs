@@ -2,10 +2,14 @@
 //!
 //! An encrypted file is a random 12-byte nonce, the ciphertext and the tag. The file's path is the associated
 //! data, so that files cannot be swapped.
+//!
+//! A manifest stays readable. It ends with a skippable zstd frame that holds an HMAC-SHA256 of its path and
+//! its other bytes.
 
 use crate::error::{BackupError, failed, refused};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use meta_client::token::{self, TokenError};
 use std::io::Write;
 use std::path::Path;
@@ -13,14 +17,23 @@ use std::path::Path;
 /// Faster than a server produces rows.
 const COMPRESSION_LEVEL: i32 = 1;
 
-/// An encryption key.
+/// The header of a skippable zstd frame with [`TAG_BYTES`] of content.
+const TAG_FRAME: [u8; 8] = [0x50, 0x2A, 0x4D, 0x18, TAG_BYTES as u8, 0, 0, 0];
+const TAG_BYTES: usize = 32;
+
+/// The content of a key file.
+pub(super) struct MasterKey(Vec<u8>);
+
+/// The keys of one repository.
 pub(super) struct EncryptionKey {
     cipher: RandomizedNonceKey,
+    /// `None` in a repository whose manifests are not authenticated.
+    manifests: Option<hmac::Key>,
     /// Identifies the key without revealing it.
     pub fingerprint: String,
 }
 
-impl EncryptionKey {
+impl MasterKey {
     /// Reads a file with 64 hexadecimal digits.
     pub(super) fn read(path: &Path) -> Result<Self, BackupError> {
         let shown = path.display();
@@ -37,17 +50,64 @@ impl EncryptionKey {
         let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
         let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
         let bytes = bytes.unwrap_or_default();
-        let Ok(cipher) = RandomizedNonceKey::new(&AES_256_GCM, &bytes) else {
+        if bytes.len() != AES_256_GCM.key_len() {
             return refused(format!(
                 "{shown} is not a key; create one with: openssl rand -hex 32"
             ));
-        };
-        let fingerprint = sha256(&[b"backup key ", &bytes[..]].concat());
-        Ok(Self {
-            cipher,
-            fingerprint,
+        }
+        Ok(Self(bytes))
+    }
+
+    /// Derives the keys for the cluster with this fingerprint. They fit no file of another cluster, and none
+    /// of a repository that claims to have unauthenticated manifests.
+    pub(super) fn derive(&self, cluster: &str) -> Result<EncryptionKey, BackupError> {
+        let master = hmac::Key::new(HMAC_SHA256, &self.0);
+        let derive =
+            |purpose| hmac::sign(&master, format!("backup {purpose} {cluster}").as_bytes());
+        Ok(EncryptionKey {
+            cipher: RandomizedNonceKey::new(&AES_256_GCM, derive("files").as_ref())
+                .map_err(failed)?,
+            manifests: Some(hmac::Key::new(HMAC_SHA256, derive("manifests").as_ref())),
+            fingerprint: hex(derive("fingerprint").as_ref()),
         })
     }
+
+    /// Returns the key of a repository from before manifests were authenticated.
+    pub(super) fn underived(&self) -> Result<EncryptionKey, BackupError> {
+        Ok(EncryptionKey {
+            cipher: RandomizedNonceKey::new(&AES_256_GCM, &self.0).map_err(failed)?,
+            manifests: None,
+            fingerprint: sha256(&[b"backup key ", &self.0[..]].concat()),
+        })
+    }
+}
+
+impl EncryptionKey {
+    /// Appends the authentication tag to a compressed manifest.
+    pub(super) fn sign_manifest(&self, path: &str, bytes: &mut Vec<u8>) {
+        if let Some(key) = &self.manifests {
+            let tag = hmac::sign(key, &signed_message(path, bytes));
+            bytes.extend_from_slice(&TAG_FRAME);
+            bytes.extend_from_slice(tag.as_ref());
+        }
+    }
+
+    /// Returns false if `bytes` are not what [`Self::sign_manifest`] made for this path.
+    pub(super) fn accepts_manifest(&self, path: &str, bytes: &[u8]) -> bool {
+        let Some(key) = &self.manifests else {
+            return true;
+        };
+        let Some((framed, tag)) = bytes.split_last_chunk::<TAG_BYTES>() else {
+            return false;
+        };
+        framed
+            .strip_suffix(&TAG_FRAME)
+            .is_some_and(|content| hmac::verify(key, &signed_message(path, content), tag).is_ok())
+    }
+}
+
+fn signed_message(path: &str, content: &[u8]) -> Vec<u8> {
+    [path.as_bytes(), b"\0", content].concat()
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {

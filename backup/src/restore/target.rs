@@ -17,9 +17,11 @@ use std::time::Duration;
 /// The database that marks a server on which a restore has begun. A repeated restore may clear that server.
 const MARKER: &str = "`shardwright_restore`";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The connection is idle while the other shards are restored.
+/// The connection is idle while the other shards are restored. A server that annotates row events would log
+/// the whole text of a BINLOG statement once for each statement in it.
 const SESSION: &str = "SET NAMES utf8mb4, wait_timeout = 2147483, lock_wait_timeout = 60, sql_log_bin = 1 \
-    /*M! , max_statement_time = 0 */ /*!80017 , information_schema_stats_expiry = 0 */";
+    /*M! , max_statement_time = 0, binlog_annotate_row_events = 0 */ \
+    /*!80017 , information_schema_stats_expiry = 0, binlog_rows_query_log_events = 0 */";
 /// Global variables, with their values during a restore. Events must not change rows meanwhile, and MySQL
 /// creates most functions only if it trusts their creator.
 const GLOBALS: [(&str, &str); 2] = [
@@ -55,8 +57,8 @@ pub(super) struct RestoreTarget {
     /// The shard and the address, for messages.
     pub label: String,
     pub conn: InstanceConn,
-    login: InstanceLogin,
-    address: (String, u16),
+    pub login: InstanceLogin,
+    pub address: (String, u16),
     /// The statement that reverts [`GLOBALS`].
     reset: Option<String>,
 }
@@ -193,7 +195,8 @@ impl RestoreTarget {
                 .await
                 .map_err(failed)
         };
-        if let Err(error) = done.await {
+        let done = tokio::time::timeout(2 * CONNECT_TIMEOUT, done).await;
+        if let Err(error) = done.map_err(failed).and_then(|result| result) {
             tracing::warn!(server = self.label, %error, reset, "cannot revert global variables");
         }
     }

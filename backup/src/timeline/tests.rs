@@ -50,6 +50,23 @@ fn archive(from: u64, to: u64) -> Manifest {
     manifest(ManifestKind::Archive, points.collect())
 }
 
+fn since(cutoff: u64, now: u64) -> Retention {
+    Retention {
+        now_ms: now * 1_000,
+        keep_ms: (now - cutoff) * 1_000,
+        pause_max_ms: WINDOW_GAP_MS,
+    }
+}
+
+/// Returns the manifest as a clock that is wrong by `seconds` would have written it.
+fn shifted(mut manifest: Manifest, seconds: i64) -> Manifest {
+    for point in &mut manifest.points {
+        point.time_ms = point.time_ms.saturating_add_signed(seconds * 1_000);
+        point.until_ms = point.time_ms;
+    }
+    manifest
+}
+
 fn chain(timeline: &Timeline<'_>, second: u64) -> Result<Vec<String>, String> {
     let plan = timeline
         .plan(&PointChoice::Time(second * 1_000))
@@ -128,7 +145,7 @@ fn retention_keeps_every_time_since_the_cutoff_restorable() {
         Timeline::new(&summaries, |_| true),
     );
     for cutoff in 10..=410 {
-        let expired = coarse.expired(cutoff * 1_000);
+        let expired = coarse.expired(since(cutoff, 410));
         let left = Timeline::new(all.iter().filter(|m| !expired.contains(&*m.name)), |_| true);
         for second in (cutoff..=410).step_by(7) {
             let last = |timeline| chain(timeline, second).map(|mut parts| parts.pop());
@@ -139,9 +156,9 @@ fn retention_keeps_every_time_since_the_cutoff_restorable() {
             );
         }
     }
-    let expired = Vec::from_iter(coarse.expired(200_000));
+    let expired = Vec::from_iter(coarse.expired(since(200, 410)));
     assert_eq!(expired, ["Archive 20", "Archive 70", "Scheduled 10"]);
-    assert_eq!(all.len() - coarse.expired(u64::MAX / 2).len(), 3);
+    assert_eq!(all.len() - coarse.expired(since(410, 410)).len(), 3);
 }
 
 #[test]
@@ -156,5 +173,35 @@ fn retention_keeps_the_first_of_several_backups_within_one_manifest() {
     let summaries = all.map(Manifest::summarize);
     let coarse = Timeline::new(&summaries, |_| true);
     assert_eq!(coarse.windows(), [(10_000, 90_000)]);
-    assert!(!coarse.expired(25_000).contains("Scheduled 10"));
+    assert!(!coarse.expired(since(25, 90)).contains("Scheduled 10"));
+}
+
+#[test]
+fn a_time_that_the_clock_has_shown_twice_means_its_first_occurrence() {
+    let all = [backup(10), archive(10, 60), shifted(archive(60, 120), -35)];
+    let timeline = Timeline::new(&all, |_| true);
+    assert_eq!(timeline.broken_manifests().count(), 0);
+    for (second, last) in [(47, "0-1-40"), (60, "0-1-60"), (66, "0-1-100")] {
+        assert_eq!(chain(&timeline, second).unwrap().last().unwrap(), last);
+    }
+}
+
+#[test]
+fn points_from_a_clock_that_was_ahead_hide_no_others_and_expire_in_their_turn() {
+    const AHEAD: u64 = 1_000_000;
+    let all = [
+        backup(10),
+        archive(10, 60),
+        shifted(backup(65), AHEAD as i64),
+        shifted(archive(60, 110), AHEAD as i64),
+        backup(115),
+        archive(110, 500),
+    ];
+    let full = Timeline::new(&all, |_| true);
+    assert_eq!(chain(&full, 125).unwrap(), ["0-1-115", "0-1-120"]);
+    let summaries = all.map(Manifest::summarize);
+    let during = Timeline::new(&summaries[..4], |_| true);
+    assert!(during.expired(since(AHEAD - 90, AHEAD + 110)).is_empty());
+    let after = Timeline::new(&summaries, |_| true);
+    assert_eq!(after.expired(since(300, 500)).len(), 4);
 }

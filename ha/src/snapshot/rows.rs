@@ -5,6 +5,7 @@ use crate::server::InstanceConn;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
 use sql::ident::{quote_name, quote_names};
+use sql::json_document::{self, Document, DocumentForm};
 
 /// The size at which a statement is complete, unless `max_allowed_packet` demands less.
 const STATEMENT_BYTES: usize = 1 << 20;
@@ -13,8 +14,10 @@ const STATEMENT_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LiteralKind {
     Integer,
-    /// Text that the column parses: numbers, dates, UUID, INET6, MySQL's JSON.
+    /// Text that the column parses: numbers, dates, UUID, INET6.
     Text,
+    /// MySQL's JSON, whose text lacks the types of decimals, dates and binary values.
+    Json,
     /// The stored bytes, without a conversion.
     Binary,
 }
@@ -39,7 +42,8 @@ impl DumpedColumn {
                 (quoted, LiteralKind::Integer)
             }
             "decimal" | "date" | "time" | "datetime" | "timestamp" | "year" | "uuid" | "inet4"
-            | "inet6" | "json" => (quoted, LiteralKind::Text),
+            | "inet6" => (quoted, LiteralKind::Text),
+            "json" => (json_document::select_item(&quoted), LiteralKind::Json),
             _ => (quoted, LiteralKind::Binary),
         };
         Self {
@@ -69,6 +73,7 @@ fn push_literal(out: &mut Vec<u8>, kind: LiteralKind, value: &[u8]) {
     match kind {
         LiteralKind::Integer => return out.extend_from_slice(value),
         LiteralKind::Text => out.push(b'\''),
+        LiteralKind::Json => out.extend_from_slice(b"_utf8mb4'"),
         LiteralKind::Binary => out.extend_from_slice(b"_binary'"),
     }
     for &byte in value {
@@ -79,6 +84,28 @@ fn push_literal(out: &mut Vec<u8>, kind: LiteralKind, value: &[u8]) {
         }
     }
     out.push(b'\'');
+}
+
+/// Writes a value of [`json_document::select_item`]. Returns its cost for the server, in statement bytes.
+///
+/// # Errors
+/// The reason why no SQL expression restores the document.
+fn push_document(out: &mut Vec<u8>, value: &[u8]) -> Result<usize, &'static str> {
+    let document = Document::read(value);
+    match document.form {
+        DocumentForm::Text => {
+            push_literal(out, LiteralKind::Json, document.text);
+            Ok(0)
+        }
+        DocumentForm::Expression { sql, cost } => {
+            let (before, after) = sql.split_once('?').unwrap_or_default();
+            out.extend_from_slice(before.as_bytes());
+            push_literal(out, LiteralKind::Json, document.text);
+            out.extend_from_slice(after.as_bytes());
+            Ok(cost)
+        }
+        DocumentForm::Inexact(why) => Err(why),
+    }
 }
 
 fn cell(row: &Row, index: usize) -> Option<&[u8]> {
@@ -110,6 +137,7 @@ pub(super) async fn dump(
         .query_iter(format!("SELECT {list} FROM {name} WHERE {filter}"))
         .await?;
     let mut statement = Vec::new();
+    let mut documents_cost = 0;
     while let Some(row) = rows.next().await? {
         let bytes: usize = (0..columns.len())
             .filter_map(|n| cell(&row, n))
@@ -133,13 +161,22 @@ pub(super) async fn dump(
                     assign((name, &variable), value, packet_max, sink).await?;
                     statement.extend_from_slice(variable.as_bytes());
                 }
+                Some(value) if column.kind == LiteralKind::Json => {
+                    documents_cost += push_document(&mut statement, value).map_err(|why| {
+                        SnapshotError::Unsupported(format!(
+                            "a JSON document in column {} of {name} cannot be dumped exactly, because {why}",
+                            column.name
+                        ))
+                    })?;
+                }
                 Some(value) => push_literal(&mut statement, column.kind, value),
             }
         }
         statement.push(b')');
-        if is_large || statement.len() >= STATEMENT_BYTES.min(packet_max / 4) {
+        if is_large || statement.len() + documents_cost >= STATEMENT_BYTES.min(packet_max / 4) {
             sink.write(name, &statement).await?;
             statement.clear();
+            documents_cost = 0;
         }
     }
     if !statement.is_empty() {

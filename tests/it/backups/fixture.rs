@@ -172,10 +172,17 @@ impl Standalone {
         connect_as(self.proxy.port, "app", "pw").await
     }
 
+    /// Runs shardctl. Returns its exit code and output.
+    pub fn try_ctl(&self, args: &[&str]) -> (i32, String) {
+        ctl_at(
+            self.proxy.admin,
+            &[args, &["--token-file", &self.token]].concat(),
+        )
+    }
+
     /// Runs shardctl, which must succeed, and returns its JSON output.
     pub fn ctl(&self, args: &[&str]) -> Value {
-        let args = [args, &["--token-file", &self.token, "--output", "json"]].concat();
-        let (code, text) = ctl_at(self.proxy.admin, &args);
+        let (code, text) = self.try_ctl(&[args, &["--output", "json"]].concat());
         assert_eq!(code, 0, "{args:?}: {text}");
         serde_json::from_str(&text).unwrap()
     }
@@ -193,10 +200,7 @@ impl Standalone {
             let create = [
                 "backup", "create", "--to", &location, "--method", method, "--wait",
             ];
-            let (code, text) = ctl_at(
-                self.proxy.admin,
-                &[&create[..], &["--token-file", &self.token]].concat(),
-            );
+            let (code, text) = self.try_ctl(&create);
             assert!(code == 1 && text.contains("shop.legacy"), "{text}");
             run(&mut c, &["ALTER TABLE legacy ENGINE = InnoDB"]).await;
         }
@@ -221,6 +225,24 @@ pub fn restore(location: &str, ports: &[u16], more: &[&str]) -> (i32, String) {
         1,
         &[&["restore", "--from", location], &shards[..], more].concat(),
     )
+}
+
+/// Asserts that a restored server has not copied the text of BINLOG statements into its own binlog.
+pub async fn assert_replay_is_not_annotated(port: u16) {
+    let mut server = connect(port).await;
+    let files: Vec<Row> = server.query("SHOW BINARY LOGS").await.unwrap();
+    for file in files {
+        let name: String = file.get(0).unwrap();
+        let events: Vec<Row> = server
+            .query(format!("SHOW BINLOG EVENTS IN '{name}'"))
+            .await
+            .unwrap();
+        let texts = events
+            .iter()
+            .filter_map(|event| event.get::<Option<Vec<u8>>, _>("Info")?);
+        let copies = texts.filter(|text| String::from_utf8_lossy(text).contains("BINLOG '"));
+        assert_eq!(copies.count(), 0, "BINLOG statements in {name}");
+    }
 }
 
 /// Restores onto `targets`, and asserts that the new cluster has `rows` and works.

@@ -1,6 +1,9 @@
 //! What is backed up comes back: onto a quickstart, and as the metadata of the original shards.
 
-use super::fixture::{Standalone, archived_now, assert_works, change, contents, fill, restore};
+use super::fixture::{
+    Standalone, archived_now, assert_replay_is_not_annotated, assert_works, change, contents, fill,
+    restore,
+};
 use crate::harness::bare_server::BareServer;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::temp_dir::secret_file;
@@ -84,6 +87,7 @@ async fn quickstart_restores_a_time_before_a_table_was_dropped() {
             &time,
         ],
     );
+    assert_replay_is_not_annotated(restored.shard_port).await;
     let mut copy = connect(restored.port).await;
     assert_eq!(contents(&mut copy).await, rows);
     assert_works(&mut copy, restored.port).await;

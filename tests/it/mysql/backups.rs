@@ -1,17 +1,22 @@
 //! Backups and restores of MySQL shards.
 
-use super::MySql;
-use crate::backups::fixture::{Standalone, assert_restores};
+use super::{MySql, json};
+use crate::backups::fixture::{Standalone, assert_replay_is_not_annotated, assert_restores};
 use crate::backups::point_in_time::restore_repeatedly;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
 use crate::harness::binaries::shardctl;
+use crate::harness::cluster::connect;
 use crate::harness::ports::free_port;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::tier::count;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const OPTIONS: [&str; 4] = [
+const OPTIONS: [&str; 5] = [
+    "--binlog-rows-query-log-events=ON",
     "--gtid-mode=ON",
     "--enforce-gtid-consistency=ON",
     "--plugin-load-add=mysql_clone.so",
@@ -29,12 +34,56 @@ async fn two_servers(dir: &Path) -> [MySql; 2] {
     ]
 }
 
+/// Stores JSON documents with every type of value, in a database that only this server has.
+async fn store_documents(server: &MySql) {
+    let mut conn = connect(server.port).await;
+    run(
+        &mut conn,
+        &[
+            "SET NAMES utf8mb4",
+            "CREATE DATABASE documents",
+            "USE documents",
+        ],
+    )
+    .await;
+    let setup = json::SETUP
+        .trim()
+        .lines()
+        .filter(|line| !line.contains("VIEW"));
+    run(&mut conn, &Vec::from_iter(setup)).await;
+    for (id, value) in json::VALUES.iter().enumerate() {
+        let whole = format!("INSERT INTO js SELECT {id}, CAST({value} AS JSON), 0 FROM typed");
+        let member = format!(
+            "INSERT INTO js SELECT 100 + {id}, JSON_OBJECT('p', {value}, '?', 1), 0 FROM typed"
+        );
+        run(&mut conn, &[&whole, &member]).await;
+    }
+}
+
+async fn documents(server: &MySql) -> Vec<String> {
+    let query = format!("SELECT {} FROM documents.js ORDER BY id", json::SHOWN);
+    let shown =
+        |row: Row| Vec::from_iter(row.unwrap().iter().map(|value| value.as_sql(false))).join(", ");
+    connect(server.port)
+        .await
+        .query_map(query, shown)
+        .await
+        .unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dump_and_binlog_restore_every_kind_of_object() {
     let dir = TestDir::new("mysql-backup");
     let servers = two_servers(&dir).await;
     let source = Standalone::start(&servers.each_ref().map(|server| server.port), &[]);
+    store_documents(&servers[0]).await;
+    let stored = documents(&servers[0]).await;
     let (location, rows) = source.back_up("logical").await;
+    let inexact = "UPDATE documents.js SET j = JSON_ARRAY(TIME '-100:00:00.5') WHERE id = 0";
+    source.ctl(&["backup", "schedule", "--off", "--yes"]);
+    run(&mut connect(servers[0].port).await, &[inexact]).await;
+    let elsewhere = format!("{location}-inexact");
+    let (code, refusal) = source.try_ctl(&["backup", "create", "--to", &elsewhere, "--wait"]);
     drop((source.proxy, servers));
     let targets = two_servers(&dir).await;
     assert_restores(
@@ -43,6 +92,12 @@ async fn dump_and_binlog_restore_every_kind_of_object() {
         &rows,
     )
     .await;
+    assert_eq!(documents(&targets[0]).await, stored);
+    assert!(
+        code == 1 && refusal.contains("column j of `documents`.`js`"),
+        "{refusal}"
+    );
+    assert_replay_is_not_annotated(targets[0].port).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 
 /// Each value is stored as a whole document in one row, and deeply nested in another row. Bare names are
 /// columns of `typed`.
-const VALUES: [&str; 38] = [
+pub(super) const VALUES: [&str; 38] = [
     "19.90",
     "19.95",
     "-5.",
@@ -50,7 +50,7 @@ const VALUES: [&str; 38] = [
     "f",
 ];
 
-const SETUP: &str = "
+pub(super) const SETUP: &str = "
     CREATE TABLE typed (ts TIMESTAMP(3), bits BIT(9), bytes BINARY(3), tiny TINYBLOB, plain BLOB, \
         medium MEDIUMBLOB, large LONGBLOB, y YEAR, f FLOAT) COMMENT 'shard by reference'
     INSERT INTO typed VALUES ('2024-03-04 05:06:07.8', 257, x'ff', x'fe00', x'80', '', 'é', 2024, 1.1)
@@ -61,7 +61,7 @@ const SETUP: &str = "
 ";
 
 /// Selects the text of a document and the types of its values.
-const SHOWN: &str = "CONCAT(j), JSON_TYPE(j), JSON_TYPE(j->'$.p'), \
+pub(super) const SHOWN: &str = "CONCAT(j), JSON_TYPE(j), JSON_TYPE(j->'$.p'), \
     JSON_TYPE(JSON_EXTRACT(j->'$.*[1].*', '$[0]'))";
 
 const READS: &str = "

@@ -1,10 +1,13 @@
 //! Role-based access to the admin port: each token grants the viewer, operator or admin role.
 
-use crate::harness::cluster::shared;
+use crate::backups::fixture::Standalone;
+use crate::harness::bare_server::BareServer;
+use crate::harness::cluster::{connect, shared};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::operation::admin_api::{cookie_of, csrf_token, form, http};
 use crate::operation::shardctl::ctl_at;
+use crate::schema_change::stored_objects::run;
 use std::process::Command;
 
 const TOKENS: [(&str, &str); 3] = [
@@ -68,6 +71,55 @@ fn admin_commands_require_their_role() {
         let (code, text) = run(file, args);
         assert_eq!(code, 0, "{args:?}: {text}");
     }
+}
+
+#[tokio::test]
+async fn operators_control_only_the_jobs_that_they_could_start() {
+    let dir = TestDir::new("job-roles");
+    let server = BareServer::start("job-roles");
+    let operator = secret_file(&dir, "operator", TOKENS[1].1);
+    let cluster = Standalone::start(&[server.port], &[(TOKENS[1].0, &operator)]);
+    let control = |verb: &str, job: &str| {
+        ctl_at(
+            cluster.proxy.admin,
+            &["--token-file", &operator, "job", verb, job],
+        )
+    };
+    let unfinished = |description: &str| {
+        let jobs = cluster.ctl(&["job", "list"]);
+        let found = jobs.as_array().unwrap().iter().find(|job| {
+            job["ended_at_ms"].is_null()
+                && job["description"]
+                    .as_str()
+                    .unwrap()
+                    .starts_with(description)
+        });
+        found.unwrap()["job"].to_string()
+    };
+    let assert_refused = |job: &str| {
+        for verb in ["cancel", "pause", "resume"] {
+            let (code, text) = control(verb, job);
+            assert!(
+                code == 1 && text.contains("requires the role admin"),
+                "{verb}: {text}"
+            );
+        }
+    };
+    let location = dir.join("backups").display().to_string();
+    let elsewhere = dir.join("elsewhere").display().to_string();
+    cluster.ctl(&["backup", "create", "--to", &location, "--wait"]);
+    cluster.ctl(&["backup", "schedule", "--no-archive"]);
+    assert_refused(&unfinished("run the backup schedule"));
+    // At this rate a backup takes minutes.
+    let slow_backup = ["backup", "create", "--max-rate", "0.001", "--to"];
+    let mut conn = connect(server.port).await;
+    let large = "CREATE TABLE d.t AS SELECT REPEAT('x', 500000) AS v";
+    run(&mut conn, &["CREATE DATABASE d", large]).await;
+    cluster.ctl(&[&slow_backup[..], &[&location]].concat());
+    let (code, text) = control("cancel", &unfinished("back up"));
+    assert_eq!(code, 0, "{text}");
+    cluster.ctl(&[&slow_backup[..], &[&elsewhere]].concat());
+    assert_refused(&unfinished("back up"));
 }
 
 #[test]

@@ -49,12 +49,13 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             no_wait,
             options,
         } => {
-            if let Some(repository) = open(from).await? {
+            let warning = if let Some(repository) = open(from).await? {
                 let progress = TransferProgress::new(*max_rate);
                 let verified = maintenance::verify(&repository, backup.as_deref(), &progress);
                 ByteBar::new(client.format)
                     .follow(&progress, verified)
                     .await?;
+                repository.authentication_warning()
             } else {
                 let (backup, bytes_per_second) = (backup.clone(), *max_rate);
                 let command = BackupCommand::VerifyBackups {
@@ -64,8 +65,12 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 if !run_job(client, command, !no_wait, options).await? {
                     return Ok(0);
                 }
+                overview(client, from).await?.warning
+            };
+            match warning {
+                Some(warning) => done(client, &format!("All checksums match, but {warning}.")),
+                None => done(client, "All files are present and intact."),
             }
-            done(client, "All files are present and intact.")
         }
         Verb::Delete {
             backup,
@@ -267,6 +272,9 @@ async fn extract(
         return Err("redirect the output to a file or a command"
             .to_string()
             .into());
+    }
+    if let Some(warning) = repository.authentication_warning() {
+        eprintln!("warning: {warning}");
     }
     // Names in the archive stand for the copy of a shard that joined after the last backup.
     let choice = match repository.manifest(backup).await {

@@ -66,6 +66,9 @@ pub(super) fn list(format: Format, overview: &BackupOverview) -> CliResult {
         .damaged
         .iter()
         .for_each(|path| println!("Damaged      {path}"));
+    if let Some(warning) = &overview.warning {
+        println!("Warning      {warning}");
+    }
     println!();
     let row = |backup: &BackupView| {
         vec![
