@@ -1,4 +1,4 @@
-// Preloaded into a proxy: shifts its wall clock by the seconds in the 8-byte file that CLOCK_OFFSET_FILE names.
+// Preloaded into a proxy: shifts its wall clock by the seconds in the 8-byte file CLOCK_OFFSET_FILE.
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@ use crate::harness::cluster::connect;
 use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use std::fs::File;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 #[tokio::test]
 async fn restore_reports_a_server_that_accepts_no_writes_and_then_continues() {
@@ -24,6 +24,7 @@ async fn restore_reports_a_server_that_accepts_no_writes_and_then_continues() {
     let mut restore = Command::new(shardctl())
         .args(["restore", "--from", &location])
         .arg(format!("--shard=s1=127.0.0.1:{}", target.port))
+        .stdout(Stdio::null())
         .stderr(File::create(&log).unwrap())
         .spawn()
         .unwrap();
