@@ -56,6 +56,8 @@ pub(crate) struct WriteSet {
     pub lacks_where: bool,
     /// The statement may delete rows, and so cascade to other tables.
     pub may_delete: bool,
+    /// The statement may lock the rows that it only reads, whatever the isolation level.
+    pub locks_reads: bool,
 }
 
 impl Default for WriteSet {
@@ -68,6 +70,8 @@ impl Default for WriteSet {
             is_relative: false,
             lacks_where: false,
             may_delete: true,
+            // Between statements, the proxy reads only metadata.
+            locks_reads: false,
         }
     }
 }
@@ -78,6 +82,7 @@ impl WriteSet {
             return Self {
                 tables: written.iter().cloned().collect(),
                 has_unknown_tables: false,
+                locks_reads: true,
                 ..Self::default()
             };
         }
@@ -107,6 +112,9 @@ impl WriteSet {
         };
         Self {
             may_delete: !tables.is_empty() && (has_word(b"DELETE") || has_word(b"REPLACE")),
+            locks_reads: planned.flags.locking
+                || planned.flags.stored_code
+                || !planned.tables.is_empty() && planned.statement != Statement::Query,
             tables,
             has_unknown_tables: planned.flags.stored_code || runs_prepared,
             bits: TableBits::ALL,

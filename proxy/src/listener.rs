@@ -181,6 +181,8 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     };
     let info = entered.info.clone();
     info.set_identity("unauthenticated user", None);
+    // Without any shard, a client can still log in and ask why.
+    worker.identify_servers().await;
     let limit = shared.config.handshake_timeout_ms.millis();
     let mut name = String::new();
     let login = Box::pin(handshake::log_in(&mut io, &shared, &entered, &mut name));

@@ -37,6 +37,7 @@ use crate::resharded_tables::ReshardedTables;
 use crate::statistics::recorder::Recorder;
 use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
+use futures_util::future::join_all;
 use router::PlanCache;
 use router::args::text_keys::TextKeyCache;
 use router::args::time_zone::SessionZone;
@@ -107,6 +108,8 @@ pub(crate) struct Worker {
     pub text_keys: Rc<TextKeyCache>,
     /// The server flavor, which decides how version comments and identifiers are parsed.
     pub flavor: Cell<Flavor>,
+    /// False while no shard has passed a health check, so that the flavor and the defaults are guesses.
+    knows_servers: Cell<bool>,
     /// The default isolation level.
     pub default_isolation: Cell<shard::Isolation>,
     /// The default auto_increment_increment and auto_increment_offset.
@@ -167,6 +170,7 @@ impl Worker {
             pads: RefCell::default(),
             text_keys: Rc::default(),
             flavor: Cell::new(shared.flavor()),
+            knows_servers: Cell::new(false),
             default_isolation: Cell::default(),
             default_id_steps: Cell::default(),
             default_sort_bytes: Cell::default(),
@@ -250,10 +254,40 @@ impl Worker {
         self.catalog.borrow().epoch
     }
 
+    /// Makes sure that the flavor and the defaults are the servers' own, and returns false if they cannot be.
+    /// A shard that has just started accepts statements before its next health check.
+    pub(crate) async fn identify_servers(&self) -> bool {
+        if !self.knows_servers.get() {
+            Box::pin(self.check_servers()).await;
+        }
+        self.knows_servers.get()
+    }
+
+    async fn check_servers(&self) {
+        let directory = &self.shared.directory;
+        if directory.oldest().is_none() {
+            let down_after = self.shared.pool.health_timing().down_after;
+            let shards = directory.all();
+            let checks = shards.values().map(|shard| async move {
+                let login = shard.privileged_login();
+                shard
+                    .health
+                    .check(login, &mut None, &directory.kind, down_after)
+                    .await;
+            });
+            join_all(checks).await;
+        }
+        self.refresh_modes();
+    }
+
     fn refresh_modes(&self) {
+        self.knows_servers
+            .set(self.shared.directory.oldest().is_some());
         let lower_case = self.catalog.borrow().lower_case_names;
-        let flavor = self.shared.flavor();
-        self.flavor.set(flavor.with_lower_case_names(lower_case));
+        let flavor = self.shared.flavor().with_lower_case_names(lower_case);
+        if self.flavor.replace(flavor) != flavor {
+            self.plans.borrow_mut().clear();
+        }
         self.default_isolation.set(self.shared.default_isolation());
         let defaults = self.shared.defaults();
         self.default_id_steps.set(defaults.id_steps());

@@ -102,6 +102,8 @@ pub struct ServerConn {
     objects_created: u64,
     /// Count of statements whose session changes the server may not report.
     pub(crate) unreported_statements: u64,
+    /// Count of temporary tables that the proxy has created for its own use.
+    pub(crate) own_tables: u64,
     /// Cached max_allowed_packet, which is fixed at login.
     pub(crate) packet_bytes_max: Option<usize>,
     /// When the connection was last returned to the pool.
@@ -236,6 +238,7 @@ impl ServerConn {
             tracks_all_variables: l.tracks_all_variables,
             objects_created: 0,
             unreported_statements: 0,
+            own_tables: 0,
             packet_bytes_max: None,
             idle_since: Instant::now(),
             carry_is_unread: false,

@@ -7,6 +7,7 @@ pub mod consistent_reads;
 pub mod coordinator_abort;
 pub mod isolation;
 pub mod lost_commit;
+pub mod lost_locks;
 pub mod manual_resolution;
 pub mod transaction_mode;
 pub mod undo;

@@ -5,6 +5,7 @@ pub mod failover;
 mod healing;
 pub mod hosts;
 mod instances;
+pub mod lost_locks;
 pub mod partitions;
 mod provisioning;
 mod replica_reads;

@@ -7,8 +7,20 @@ use catalog::ShardId;
 pub struct Branch {
     /// The branch's shard.
     pub shard: ShardId,
-    /// True if the branch may have changed rows. A read-only branch is not prepared.
-    pub wrote: bool,
+    /// What the transaction has done there.
+    pub work: BranchWork,
+}
+
+/// What a branch has done, which decides its part in the commit protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BranchWork {
+    /// Only reads without locks. Losing the branch does not affect the transaction.
+    Read,
+    /// No changes, but locks on which the other branches' changes may depend. The branch is confirmed before
+    /// the commit point, and ends after it.
+    Locked,
+    /// Statements that may have changed rows.
+    Wrote,
 }
 
 /// The next request of the commit protocol. Pass all of its responses to [`Commit::next`] together.
@@ -18,11 +30,13 @@ pub enum CommitStep {
     CommitOnePhase(Vec<ShardId>),
     /// Prepare these participants in parallel.
     Prepare(Vec<ShardId>),
+    /// Ask these branches, in parallel, whether they are still open on their shards' primaries.
+    Confirm(Vec<ShardId>),
     /// Commit the coordinator's branch together with the decision record.
     Decide,
     /// The coordinator's response was lost. Read the decision, or record an abort, over another connection.
     QueryDecision,
-    /// Commit these prepared or read-only participants in parallel.
+    /// Commit these prepared or read-only branches in parallel.
     Commit(Vec<ShardId>),
     /// Roll back these branches in parallel.
     RollBack(Vec<ShardId>),
@@ -69,9 +83,11 @@ pub enum CommitVerdict {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum State {
-    /// One-phase commit, with the shard that has written, if any.
-    OnePhase(Option<ShardId>),
     Preparing,
+    Confirming,
+    OnePhase,
+    /// The branches that only hold locks are ending, after a one-phase commit with this outcome.
+    Releasing(CommitVerdict),
     Deciding,
     QueryingDecision(String),
     Committing,
@@ -81,7 +97,7 @@ enum State {
 /// The state machine of one distributed COMMIT.
 #[derive(Debug, Clone)]
 pub struct Commit {
-    coordinator: ShardId,
+    coordinator: Branch,
     /// All branches except the coordinator's.
     participants: Vec<Branch>,
     state: State,
@@ -90,27 +106,22 @@ pub struct Commit {
 impl Commit {
     /// Starts a commit and returns the state machine with its first step.
     pub fn begin(coordinator: Branch, participants: Vec<Branch>) -> (Self, CommitStep) {
-        let changed = participants.iter().filter(|b| b.wrote).map(|b| b.shard);
-        let changed: Vec<ShardId> = changed.collect();
-        let (state, step) = match (&changed[..], coordinator.wrote) {
-            (&[], wrote) => (State::OnePhase(wrote.then_some(coordinator.shard)), None),
-            (&[writer], false) => (State::OnePhase(Some(writer)), None),
-            _ => (State::Preparing, Some(CommitStep::Prepare(changed))),
-        };
-        let all = || {
-            participants
-                .iter()
-                .chain([&coordinator])
-                .map(|b| b.shard)
-                .collect()
-        };
-        let step = step.unwrap_or_else(|| CommitStep::CommitOnePhase(all()));
-        let commit = Self {
-            coordinator: coordinator.shard,
+        let mut commit = Self {
+            coordinator,
             participants,
-            state,
+            state: State::Preparing,
+        };
+        let step = if commit.is_two_phase() {
+            CommitStep::Prepare(commit.participants_that(BranchWork::Wrote))
+        } else {
+            commit.confirm()
         };
         (commit, step)
+    }
+
+    /// Returns true if several branches have written, so that the commit needs a decision record.
+    pub fn is_two_phase(&self) -> bool {
+        self.writers().nth(1).is_some()
     }
 
     /// Consumes the responses to the previous step and returns the next step.
@@ -120,15 +131,15 @@ impl Commit {
             _ => None,
         });
         match (self.state.clone(), failed) {
-            (State::OnePhase(changed), _) => {
-                CommitStep::Done(one_phase_verdict(changed, responses))
-            }
-            (State::Preparing, None) => {
-                self.state = State::Deciding;
-                CommitStep::Decide
-            }
+            (State::Preparing, None) => self.confirm(),
+            (State::Confirming, None) => self.reach_commit_point(),
             // Some participants may be prepared, but the coordinator has no decision and rolls back.
-            (State::Preparing, Some(why)) => self.roll_back(why, true),
+            (State::Preparing | State::Confirming, Some(why)) => self.roll_back(why, true),
+            (State::OnePhase, _) => {
+                let writer = self.writers().next();
+                self.release(one_phase_verdict(writer, responses))
+            }
+            (State::Releasing(verdict), _) => CommitStep::Done(verdict),
             (State::Deciding, None) => self.commit(),
             (State::Deciding, Some(why)) => {
                 let refused =
@@ -155,6 +166,59 @@ impl Commit {
         }
     }
 
+    fn branches(&self) -> impl Iterator<Item = &Branch> {
+        self.participants.iter().chain([&self.coordinator])
+    }
+
+    fn writers(&self) -> impl Iterator<Item = ShardId> {
+        let writers = self.branches().filter(|b| b.work == BranchWork::Wrote);
+        writers.map(|b| b.shard)
+    }
+
+    fn participants_that(&self, work: BranchWork) -> Vec<ShardId> {
+        let found = self.participants.iter().filter(|b| b.work == work);
+        found.map(|b| b.shard).collect()
+    }
+
+    /// Returns the branches that only hold locks, except a coordinator that its decision record confirms.
+    fn lock_holders(&self) -> Vec<ShardId> {
+        let mut holders = self.participants_that(BranchWork::Locked);
+        if self.coordinator.work == BranchWork::Locked && !self.is_two_phase() {
+            holders.push(self.coordinator.shard);
+        }
+        holders
+    }
+
+    /// Confirms the locks. This is the last step before the commit point: a later loss goes unnoticed.
+    fn confirm(&mut self) -> CommitStep {
+        let holders = self.lock_holders();
+        if holders.is_empty() {
+            return self.reach_commit_point();
+        }
+        self.state = State::Confirming;
+        CommitStep::Confirm(holders)
+    }
+
+    fn reach_commit_point(&mut self) -> CommitStep {
+        if self.is_two_phase() {
+            self.state = State::Deciding;
+            return CommitStep::Decide;
+        }
+        self.state = State::OnePhase;
+        let others = self.branches().filter(|b| b.work != BranchWork::Locked);
+        CommitStep::CommitOnePhase(others.map(|b| b.shard).collect())
+    }
+
+    /// Releases the locks last, so that their next holder sees the changes of a one-phase commit.
+    fn release(&mut self, verdict: CommitVerdict) -> CommitStep {
+        let holders = self.lock_holders();
+        if holders.is_empty() {
+            return CommitStep::Done(verdict);
+        }
+        self.state = State::Releasing(verdict);
+        CommitStep::Commit(holders)
+    }
+
     fn commit(&mut self) -> CommitStep {
         self.state = State::Committing;
         if self.participants.is_empty() {
@@ -168,7 +232,7 @@ impl Commit {
         self.state = State::RollingBack(why);
         let mut all: Vec<ShardId> = self.participants.iter().map(|b| b.shard).collect();
         if include_coordinator {
-            all.push(self.coordinator);
+            all.push(self.coordinator.shard);
         }
         CommitStep::RollBack(all)
     }
@@ -207,7 +271,12 @@ mod tests {
     }
 
     fn of(shard: ShardId, wrote: bool) -> Branch {
-        Branch { shard, wrote }
+        let work = if wrote {
+            BranchWork::Wrote
+        } else {
+            BranchWork::Read
+        };
+        Branch { shard, work }
     }
 
     fn lost() -> BranchResponse {

@@ -1,4 +1,4 @@
-//! Simulates commits on model shards that lose requests and responses, crash and restart, while proxies die
+//! Simulates commits on model shards that lose requests and responses, crash and fail over, while proxies die
 //! and others run recovery. `SHARDWRIGHT_SEEDS=10000 cargo test -p shardwright-txn` runs more seeds. A
 //! failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it alone.
 
@@ -7,18 +7,34 @@ mod model;
 use catalog::ShardId;
 use model::{Bug, Delivery, Mode, Random, Shards};
 use std::time::Duration;
-use txn::commit::{Branch, BranchResponse, Commit, CommitStep, CommitVerdict};
+use txn::commit::{Branch, BranchResponse, BranchWork, Commit, CommitStep, CommitVerdict};
 use txn::recovery::{Decision, Recovery};
 use txn::{Gid, Xid};
 
 const SHARDS: u32 = 4;
 const TRANSACTIONS: u32 = 12;
 
+/// How far the proxy has got with a COMMIT.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    NotBegun,
+    Begun,
+    /// The request that commits the transaction has been sent.
+    CommitPoint,
+}
+
 /// A simulated transaction, or its last state if its proxy has died.
 struct Transaction {
     gid: Gid,
     coordinator: ShardId,
     changed: Vec<ShardId>,
+    /// Branches that hold locks and have changed nothing.
+    locked: Vec<ShardId>,
+    /// True if one of those had ended when COMMIT began.
+    has_lost_locks: bool,
+    /// True if the proxy ended one of those before it had tried to commit the changes.
+    has_released_early: bool,
+    phase: Phase,
     /// Mode `compensating`: branches that have, or may have, committed provisionally.
     provisional: Vec<ShardId>,
     commit: Commit,
@@ -31,20 +47,26 @@ impl Transaction {
     fn begin(n: u32, random: &mut Random, shards: &mut Shards) -> Self {
         let coordinator = ShardId(random.below(SHARDS));
         let gid = Gid::new(Duration::from_secs(u64::from(n)), coordinator, [n as u8; 6]);
-        let wrote = |random: &mut Random| random.below(4) > 0;
+        let work = |random: &mut Random| match random.below(6) {
+            0 => BranchWork::Read,
+            1 | 2 => BranchWork::Locked,
+            _ => BranchWork::Wrote,
+        };
         let mut others = Vec::new();
         for shard in (0..SHARDS).map(ShardId).filter(|s| *s != coordinator) {
             if random.below(3) > 0 {
-                let wrote = wrote(random);
-                others.push(Branch { shard, wrote });
+                let work = work(random);
+                others.push(Branch { shard, work });
             }
         }
         let coordinator_branch = Branch {
             shard: coordinator,
-            wrote: wrote(random),
+            work: work(random),
         };
         let all = others.iter().chain([&coordinator_branch]);
-        let changed: Vec<ShardId> = all.clone().filter(|b| b.wrote).map(|b| b.shard).collect();
+        let having = |work| Vec::from_iter(all.clone().filter(|b| b.work == work).map(|b| b.shard));
+        let changed = having(BranchWork::Wrote);
+        let locked = having(BranchWork::Locked);
         for branch in all {
             shards.open(gid, branch.shard);
         }
@@ -53,6 +75,10 @@ impl Transaction {
             gid,
             coordinator,
             changed,
+            locked,
+            has_lost_locks: false,
+            has_released_early: false,
+            phase: Phase::NotBegun,
             provisional: Vec::new(),
             commit,
             step,
@@ -65,8 +91,30 @@ impl Transaction {
         self.dead || self.verdict.is_some()
     }
 
+    /// Records what becomes of the locks in the step that is about to be sent.
+    fn watch_locks(&mut self, shards: &Shards) {
+        if self.phase == Phase::NotBegun {
+            self.phase = Phase::Begun;
+            self.has_lost_locks = self
+                .locked
+                .iter()
+                .any(|s| !shards.holds_locks(self.gid, *s));
+        }
+        if let CommitStep::Commit(list) | CommitStep::CommitOnePhase(list) = &self.step {
+            let releases = list.iter().any(|s| self.locked.contains(s));
+            self.has_released_early |= releases && self.phase != Phase::CommitPoint;
+        }
+        if matches!(
+            self.step,
+            CommitStep::Decide | CommitStep::CommitOnePhase(_)
+        ) {
+            self.phase = Phase::CommitPoint;
+        }
+    }
+
     /// Sends one step and feeds the responses to the state machine.
     fn advance(&mut self, mode: Mode, random: &mut Random, shards: &mut Shards) {
+        self.watch_locks(shards);
         let responses: Vec<(ShardId, BranchResponse)> = match &self.step {
             CommitStep::Done(verdict) => {
                 self.verdict = Some(verdict.clone());
@@ -83,6 +131,7 @@ impl Transaction {
                 }
                 responses
             }
+            CommitStep::Confirm(list) => self.all(list, random, Shards::confirm, shards),
             CommitStep::Decide => self.all(
                 &[self.coordinator],
                 random,
@@ -134,7 +183,7 @@ impl Transaction {
             .collect()
     }
 
-    /// Checks atomicity, and that the outcome reported to the client matches the shards.
+    /// Checks atomicity, that no change outlives its locks, and that the outcome reported to the client matches the shards.
     fn check(&self, shards: &Shards) -> Result<(), String> {
         let times = self.changed.iter().map(|s| shards.times(self.gid, *s));
         let times: Vec<i32> = times.collect();
@@ -146,6 +195,15 @@ impl Transaction {
             return Err(format!(
                 "{} is committed on {there} of {:?}",
                 self.gid, self.changed
+            ));
+        }
+        if there > 0 && self.has_lost_locks {
+            return Err(format!("{} is committed without its locks", self.gid));
+        }
+        if self.has_released_early {
+            return Err(format!(
+                "{} released locks before its commit point",
+                self.gid
             ));
         }
         let is_there = there > 0 || self.changed.is_empty();
@@ -192,6 +250,7 @@ fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
             }
             1 => shards.crash(ShardId(random.below(SHARDS))),
             2 => shards.deliver_late(&mut random),
+            4 if random.below(4) == 0 => shards.fail_over(ShardId(random.below(SHARDS))),
             n => {
                 let which = random.below(TRANSACTIONS) as usize;
                 let t = &mut all[which];
@@ -246,6 +305,8 @@ fn simulation_detects_injected_bugs() {
         (xa, Bug::DecidesInAnotherTransaction),
         (compensating, Bug::DecidesInAnotherTransaction),
         (xa, Bug::PreparesNothing),
+        (xa, Bug::TrustsReplacedPrimary),
+        (compensating, Bug::TrustsReplacedPrimary),
         (compensating, Bug::UndoesNonAtomically),
         (xa, Bug::CoordinatorCommitsFirst),
         (compensating, Bug::CoordinatorCommitsFirst),

@@ -96,4 +96,9 @@ area! {
     /// The shard sent data that is not valid in the MySQL protocol. The proxy closed the connection.
     ProtocolViolation { shard: String, what: String } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
         "protocol error from shard {shard}: {what}";
+
+    /// The proxy reached a state that should be impossible, which is a bug in Shardwright. No connection was
+    /// lost. A statement outside a transaction may have taken effect.
+    UnexpectedState { what: &'static str } = ER_UNKNOWN_ERROR, Internal, AfterCheck:
+        "internal error in the proxy: {what}; check whether the statement took effect, and report this bug";
 }

@@ -3,6 +3,7 @@
 pub(crate) mod inexact_account;
 pub(crate) mod internal_role;
 pub(crate) mod isolation;
+pub(crate) mod named_locks;
 pub(crate) mod prepare_context;
 pub(crate) mod session_functions;
 pub(crate) mod set_var_hints;

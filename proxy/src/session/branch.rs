@@ -4,12 +4,13 @@ use crate::session::cancellation::kill_abandoned;
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
 use crate::worker::epoch_tracker::EpochGuard;
-use catalog::{ShardId, TableName};
+use catalog::{Catalog, ShardId, TableName};
 use peers::call::TableBits;
 use shard::commands::status::{Scope, StatusVariables};
 use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;
+use txn::commit::BranchWork;
 
 fn is_autocommit(settings: &Settings) -> bool {
     settings.get("autocommit").is_none_or(is_on)
@@ -19,8 +20,10 @@ fn is_autocommit(settings: &Settings) -> bool {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Pins {
     pub temporary_tables: bool,
-    /// GET_LOCK.
+    /// The connection may hold a lock of GET_LOCK.
     pub named_locks: bool,
+    /// The session has used named locks, and the server has confirmed that it held none afterwards.
+    pub released_locks: bool,
     /// LOCK TABLES.
     pub locked_tables: bool,
     /// User variables assigned inside a statement.
@@ -35,6 +38,8 @@ pub(crate) struct Pins {
     pub cursor: bool,
     /// A stored program changed the session state, or may have.
     pub stored_code: bool,
+    /// A stored program changed the session state, but created no temporary table.
+    pub stored_variables: bool,
     /// The session has requested per-connection status counters.
     pub counters: bool,
     /// The temporary tables of a broadcast join hide real tables, until the statement ends.
@@ -46,13 +51,13 @@ impl Pins {
     pub(crate) fn reasons(&self) -> impl Iterator<Item = &'static str> + use<> {
         [
             (self.temporary_tables, "temporary table"),
-            (self.named_locks, "GET_LOCK"),
+            (self.named_locks || self.released_locks, "GET_LOCK"),
             (self.locked_tables, "LOCK TABLES"),
             (self.user_variables || self.local_variables, "user variable"),
             (self.sql_prepare, "PREPARE"),
             (self.handler, "HANDLER"),
             (self.cursor, "cursor"),
-            (self.stored_code, "stored program"),
+            (self.stored_code || self.stored_variables, "stored program"),
             (self.counters, "SHOW STATUS"),
             (self.broadcast, "broadcast join"),
         ]
@@ -81,6 +86,15 @@ impl Pins {
     }
 }
 
+/// The names of the locks that GET_LOCK may hold on a connection.
+#[derive(Debug, Default)]
+pub(crate) struct LockNames {
+    /// The names that the statements spelled out.
+    pub known: Vec<String>,
+    /// True if there may be others.
+    pub is_incomplete: bool,
+}
+
 /// A shard connection held by a session, either for its transaction's branch on that shard or because it is
 /// pinned.
 pub(crate) struct Branch {
@@ -91,7 +105,9 @@ pub(crate) struct Branch {
     pub open: bool,
     /// The transaction has sent a statement that may have changed rows.
     pub wrote: bool,
-    /// The tables that those statements may have changed, not counting cascades.
+    /// The transaction has sent a statement that may have locked the rows it read.
+    pub has_locked: bool,
+    /// The tables that the transaction may have changed, not counting cascades.
     pub written: TableBits,
     /// The transaction's changes are undo-logged, starting with its first statement.
     pub is_undo_logged: bool,
@@ -99,6 +115,10 @@ pub(crate) struct Branch {
     pub undo_tables: Vec<TableName>,
     /// The reasons to hold the connection apart from the transaction.
     pub pins: Pins,
+    /// The named locks behind the pin `named_locks`.
+    pub lock_names: LockNames,
+    /// Since a stored program last ran, the server has confirmed that none created a temporary table.
+    pub has_only_variables: bool,
     /// Lower-case names of the SQL prepared statements on this connection.
     pub prepared_names: Vec<String>,
     /// SET TRANSACTION was sent for a statement outside a transaction. If that statement started none, the
@@ -146,10 +166,13 @@ impl Branch {
             lease,
             open: false,
             wrote: false,
+            has_locked: false,
             written: TableBits::default(),
             is_undo_logged: false,
             undo_tables: Vec::new(),
             pins: Pins::default(),
+            lock_names: LockNames::default(),
+            has_only_variables: false,
             prepared_names: Vec::new(),
             has_next: false,
             is_new: true,
@@ -198,7 +221,28 @@ impl Branch {
 
     /// Pins the connection if its state has changed in a way that the proxy does not track.
     pub(crate) fn note_unknown_state(&mut self) {
-        self.pins.stored_code |= self.lease.state_is_unknown();
+        if self.lease.state_is_unknown() {
+            self.pins.stored_variables |= self.has_only_variables;
+            self.pins.stored_code |= !self.has_only_variables;
+        }
+    }
+
+    /// Returns what the transaction has done on this branch.
+    pub(crate) fn work(&self) -> BranchWork {
+        if self.wrote {
+            BranchWork::Wrote
+        } else if self.has_locked {
+            BranchWork::Locked
+        } else {
+            BranchWork::Read
+        }
+    }
+
+    /// Returns true if the shard has had another primary since the connection was opened, or was removed.
+    pub(crate) fn is_on_former_primary(&self, catalog: &Catalog) -> bool {
+        let term = &self.lease.pool().login.term;
+        let shard = catalog.shards.get(&self.shard);
+        term.has_ended() || shard.is_none_or(|shard| shard.term != term.number())
     }
 
     /// Returns true if session state has ended up on a replica, where later writes must not follow it.
@@ -270,6 +314,7 @@ impl Branch {
             }
             self.has_next |= open.is_none() && next.is_some();
             (self.wrote, self.written) = (false, TableBits::default());
+            self.has_locked = false;
             self.undo_tables.clear();
             // Treat the branch as open even if BEGIN fails: only its end may follow.
             self.open = open.is_some();

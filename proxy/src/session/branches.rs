@@ -18,7 +18,7 @@ use crate::worker::lock_waits::Watch;
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
-use shard::{BranchName, NextTransaction, Settings, ShardCalls, ShardError, ShardPool};
+use shard::{BranchName, Isolation, NextTransaction, Settings, ShardCalls, ShardError, ShardPool};
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -92,6 +92,15 @@ impl Branches {
         }
     }
 
+    /// Returns the level of the open or next transaction: the session's choice, or else the server default.
+    pub(crate) fn isolation(&self, worker: &Worker, client: &ClientState) -> Isolation {
+        let variable = worker.flavor.get().isolation_variable();
+        let next = self.next.as_ref().and_then(|n| n.isolation.as_deref());
+        let requested = next.or_else(|| client.settings.all.get(variable));
+        let requested = requested.and_then(Isolation::of);
+        requested.unwrap_or_else(|| worker.default_isolation.get())
+    }
+
     /// Records the epoch of a statement that may begin a transaction.
     pub(crate) fn note_epoch(&mut self, epoch: u64) {
         if !self.is_begun() {
@@ -153,18 +162,12 @@ impl Branches {
         locked.map(|b| b.shard)
     }
 
-    /// Returns true if the session held named locks on a removed shard or a former primary: others may hold
-    /// them by now. Also if it had temporary tables on a removed shard, whose names now mean other tables.
+    /// Returns true if the session held named locks or table locks on a removed shard or a former primary:
+    /// others may hold them by now. Also if it had temporary tables on a removed shard, whose names now mean
+    /// other tables.
     pub(crate) fn has_lost_locks(&self, catalog: &Catalog) -> bool {
-        let term = |b: &Branch| b.lease.pool().login.term.number();
-        let is_gone = |b: &Branch| {
-            catalog
-                .shards
-                .get(&b.shard)
-                .is_none_or(|s| s.term != term(b))
-        };
         self.list.iter().any(|b| {
-            b.pins.named_locks && is_gone(b)
+            (b.pins.named_locks || b.pins.locked_tables) && b.is_on_former_primary(catalog)
                 || b.pins.temporary_tables && !catalog.shards.contains_key(&b.shard)
         })
     }
@@ -254,9 +257,11 @@ impl Branches {
         let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
         self.replica_use.has_written |= writes;
         let written = self.write_set.bits;
+        let runs_code = self.write_set.has_unknown_tables;
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         (branch.wrote, branch.written) = (true, branch.written.union(written));
+        branch.has_only_variables &= !runs_code;
         if writes && worker.flavor.get().mariadb {
             // The triggers of mode `compensating` need this, whatever this session's mode is
             // (docs/decisions/global-row-locks.md).
@@ -327,13 +332,22 @@ impl Branches {
             }
         }
         let settings = (&client.settings.all, wanted);
+        let is_transactional = self.transaction != Transaction::Idle || !client.settings.autocommit;
+        // A branch keeps the level with which it began.
+        let begins = is_transactional && self.get(shard).is_some_and(|b| !b.open);
+        let locks = self.write_set.locks_reads
+            || begins && self.isolation(worker, client) == Isolation::Serializable;
         let (open, next) = (self.transaction.open(), self.next.as_ref());
         let planned = match self.list.iter_mut().find(|b| b.shard == shard) {
             None => Ok(()),
             Some(branch) => branch.plan(settings, database, (open, name), next),
         };
         match planned {
-            Ok(()) => self.held(shard),
+            Ok(()) => {
+                let branch = self.held(shard)?;
+                branch.has_locked |= locks;
+                Ok(branch)
+            }
             Err(e) => Err(self.abort(e).await),
         }
     }
@@ -364,6 +378,11 @@ impl Branches {
         };
         let database = client.database.on_servers();
         let mut lease = pool.lease(client.class, wanted, database).await?;
+        if !worker.identify_servers().await {
+            let shard = pool.login.shard.to_string();
+            let why = "no shard has passed a health check yet".to_string();
+            return Err(AvailabilityError::Unreachable { shard, why }.into());
+        }
         lease.note_calls(&self.calls, shard.0);
         let mut branch = Branch::new(shard, lease);
         branch.user_permit = permit;

@@ -174,6 +174,7 @@ pub(super) async fn execute_prepared(
     let mut flags = run.plan.flags;
     if let Some((_, plan)) = &used {
         flags.calc_found_rows |= plan.flags.calc_found_rows;
+        flags.named_locks |= plan.flags.named_locks;
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
     }
     let request = leased::request(s, run);

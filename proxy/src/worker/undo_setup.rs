@@ -148,7 +148,10 @@ impl Worker {
         }
         let shards = self.shared.shards();
         let handle = shards.get(catalog.shard_name(shard));
-        let handle = handle.ok_or(AvailabilityError::Disconnected)?;
+        let handle = handle.ok_or_else(|| AvailabilityError::Unreachable {
+            shard: catalog.shard_name(shard).to_string(),
+            why: "it is no longer in the cluster".to_string(),
+        })?;
         let mut conn = connect(handle.privileged_login()).await?;
         let presence = row_presence(&mut conn, table, condition, reads_table).await?;
         *reader = Some((catalog.epoch, conn));

@@ -23,6 +23,27 @@ impl ServerConn {
         Ok(self.run_internal(&sql).await?.number() == Some(0))
     }
 
+    /// Returns those of a client's lock names that this connection holds. The names are not hashed, and must
+    /// contain no backslash.
+    pub async fn held_locks(&mut self, names: &[String]) -> Result<Vec<String>, ShardError> {
+        let is_held = |name: &String| {
+            format!(
+                "IS_USED_LOCK({}) <=> CONNECTION_ID()",
+                quote_string(name, false)
+            )
+        };
+        let list = Vec::from_iter(names.iter().map(is_held)).join(", ");
+        let response = self.run_internal(&format!("SELECT {list} LIMIT 1")).await?;
+        let row = response.text_rows().map_err(|e| self.broken(e))?.concat();
+        let mut held = Vec::new();
+        for (column, name) in names.iter().enumerate() {
+            if row.get(column).is_none_or(|cell| cell != "0") {
+                held.push(name.clone());
+            }
+        }
+        Ok(held)
+    }
+
     /// Releases all named locks of this connection.
     pub async fn release_locks(&mut self) -> Result<(), ShardError> {
         self.run_internal("DO RELEASE_ALL_LOCKS()").await.map(drop)

@@ -16,7 +16,24 @@ const UNREPORTED_STATEMENTS: &str = "SELECT SUM(VARIABLE_VALUE) FROM information
      WHERE VARIABLE_NAME IN ('COM_CREATE_TEMPORARY_TABLE', 'COM_EXECUTE_IMMEDIATE', 'COM_EXECUTE_SQL') \
      LIMIT 1";
 
+/// Counts the statements that create tables, and dynamic SQL. MySQL has only the first and the last counter.
+const TABLE_STATEMENTS: &str = "SHOW SESSION STATUS WHERE Variable_name IN \
+     ('Com_create_table', 'Com_create_temporary_table', 'Com_execute_immediate', 'Com_execute_sql')";
+
 impl ServerConn {
+    /// Returns false if the connection has never run dynamic SQL, and has created no table except the proxy's
+    /// gather tables. No server can list a connection's temporary tables.
+    pub async fn may_have_foreign_tables(&mut self) -> Result<bool, ShardError> {
+        let rows = match self.run_internal(TABLE_STATEMENTS).await {
+            Err(ShardError::Server { .. }) => return Ok(true),
+            response => response?.text_rows().map_err(|e| self.broken(e))?,
+        };
+        // The session's sql_select_limit may have cut the list short.
+        let is_complete = rows.iter().flatten().any(|cell| cell == "Com_execute_sql");
+        let counts = rows.iter().map(|row| row.last()?.parse::<u64>().ok());
+        Ok(!is_complete || counts.sum::<Option<u64>>() != Some(self.own_tables))
+    }
+
     /// Returns the session tracking data for changes that no response has reported yet.
     pub async fn unreported_changes(&mut self) -> Result<Vec<u8>, ShardError> {
         let ok = self.run_internal(NOTHING).await?.ok;

@@ -18,7 +18,7 @@ impl ServerConn {
         name: &str,
         create: &str,
     ) -> Result<(), ShardError> {
-        let made = self.run(create).await.map(drop);
+        let made = self.create_own_table(create).await;
         let lacks_key = matches!(&made, Err(ShardError::Server { err, .. })
             if LACKS_PRIMARY_KEY.contains(&err.code));
         let head = format!("CREATE TEMPORARY TABLE {name} ");
@@ -29,7 +29,13 @@ impl ServerConn {
             Some(items) => format!("{head}({ADDED_KEY}, {items}"),
             None => format!("{head}({ADDED_KEY}) {definition}"),
         };
-        self.run(&keyed).await.map(drop)
+        self.create_own_table(&keyed).await
+    }
+
+    async fn create_own_table(&mut self, create: &str) -> Result<(), ShardError> {
+        self.run(create).await?;
+        self.own_tables += 1;
+        Ok(())
     }
 
     /// Like [`Self::create_gather_table`], but takes only the definition that follows the table name.

@@ -41,12 +41,9 @@ impl Lease {
 
     /// Returns the connection. Only a lease whose setup failed has none.
     pub fn conn(&mut self) -> Result<&mut ServerConn, ShardError> {
-        let shard = &self.pool.login.shard;
-        let lost = || {
-            let shard = shard.to_string();
-            AvailabilityError::ConnectionLost { shard }.into()
-        };
-        self.conn.as_deref_mut().ok_or_else(lost)
+        let what = "a lease has no connection";
+        let missing = || AvailabilityError::UnexpectedState { what }.into();
+        self.conn.as_deref_mut().ok_or_else(missing)
     }
 
     /// Returns the pool that the lease came from.

@@ -1,14 +1,16 @@
 //! A proxy crashes during a distributed COMMIT on MySQL shards, and resolves the in-doubt transaction after
-//! its restart.
+//! its restart. A restarted proxy may also be up before its shards.
 
 use super::{MySql, shard};
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultInjector, FaultRule};
 use crate::distributed_txn::atomic::testbed::{in_doubt_branches, keys};
 use crate::distributed_txn::atomic::wait_for;
+use crate::distributed_txn::lost_locks::code_of;
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
+use crate::operation::peers::signal;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
@@ -87,4 +89,39 @@ async fn mysql_behaves_as_the_commit_protocol_assumes() {
     let (port, mut again) = (server.port, None);
     let crash = || again.insert(server.kill_and_start()).port;
     crate::distributed_txn::atomic::server_assumptions::check_all(port, false, crash).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_that_starts_before_its_shards_does_not_take_them_for_mariadb() {
+    let dir = TestDir::new("mysql-late-shards");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let shards = [shard(&servers[0]), shard(&servers[1])];
+    let meta = format!("dir = \"{}\"\n", dir.join("meta").display());
+    // No periodic health check tells the proxy what the shards are.
+    let settings = format!(
+        "{}[pool]\nhealth_interval_ms = 600000\n[transactions]\nmode = \"compensating\"\n",
+        users()
+    );
+    let start = || ProxyProcess::start_with_meta("mysql-late-proxy", &shards, &settings, &meta);
+    let proxy = start();
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let table = "CREATE TABLE moves (k INT, tx BIGINT, PRIMARY KEY (k, tx)) SHARD BY HASH (k)";
+    run(&mut c, &["CREATE DATABASE bank", "USE bank", table]).await;
+    let [a, b] = keys(&mut c).await;
+    drop(proxy);
+    servers
+        .iter()
+        .for_each(|server| signal("-STOP", server.pid));
+    let proxy = start();
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    servers
+        .iter()
+        .for_each(|server| signal("-CONT", server.pid));
+    let insert = format!("INSERT INTO bank.moves VALUES ({a}, 1), ({b}, 1)");
+    let is_inserted = async || {
+        let code = code_of(&mut c, &insert).await;
+        assert_ne!(code, Some(1235));
+        code.is_none()
+    };
+    eventually("the shards accept a distributed write", is_inserted).await;
 }

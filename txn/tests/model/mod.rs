@@ -55,6 +55,8 @@ pub(crate) enum Bug {
     UndoesNonAtomically,
     /// The coordinator commits its decision before the participants have prepared.
     CoordinatorCommitsFirst,
+    /// The response of a replaced primary counts as a confirmation of locks.
+    TrustsReplacedPrimary,
 }
 
 /// How participants wait for the coordinator's decision.
@@ -70,6 +72,8 @@ pub(crate) enum Mode {
 struct Shard {
     /// Branches with a connection, not prepared.
     open: BTreeSet<Gid>,
+    /// Branches that are still open on a replaced primary, whose locks exclude nobody.
+    replaced: BTreeSet<Gid>,
     prepared: BTreeSet<Gid>,
     /// Provisionally committed branches, which are undone unless the coordinator commits.
     provisional: BTreeSet<Gid>,
@@ -135,6 +139,37 @@ impl Shards {
     pub(crate) fn crash(&mut self, shard: ShardId) {
         self.at(shard).open.clear();
         self.late.retain(|(_, s, _)| *s != shard);
+    }
+
+    /// Replaces a primary that keeps running, but can commit nothing because no replica acknowledges it.
+    pub(crate) fn fail_over(&mut self, shard: ShardId) {
+        let old = self.at(shard);
+        old.replaced.append(&mut old.open);
+        self.crash(shard);
+    }
+
+    /// Returns true if an unprepared branch is open on its shard's primary.
+    pub(crate) fn holds_locks(&self, gid: Gid, shard: ShardId) -> bool {
+        self.all.get(&shard).is_some_and(|s| s.open.contains(&gid))
+    }
+
+    /// Asks a branch whether it still holds its locks.
+    pub(crate) fn confirm(
+        &mut self,
+        gid: Gid,
+        shard: ShardId,
+        delivery: Delivery,
+    ) -> BranchResponse {
+        let is_trusted = self.bug == Some(Bug::TrustsReplacedPrimary);
+        let is_confirmed =
+            self.holds_locks(gid, shard) || is_trusted && self.at(shard).replaced.contains(&gid);
+        Self::respond(delivery, || {
+            if is_confirmed {
+                BranchResponse::Done
+            } else {
+                BranchResponse::Lost("the locks are gone".to_string())
+            }
+        })
     }
 
     /// Delays a request until after its sender has stopped waiting and closed the connection.

@@ -6,7 +6,7 @@ use crate::session::cancellation::kill_abandoned;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
-use shard::{Lease, ServerConn, Settings, ShardError};
+use shard::{Lease, ServerConn, Settings};
 use std::ops::{Deref, DerefMut};
 
 pub(crate) const COMMITTED: &str = "'READ-COMMITTED'";
@@ -84,7 +84,8 @@ pub(crate) fn may_starve(s: &Session, shards: &[ShardId]) -> bool {
 impl ServerConns for SideConns {
     fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
         let lease = self.0.iter_mut().find(|(s, _)| *s == shard);
-        let (_, lease) = lease.ok_or(ShardError::from(AvailabilityError::Disconnected))?;
+        let what = "a shard has no side connection";
+        let (_, lease) = lease.ok_or(AvailabilityError::UnexpectedState { what })?;
         Ok(lease.conn()?)
     }
 }

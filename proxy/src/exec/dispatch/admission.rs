@@ -4,7 +4,7 @@
 use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
-use crate::exec::session_state::{inexact_account, temporary_tables};
+use crate::exec::session_state::{inexact_account, named_locks, temporary_tables};
 use crate::session::{ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
@@ -113,6 +113,9 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     s.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
     s.branches.cross_shard_use.take_if(|_| !is_nested);
     s.branches.write_set = outer;
+    if run.plan.flags.named_locks {
+        Box::pin(named_locks::update(s, run)).await;
+    }
     if let Ok(outcome) = &mut done
         && run.plan.flags.changes_rows
     {

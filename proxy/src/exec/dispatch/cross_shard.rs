@@ -149,7 +149,7 @@ async fn run_strategies(
                 failure = Some(error);
             }
             (Err(NoResult::Failed(error)), _) => return Err(error),
-            (Err(_), None) => return Err(AvailabilityError::Disconnected.into()),
+            (Err(_), None) => return Err(unexpected("the only plan was declined")),
         }
         // Never wait for connections while holding idle ones.
         s.branches.release_idle();
@@ -219,7 +219,7 @@ async fn run_tracked(
     s.branches.release_idle();
     match f.route_by_gather(&run.route_context(s))? {
         Operator::Stage(route) => staged_write::run(s, &route, run).await,
-        _ => Err(AvailabilityError::Disconnected.into()),
+        _ => Err(unexpected("a write has no staged plan")),
     }
 }
 
@@ -243,7 +243,7 @@ async fn run_composed(
         Operator::Subqueries(route) => subquery::run(s, route, run, run_query).await,
         Operator::LookupJoin(route) => lookup_join::run(s, route, run, run_query).await,
         Operator::Broadcast(route) => Box::pin(broadcast::run(s, route, run)).await,
-        _ => Err(AvailabilityError::Disconnected.into()),
+        _ => Err(unexpected("an operator has no inputs")),
     };
     if is_hidden {
         s.branches.rollback_all().await;
@@ -263,7 +263,7 @@ async fn run_operator(
         }
         Operator::Merge(route) => return merge::run(s, &route, run).await,
         Operator::Partial(route) => return partial_aggregate::run(s, &route, run).await,
-        Operator::Lookup(_) => Err(AvailabilityError::Disconnected.into()),
+        Operator::Lookup(_) => Err(unexpected("a lookup was not resolved")),
         Operator::Gather(route) => gather::run(s, &route, run).await,
         Operator::Stage(route) => staged_write::run(s, &route, run).await,
         Operator::Scatter(shards) => scatter::run(s, &shards, run).await,
@@ -290,4 +290,8 @@ async fn run_operator(
         }
     };
     Ok(done?)
+}
+
+fn unexpected<E: From<AvailabilityError>>(what: &'static str) -> E {
+    AvailabilityError::UnexpectedState { what }.into()
 }

@@ -151,7 +151,10 @@ async fn copy_rows(
     match rows.end() {
         Some(StreamEnd::Rows(_)) => {}
         Some(StreamEnd::Err(err)) => return Err(ExecError::Server(err.clone())),
-        _ => return Err(AvailabilityError::Disconnected.into()),
+        _ => {
+            let what = "the input of a broadcast join is not a result set";
+            return Err(AvailabilityError::UnexpectedState { what }.into());
+        }
     }
     for (shard, batch) in batches {
         batch.send(targets.server_conn(*shard)?).await?;

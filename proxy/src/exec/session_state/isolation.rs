@@ -10,11 +10,7 @@ pub(crate) fn isolation_variable(s: &Session) -> &'static str {
 
 /// Returns the level of the open or next transaction: the session's choice, or else the server default.
 pub(crate) fn isolation_level(s: &Session) -> Isolation {
-    let next = s.branches.next.as_ref();
-    let next = next.and_then(|n| n.isolation.as_deref());
-    let requested = next.or_else(|| s.client.settings.all.get(isolation_variable(s)));
-    let requested = requested.and_then(Isolation::of);
-    requested.unwrap_or_else(|| s.worker.default_isolation.get())
+    s.branches.isolation(&s.worker, &s.client)
 }
 
 /// Returns true if the level takes gap locks, which READ COMMITTED and READ UNCOMMITTED do not.

@@ -79,6 +79,19 @@ pub(crate) async fn sync_variables(
         conn.mark_state_unknown()
     }
     s.client.settings.put(&s.worker, session);
+    // The session cannot continue without a variable that only the connection has.
+    s.branches.held(shard)?.pins.stored_code |= !all_read;
+    check_temporary_tables(s, shard).await
+}
+
+/// Asks whether a connection's unknown state may include temporary tables. If not, the session can continue
+/// on another connection when the shard's primary changes.
+async fn check_temporary_tables(s: &mut Session, shard: ShardId) -> Result<(), ExecError> {
+    let branch = s.branches.held(shard)?;
+    let is_settled = branch.has_only_variables || branch.pins.may_have_tables();
+    if s.worker.may_fail_over() && branch.lease.state_is_unknown() && !is_settled {
+        branch.has_only_variables = !branch.conn()?.may_have_foreign_tables().await?;
+    }
     Ok(())
 }
 
@@ -109,6 +122,7 @@ pub(crate) async fn after_stored_code(
     let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
     if may_hide && conn.has_unreported_changes().await? {
         conn.mark_state_unknown();
+        check_temporary_tables(s, shard).await?;
     }
     // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
     // and no server reports it.

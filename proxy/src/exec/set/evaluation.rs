@@ -39,7 +39,10 @@ pub(super) async fn run(
     let mut conditions = Conditions::Unchanged;
     if !set.assignments.is_empty() {
         let before = s.client.settings.all.clone();
-        let is_sure = !s.branches.iter().any(|b| b.pins.stored_code);
+        let is_sure = !s
+            .branches
+            .iter()
+            .any(|b| b.pins.stored_code || b.pins.stored_variables);
         let constant = is_sure
             && set.expressions.is_empty()
             && !depends_on_database(&set.assignments)

@@ -3,6 +3,7 @@
 mod best_effort;
 mod compensation;
 mod key_move_announcement;
+mod lock_holders;
 mod two_phase;
 
 use crate::session::branch::Branch;
@@ -41,6 +42,7 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
         best_effort::check_branches_live(s).await?;
     }
     check_shards_in_cluster(s).await?;
+    lock_holders::check(s).await?;
     let moved = s.branches.transaction.open().map(|open| open.moved);
     let announced = match moved.filter(|tables| !tables.is_empty()) {
         Some(tables) => Some(Box::pin(key_move_announcement::announce(s, tables)).await?),

@@ -276,6 +276,8 @@ async fn attempt(
 }
 
 async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    // A snapshot locks nothing, even if the statement that needs it will.
+    let locks_reads = std::mem::take(&mut s.branches.write_set.locks_reads);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let acquiring = async {
         for shard in shards {
@@ -285,7 +287,9 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
         }
         Ok(())
     };
-    cancellable(worker, &s.io, &client.info, acquiring).await?
+    let acquired = cancellable(worker, &s.io, &client.info, acquiring).await;
+    s.branches.write_set.locks_reads = locks_reads;
+    acquired?
 }
 
 /// Sends the planned start of every branch, in parallel.

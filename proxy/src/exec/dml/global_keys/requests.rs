@@ -33,6 +33,7 @@ pub(super) async fn in_transaction(
         // No client reads an index table.
         bits: s.branches.write_set.bits,
         may_delete: written == Some(&keys.table.name),
+        locks_reads: true,
         ..WriteSet::default()
     };
     let outer = std::mem::replace(&mut s.branches.write_set, changes);

@@ -71,7 +71,8 @@ fn route_row<'r>(
     };
     let mut values = SmallVec::<[ParamRef<'r>; 2]>::new();
     for k in &sharding.key {
-        let (column, value) = cell(&k.name).ok_or(AvailabilityError::Disconnected)?;
+        let what = "a staged row has no sharding key";
+        let (column, value) = cell(&k.name).ok_or(AvailabilityError::UnexpectedState { what })?;
         values.push(ParamRef::of_cell(column, value));
     }
     let key = key_in_zone(sharding, conversion, |i| values[i]);

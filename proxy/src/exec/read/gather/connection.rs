@@ -21,6 +21,11 @@ use sql::ident::quote_names;
 use sql::{Flavor, LexMode, Lexed};
 use std::rc::Rc;
 
+/// The error for a connection that is used after it was returned.
+const RETURNED: AvailabilityError = AvailabilityError::UnexpectedState {
+    what: "the gather has no connection",
+};
+
 /// Adjusts `settings` for copying rows: stored values are accepted as they are (zero dates, February 31, 0 in
 /// an AUTO_INCREMENT column), and timestamps use UTC on both sides.
 pub(in crate::exec) fn adjust_for_copy(mut settings: Settings) -> Settings {
@@ -155,7 +160,7 @@ impl GatherConn {
         match &mut self.owner {
             Owner::Statement(lease) => lease.conn(),
             Owner::Session(branch) => branch.conn(),
-            Owner::Returned => Err(AvailabilityError::Disconnected.into()),
+            Owner::Returned => Err(RETURNED.into()),
         }
     }
 
@@ -180,7 +185,7 @@ impl GatherConn {
 
     /// Returns the connection's pool and login.
     pub(in crate::exec) fn pool_and_login(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
-        let lease = self.lease().ok_or(AvailabilityError::Disconnected)?;
+        let lease = self.lease().ok_or(RETURNED)?;
         Ok((lease.pool().clone(), lease.login()))
     }
 
@@ -412,7 +417,7 @@ impl GatherConn {
         let conn = self.conn()?;
         if conn.dirty {
             // A pending response would be mistaken for the response to DROP.
-            return Err(AvailabilityError::Disconnected.into());
+            return Err(conn.lost());
         }
         conn.plan_session(&settings, None);
         // Statements prepared on the temporary tables are invalid on the real tables.

@@ -41,8 +41,10 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
     let shard = route.gather_shard;
     let conn = s.branches.held(shard)?.conn()?;
     check_binlog_format(conn, &s.worker, shard).await?;
-    let lost = AvailabilityError::Disconnected;
-    let branch = s.branches.take(shard).ok_or(lost)?;
+    let missing = AvailabilityError::UnexpectedState {
+        what: "the pinned connection is missing",
+    };
+    let branch = s.branches.take(shard).ok_or(missing)?;
     // Until the connection is returned, the session's state on it counts as lost.
     let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
     let mut gather = GatherConn::from_session(s, branch)?;

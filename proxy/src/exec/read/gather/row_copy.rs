@@ -29,6 +29,8 @@ pub(in crate::exec) async fn copy(
     } else {
         LockScope::RowsFound
     };
+    // A view can lock rows although the statement has no locking clause.
+    s.branches.write_set.locks_reads |= locks != LockScope::Nothing;
     let locking = Locking {
         locks,
         staged,
@@ -71,5 +73,6 @@ async fn passes(
             PassOutcome::NotTried => break,
         }
     }
-    Err(AvailabilityError::Disconnected.into())
+    let what = "no attempt to gather the rows completed";
+    Err(AvailabilityError::UnexpectedState { what }.into())
 }

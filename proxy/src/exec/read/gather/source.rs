@@ -321,8 +321,8 @@ impl<'s> Sources<'s> {
         match lease {
             Some((_, lease)) => Ok(lease.conn()?),
             None => {
-                let shard = self.worker.catalog().shard_name(shard).to_string();
-                Err(AvailabilityError::ConnectionLost { shard }.into())
+                let what = "a source shard has no connection";
+                Err(AvailabilityError::UnexpectedState { what }.into())
             }
         }
     }

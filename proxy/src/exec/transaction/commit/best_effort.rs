@@ -1,5 +1,5 @@
 //! One-phase commit for the `best_effort` mode and for single-shard transactions: COMMIT is sent to all
-//! branches at once.
+//! branches at once, except to those that only hold locks.
 
 use crate::metrics::count;
 use crate::registry::Kill;
@@ -14,10 +14,33 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
+use txn::commit::BranchWork;
 use txn::commit_gate::CommitPermit;
 
-/// Commits the branches without preparing them.
+/// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
+/// sees the changes.
 pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
+    let only_locks = |branch: &Branch| branch.work() == BranchWork::Locked;
+    let mut boundary = branches.len();
+    if branches.iter().any(|b| b.wrote) {
+        branches.sort_by_key(only_locks);
+        boundary = branches.partition_point(|b| !only_locks(b));
+    }
+    let (others, lock_holders) = branches.split_at_mut(boundary);
+    let done = commit_together(s, others).await;
+    if !lock_holders.is_empty() {
+        // They have no changes, so their responses do not affect the outcome.
+        let mut responses = Vec::new();
+        let round = Box::pin(commit_round(lock_holders, &mut responses));
+        let released = cancellable_with_grace(&s.worker, &s.io, &s.client.info, round).await;
+        if released.is_err() {
+            lock_holders.iter_mut().for_each(|b| b.lease.discard());
+        }
+    }
+    done
+}
+
+async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let _gate_permit = match branches.iter().filter(|b| b.wrote).nth(1) {
         Some(second) => Box::pin(pass_gate(s, second.shard, branches)).await,
         None => None,

@@ -1,7 +1,7 @@
 //! Two-phase commit for the `xa` and `compensating` modes: drives [`txn::commit`] over the branches'
 //! connections.
 
-use super::compensation;
+use super::{compensation, lock_holders};
 use crate::metrics::count;
 use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
@@ -23,6 +23,7 @@ const COMMIT_RETRY: Duration = Duration::from_millis(10);
 #[derive(Clone, Copy)]
 enum CommitRequest {
     Prepare,
+    Confirm,
     Decide(Gid),
     Commit,
     RollBack,
@@ -31,7 +32,7 @@ enum CommitRequest {
 impl CommitRequest {
     fn step(self) -> CallStep {
         match self {
-            CommitRequest::Prepare => CallStep::Prepare,
+            CommitRequest::Prepare | CommitRequest::Confirm => CallStep::Prepare,
             CommitRequest::Decide(_) => CallStep::Decide,
             CommitRequest::Commit => CallStep::Commit,
             CommitRequest::RollBack => CallStep::RollBack,
@@ -62,6 +63,13 @@ pub(super) async fn run(
                     gate_permit = Some(gate.pass(gid, tables).await);
                 }
                 (list, CommitRequest::Prepare)
+            }
+            CommitStep::Confirm(list) => {
+                // The wait for a snapshot must not fall between the confirmation and the decision.
+                if gate_permit.is_none() && commit.is_two_phase() {
+                    gate_permit = Some(gate.pass(gid, tables).await);
+                }
+                (list, CommitRequest::Confirm)
             }
             CommitStep::Decide => {
                 if gate_permit.is_none() {
@@ -126,7 +134,7 @@ async fn refuse_unless_member(s: &Session, commit: &mut Commit, step: CommitStep
 fn begin(coordinator: ShardId, branches: &[Branch]) -> Result<(Commit, CommitStep), ExecError> {
     let state = |b: &Branch| txn::commit::Branch {
         shard: b.shard,
-        wrote: b.wrote,
+        work: b.work(),
     };
     let participants = branches
         .iter()
@@ -218,7 +226,9 @@ async fn run_round(
     let pending = send_and_collect(branches, list, request, &mut responses);
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
     let waited = match request {
-        CommitRequest::Prepare => cancellable(worker, io, info, pending).await,
+        CommitRequest::Prepare | CommitRequest::Confirm => {
+            cancellable(worker, io, info, pending).await
+        }
         // A decision cannot be revoked, so KILL QUERY does not interrupt the wait.
         _ => cancellable_with_grace(worker, io, info, pending).await,
     };
@@ -227,7 +237,27 @@ async fn run_round(
         .map(|shard| (*shard, BranchResponse::Lost(SESSION_ENDED.to_string())))
         .collect();
     responses.extend(missing);
+    if matches!(request, CommitRequest::Prepare | CommitRequest::Confirm) {
+        distrust_replaced_primaries(s, branches, &mut responses);
+    }
     (responses, waited.err())
+}
+
+/// Makes the successes of primaries that may have been replaced inconclusive. Semi-sync does not hold back a
+/// ping, or the XA PREPARE of a branch that changed no row.
+fn distrust_replaced_primaries(
+    s: &Session,
+    branches: &[Branch],
+    responses: &mut [(ShardId, BranchResponse)],
+) {
+    for (shard, response) in responses {
+        if *response == BranchResponse::Done
+            && let Some(branch) = branches.iter().find(|b| b.shard == *shard)
+            && let Some(why) = lock_holders::doubt(&s.worker, branch)
+        {
+            *response = BranchResponse::Lost(why);
+        }
+    }
 }
 
 /// Sends the request to all listed branches before reading any response, so that they run in parallel.
@@ -267,6 +297,7 @@ async fn send_and_collect(
 async fn send(conn: &mut ServerConn, request: CommitRequest) -> Result<(), ShardError> {
     match request {
         CommitRequest::Prepare => conn.send_prepare().await,
+        CommitRequest::Confirm => conn.send_ping().await,
         CommitRequest::Decide(gid) => conn.send_decision(&gid.to_string()).await,
         CommitRequest::Commit => conn.send_commit().await,
         CommitRequest::RollBack => conn.send_rollback().await,
@@ -276,6 +307,7 @@ async fn send(conn: &mut ServerConn, request: CommitRequest) -> Result<(), Shard
 async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchResponse {
     let done = match request {
         CommitRequest::Prepare => conn.prepared().await,
+        CommitRequest::Confirm => conn.pong().await,
         CommitRequest::RollBack => conn.rolled_back().await,
         CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request)
         {
