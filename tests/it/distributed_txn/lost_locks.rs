@@ -6,6 +6,8 @@ use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 /// A show on the first shard, and its bookings on the second.
 pub const SCHEMA: &str = "CREATE DATABASE seats; USE seats; \
@@ -36,17 +38,32 @@ pub async fn code_of(client: &mut Conn, sql: &str) -> Option<u16> {
     }
 }
 
+/// Returns the threads of the other open transactions. `INNODB_TRX` is a cache that is refreshed only after
+/// 100 ms without a reader, so it counts only if it shows the query that reads it.
+async fn open_transactions(server: &mut Conn) -> Vec<u32> {
+    static QUERIES: AtomicU32 = AtomicU32::new(0);
+    let own = server.id();
+    let mut threads: Vec<u32> = Vec::new();
+    run(server, &["START TRANSACTION WITH CONSISTENT SNAPSHOT"]).await;
+    let is_fresh = async || {
+        tokio::time::sleep(Duration::from_millis(110)).await;
+        let marker = QUERIES.fetch_add(1, Ordering::Relaxed);
+        let sql = format!(
+            "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX \
+             WHERE trx_mysql_thread_id <> {own} OR trx_query LIKE '%query {marker}.%'"
+        );
+        threads = server.query(sql).await.unwrap();
+        threads.contains(&own)
+    };
+    eventually("the list of transactions is up to date", is_fresh).await;
+    run(server, &["COMMIT"]).await;
+    threads.retain(|thread| ![0, own].contains(thread));
+    threads
+}
+
 /// Kills the connections that have an open transaction, and waits until they are gone.
 async fn kill_transactions(server: &mut Conn) {
-    let status = server.query_first("SHOW ENGINE INNODB STATUS").await;
-    let (_, _, status): (String, String, Vec<u8>) = status.unwrap().unwrap();
-    let status = String::from_utf8_lossy(&status);
-    for transaction in status.split("---TRANSACTION").skip(1) {
-        let is_active = transaction.lines().next().unwrap().contains("ACTIVE");
-        let Some((_, rest)) = transaction.split_once(" thread id ").filter(|_| is_active) else {
-            continue;
-        };
-        let thread = rest.split(',').next().unwrap();
+    for thread in open_transactions(server).await {
         // A background task's connection may have closed meanwhile.
         let _ = server.query_drop(format!("KILL {thread}")).await;
         let sql = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {thread}");

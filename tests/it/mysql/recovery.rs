@@ -14,6 +14,7 @@ use crate::operation::peers::signal;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder};
 
 /// Each case: the transaction mode, the request at which the proxy is killed, whether that request still
 /// arrives, and whether the transaction commits. MySQL's prepared XA transactions survive crashes, so mode
@@ -113,7 +114,16 @@ async fn a_proxy_that_starts_before_its_shards_does_not_take_them_for_mariadb() 
         .iter()
         .for_each(|server| signal("-STOP", server.pid));
     let proxy = start();
-    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    // With these options, the driver logs in without a query.
+    let options = OptsBuilder::default()
+        .ip_or_hostname("127.0.0.1")
+        .tcp_port(proxy.port)
+        .user(Some("sha2"))
+        .pass(Some(PASSWORD))
+        .prefer_socket(false)
+        .max_allowed_packet(Some(1 << 20))
+        .wait_timeout(Some(600));
+    let mut c = Conn::new(options).await.unwrap();
     servers
         .iter()
         .for_each(|server| signal("-CONT", server.pid));
