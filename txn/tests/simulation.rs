@@ -183,7 +183,8 @@ impl Transaction {
             .collect()
     }
 
-    /// Checks atomicity, that no change outlives its locks, and that the outcome reported to the client matches the shards.
+    /// Checks atomicity, that no change commits without its locks, and that the outcome reported to the
+    /// client matches the shards.
     fn check(&self, shards: &Shards) -> Result<(), String> {
         let times = self.changed.iter().map(|s| shards.times(self.gid, *s));
         let times: Vec<i32> = times.collect();
