@@ -105,6 +105,33 @@ pub fn chosen_roles(
     }
 }
 
+/// Applies MySQL's rule for SYSTEM_USER, which ALL PRIVILEGES on `*.*` includes: only a superuser may change
+/// a superuser's account, or act as it. `key` names a user or role, whose roles count too.
+///
+/// # Errors
+/// The account is a superuser, and `privileges` are not a superuser's.
+pub fn protect_superuser(
+    catalog: &Catalog,
+    privileges: &Grants,
+    key: &str,
+) -> Result<(), ClientError> {
+    let is_superuser = |user: &User| {
+        let roles = user.roles.keys().cloned().collect();
+        catalog.privileges_of(user, &roles).is_superuser()
+    };
+    if privileges.is_superuser() || !catalog.users.get(key).is_some_and(is_superuser) {
+        return Ok(());
+    }
+    Err(PrivilegeError::GlobalPrivilegeDenied {
+        privilege: "ALL PRIVILEGES",
+        what: format!(
+            "changing or acting as the superuser {}",
+            catalog.user_name(key)
+        ),
+    }
+    .into())
+}
+
 fn invalid_role(role: String, account: &UserName, mariadb: bool) -> ClientError {
     if mariadb {
         return PrivilegeError::InvalidRole { role }.into();
@@ -356,6 +383,15 @@ impl AccountPlanner<'_> {
     }
 
     fn apply(&mut self, account: &UserName, action: AccountAction) -> Result<(), ClientError> {
+        let session = self.session;
+        if !session.mariadb {
+            if account != session.user {
+                protect_superuser(&self.plan.catalog, session.privileges, &account.key())?;
+            }
+            if let AccountAction::GrantRole(role, _) = &action {
+                protect_superuser(&self.plan.catalog, session.privileges, role)?;
+            }
+        }
         let change = AccountChange {
             account: account.clone(),
             action,

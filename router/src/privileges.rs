@@ -6,6 +6,7 @@
 
 mod ddl;
 mod dml;
+mod locking_reads;
 mod options;
 mod required;
 mod tables;
@@ -19,7 +20,7 @@ use crate::plan::PlanContext;
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::table_references::ReferencedTables;
 use catalog::routine::RoutineKind;
-use catalog::{GrantLevel, Privilege, PrivilegeSet};
+use catalog::{GrantLevel, Privilege};
 use sql::account::AccountStatement;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
@@ -53,6 +54,7 @@ impl RequiredPrivileges {
         };
         r.statement(statement);
         r.files_and_calls(statement);
+        r.locking_reads(statement);
         let is_set = matches!(
             statement,
             Statement::Set(Set::Session(_)) | Statement::Empty
@@ -154,18 +156,6 @@ impl<'a> PrivilegeCollector<'a> {
 
     fn query(&mut self) {
         self.reads(0..self.tokens.len());
-        if self.flags.locking && !self.ctx.flavor.mariadb && self.has("UPDATE") {
-            // MySQL wants one of these, and every shard account has LOCK TABLES.
-            let any_of =
-                PrivilegeSet::of(&[Privilege::Update, Privilege::Delete, Privilege::LockTables]);
-            let is_outermost =
-                |at: &usize| crate::table_references::enclosing(self.tokens, *at).is_none();
-            let named = self.table_names(0..self.tokens.len()).into_iter();
-            for table in named.filter(|t| t.is_certain && t.exists && is_outermost(&t.at)) {
-                self.out
-                    .require(RequiredPrivilege::On(any_of, GrantLevel::Table(table.name)));
-            }
-        }
     }
 
     fn rule(&mut self, rule: &RuleStatement) {

@@ -19,7 +19,7 @@ pub use definer::Definer;
 pub use fencing::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
-pub use privileges::{InternalRole, server_grants};
+pub use privileges::{InternalRole, TEMPORARY_ROLE, server_grants};
 pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use routine_grants::RoutineGrants;
 pub use system_tables::{lock_name, prepare_system};
@@ -122,6 +122,9 @@ impl ManagementConn {
         if name.id.is_definitions() {
             self.grant_set_definer(&account).await?;
         }
+        if name.needs_temporary_role() {
+            self.grant_temporary_role(name).await?;
+        }
         if name.everywhere.has(catalog::Privilege::Select) {
             // Admin tools connect to the `mysql` database. The proxy serves the user tables there; this
             // harmless grant only lets the account select the database.
@@ -193,24 +196,17 @@ impl ManagementConn {
         format!("IDENTIFIED VIA mysql_native_password USING '*{hex}'")
     }
 
-    /// Grants an account server privileges at a level, which need not exist yet. `grants` are those of its
-    /// users.
+    /// Grants an account server privileges at a level, which need not exist yet.
     pub async fn grant(
         &mut self,
         name: AccountName,
-        (level, privileges): (&GrantLevel, PrivilegeSet),
-        grants: &Grants,
+        level: &GrantLevel,
+        privileges: PrivilegeSet,
     ) -> Result<(), ShardError> {
         if !self.has_grants() {
             return Ok(());
         }
-        self.grant_to(&account(name), level, privileges).await?;
-        match level {
-            GrantLevel::Database(database) if !name.id.is_ddl() => {
-                self.grant_roles(&account(name), database, grants).await
-            }
-            _ => Ok(()),
-        }
+        self.grant_to(&account(name), level, privileges).await
     }
 
     /// Grants every proxy account its all-database privileges on a new database.
@@ -228,11 +224,12 @@ impl ManagementConn {
             if privileges.is_empty() {
                 continue;
             }
-            match self.grant(name, (&level, privileges), &grants).await {
+            match self.grant(name, &level, privileges).await {
                 // The account was dropped concurrently.
-                Err(ShardError::Server { err, .. }) if [1133, 1410].contains(&err.code) => {}
+                Err(ShardError::Server { err, .. }) if [1133, 1410].contains(&err.code) => continue,
                 other => other?,
             }
+            self.grant_roles(name, database, &grants).await?;
         }
         // Take the lock, or a concurrent definer sync from an older catalog would revoke these grants.
         if !self.lock_definers().await? {

@@ -84,6 +84,8 @@ pub struct ServerConn {
     pub(crate) relative_updates: bool,
     /// True if clients have separate shard accounts, which reach the system tables only through a role.
     pub(crate) has_roles: bool,
+    /// True if the account creates the proxy's temporary tables through a role.
+    pub(crate) needs_temporary_role: bool,
     /// The active internal role.
     pub(crate) role: Option<Rc<str>>,
     /// True if a response is pending, or the connection is in a state that forbids reuse.
@@ -139,6 +141,7 @@ impl ServerConn {
         conn.timeouts = login.timeouts;
         conn.term = login.term.clone();
         conn.has_roles = login.accounts.is_some();
+        conn.needs_temporary_role = login.needs_temporary_role();
         if login.term.is_marked() {
             conn.verify_term_marker().await?;
         }
@@ -191,6 +194,7 @@ impl ServerConn {
             timeouts: self.timeouts,
             term: self.term,
             has_roles: self.has_roles,
+            needs_temporary_role: login.needs_temporary_role(),
             ..Self::of(self.shard, l, class, fresh, prepared_max)
         })
     }
@@ -227,6 +231,7 @@ impl ServerConn {
             begun: TransactionKind::default(),
             relative_updates: false,
             has_roles: false,
+            needs_temporary_role: false,
             role: None,
             dirty: false,
             in_transaction: false,

@@ -4,7 +4,7 @@ mod adapter;
 
 pub use adapter::{Adapted, Adapter};
 
-use crate::account::{AccountId, AccountsOnShard};
+use crate::account::{AccountId, AccountName, AccountsOnShard};
 use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
@@ -142,6 +142,13 @@ impl Login {
             1129 | 1203 => self.unreachable(why),
             _ => self.account_refused(why),
         }
+    }
+
+    /// See [`AccountName::needs_temporary_role`].
+    pub(crate) fn needs_temporary_role(&self) -> bool {
+        let credentials = self.accounts.as_ref().and_then(|all| all.get(self.account));
+        let name = credentials.and_then(|(user, _)| AccountName::read(&user));
+        name.is_some_and(AccountName::needs_temporary_role)
     }
 
     /// Returns a login to the same shard with another account of this process. Its credentials are looked up

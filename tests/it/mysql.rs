@@ -16,6 +16,7 @@ mod name_case;
 mod parameters;
 mod partitions;
 mod postgres;
+mod privileges;
 mod recovery;
 mod resharding;
 mod server_options;

@@ -14,26 +14,35 @@ use std::time::Duration;
 /// Timeout for syncing one shard.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The catalog that each shard's definer accounts were last synced to.
+/// The last sync of each shard's definer accounts.
 #[derive(Default)]
-pub(crate) struct Definers(RefCell<HashMap<String, Arc<Catalog>>>);
+pub(crate) struct Definers(RefCell<HashMap<String, DefinerSync>>);
+
+/// The catalog that a server's definer accounts were synced to.
+struct DefinerSync {
+    catalog: Arc<Catalog>,
+    address: String,
+}
+
+impl DefinerSync {
+    /// A promoted replica needs a sync of its own: grants on routines can differ between servers.
+    fn is_current(&self, catalog: &Catalog, primary: &Login) -> bool {
+        let done = &self.catalog;
+        self.address == primary.address()
+            && (done.epoch == catalog.epoch
+                || done.users == catalog.users && databases(done) == databases(catalog))
+    }
+}
 
 impl Definers {
-    /// Syncs a shard's definer accounts if users or databases have changed since the last sync. Returns true
-    /// if nothing is left to wait for.
+    /// Syncs a shard's definer accounts if its primary, users or databases have changed since the last sync.
+    /// Returns true if nothing is left to wait for.
     pub(crate) async fn sync(
         &self,
         cluster: &Cluster,
         catalog: &Arc<Catalog>,
         shard: &str,
     ) -> bool {
-        let is_done = |done: &Arc<Catalog>| {
-            done.epoch == catalog.epoch
-                || done.users == catalog.users && databases(done) == databases(catalog)
-        };
-        if self.0.borrow().get(shard).is_some_and(is_done) {
-            return true;
-        }
         let shards = cluster.shards.all();
         let Some(manager) = shards
             .get(shard)
@@ -42,11 +51,18 @@ impl Definers {
         else {
             return true;
         };
+        let is_current = |done: &DefinerSync| done.is_current(catalog, manager);
+        if self.0.borrow().get(shard).is_some_and(is_current) {
+            return true;
+        }
         let task = tokio::time::timeout(SHARD_TIMEOUT, sync_shard(cluster, manager));
         match task.await {
             Ok(Ok(true)) => {
-                let mut done = self.0.borrow_mut();
-                done.insert(shard.to_string(), catalog.clone());
+                let done = DefinerSync {
+                    catalog: catalog.clone(),
+                    address: manager.address(),
+                };
+                self.0.borrow_mut().insert(shard.to_string(), done);
                 return true;
             }
             Ok(Ok(false)) => {}

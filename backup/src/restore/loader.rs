@@ -137,7 +137,7 @@ async fn run_dump(
         // A view that was invalid on the source too, or an administrator's account, is no reason to stop.
         let is_skipped = match (error.code(), account) {
             (Some(code), Some(_)) if STALE_GRANT.contains(&code) => continue,
-            (Some(_), Some(_)) if names_commit_role(statement) => continue,
+            (Some(_), Some(_)) if names_recreated_role(statement) => continue,
             (Some(_), Some(name)) => !is_definer(name),
             (Some(code), None) => object.starts_with("view ") && INVALID_VIEW.contains(&code),
             (None, _) => false,
@@ -150,9 +150,10 @@ async fn run_dump(
     Ok(())
 }
 
-/// The new cluster creates that role.
-fn names_commit_role(statement: &[u8]) -> bool {
+/// The new cluster creates these roles.
+fn names_recreated_role(statement: &[u8]) -> bool {
     statement.starts_with(b"GRANT `shardwright_commit`")
+        || statement.starts_with(b"GRANT `shardwright_temporary`")
 }
 
 /// Repeats a statement that does not get its tables. A cutover renames them with NOWAIT, which fails whenever

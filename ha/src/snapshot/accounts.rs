@@ -2,7 +2,7 @@
 
 use crate::server::{InstanceConn, InstanceError};
 use mysql_async::prelude::Queryable;
-use shard::account::AccountName;
+use shard::account::{AccountName, TEMPORARY_ROLE};
 use sql::ident::quote_name;
 
 /// The start of the object of a statement that restores an account. The quoted account follows.
@@ -43,7 +43,7 @@ pub async fn account_names(
 
 /// True for the server's own accounts, and for those that a cluster recreates.
 fn is_local(user: &str) -> bool {
-    ["", "PUBLIC", "shardwright_commit"].contains(&user)
+    ["", "PUBLIC", "shardwright_commit", TEMPORARY_ROLE].contains(&user)
         || ["mysql.", "mariadb.", "shardwright_repl_"]
             .iter()
             .any(|start| user.starts_with(start))

@@ -64,7 +64,8 @@ impl ClientState {
         }
     }
 
-    /// Resolves an explicit DEFINER clause. Naming another user requires SUPER.
+    /// Resolves an explicit DEFINER clause. Naming another user requires SUPER; on MySQL, only a superuser
+    /// may name a superuser.
     pub(crate) fn definer_named(&self, worker: &Worker, named: &str) -> Result<Definer, ExecError> {
         if named == self.user.name || named == self.user.key {
             return Ok(self.definer());
@@ -94,6 +95,17 @@ impl ClientState {
             // Dumps contain definers that are unknown here; the restoring user becomes the definer.
             _ => return Ok(self.definer()),
         };
+        if !worker.flavor.get().mariadb {
+            let privileges = self.privileges(&catalog)?;
+            if from_config && !privileges.is_superuser() {
+                return Err(errors::PrivilegeError::GlobalPrivilegeDenied {
+                    privilege: "ALL PRIVILEGES",
+                    what: format!("a DEFINER who is a superuser ({named})"),
+                }
+                .into());
+            }
+            router::accounts::protect_superuser(&catalog, &privileges, key)?;
+        }
         Ok(Definer {
             user: key.to_string(),
             from_config,

@@ -156,7 +156,9 @@ impl PrivilegeCollector<'_> {
             }
         }
         if is_certain || is_possible || columns.is_empty() {
-            self.rows_of(Select, name, is_certain);
+            // A PostgreSQL shard may run the write on a temporary table, where no server checks privileges.
+            let is_unchecked = table.is_some_and(|t| self.ctx.catalog.is_adapted(&t.placement));
+            self.rows_of(Select, name, is_certain || is_unchecked);
         }
     }
 }

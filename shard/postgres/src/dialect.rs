@@ -4,7 +4,7 @@
 use crate::failure::{Failure, Outcome, unsupported};
 use crate::request::Request;
 use crate::responder::{Reply, Responder};
-use crate::variables::copy_settings;
+use crate::variables::{Variables, copy_settings};
 use catalog::TableName;
 use postgres_sql::column::PgColumn;
 use postgres_sql::table::ROW_NUMBER;
@@ -12,6 +12,7 @@ use postgres_sql::{PgRow, PgTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use sql::Flavor;
 use sql::ident::quote_names;
+use std::rc::Rc;
 use wire::column::decode_text_row;
 use wire::command::prepare::Prepared;
 
@@ -26,6 +27,8 @@ pub(crate) struct Dialect {
     pub is_autocommit: bool,
     /// The statement that restores the session's variables, while rows are being copied.
     restore: Option<String>,
+    /// The role that the session has activated.
+    role: Option<Rc<str>>,
     /// The temporary tables of the running statement.
     tables: Vec<TableName>,
     /// An id that PostgreSQL has generated, and that LAST_INSERT_ID() does not know yet.
@@ -40,9 +43,18 @@ impl Dialect {
             flavor,
             is_autocommit: true,
             restore: None,
+            role: None,
             tables: Vec::new(),
             insert_id: None,
         }
+    }
+
+    /// Records the session state that relayed SET and USE statements have changed.
+    pub(crate) fn note_variables(&mut self, variables: &Variables) {
+        self.is_autocommit = variables.is_autocommit;
+        self.role = variables.internal_role().map(Rc::from);
+        let database = variables.settings.database.as_deref();
+        self.conn.note_relayed_session(self.role.clone(), database);
     }
 
     /// Returns the connection with the session's own variables.
@@ -82,7 +94,7 @@ impl Dialect {
         if exists {
             conn.plan_statement(&format!("DROP TEMPORARY TABLE {}", name.quoted()));
         }
-        conn.plan_statement(create);
+        conn.plan_internal_table(create);
         self.tables.extend((!exists).then(|| name.clone()));
     }
 
@@ -179,6 +191,8 @@ impl Dialect {
         if let Err(lost @ ShardError::Unusable(_)) = self.conn.confirm().await {
             return Err(lost.into());
         }
+        // A failed CREATE TEMPORARY TABLE leaves its role active.
+        self.conn.plan_role(self.role.clone());
         if !tables.is_empty() {
             self.copying(restore).plan_statement(&format!(
                 "DROP TEMPORARY TABLE IF EXISTS {}",

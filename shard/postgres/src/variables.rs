@@ -135,6 +135,13 @@ fn restoring_statement<'v>(get: impl Fn(&str) -> &'v str, read_only: &str) -> St
 }
 
 impl Variables {
+    /// Returns the name of the active internal role, without the quotes and host that MySQL adds.
+    pub(crate) fn internal_role(&self) -> Option<&str> {
+        self.role
+            .split(['`', '"'])
+            .find(|part| part.starts_with("shardwright_"))
+    }
+
     pub(crate) async fn read(dialect: &mut ServerConn, flavor: Flavor) -> Outcome<Self> {
         let (isolation, read_only) = (flavor.isolation_variable(), read_only_variable(flavor));
         let timeout = if flavor.mariadb {

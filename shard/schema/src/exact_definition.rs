@@ -156,7 +156,7 @@ async fn values(
     // The server may require a primary key.
     let select = format!("SELECT 0 AS n, {column} AS v FROM {table} LIMIT 0");
     let create = format!("CREATE TEMPORARY TABLE {probe} (PRIMARY KEY (n)) {select}");
-    conn.run(&create).await?;
+    conn.create_internal_table(&create).await?;
     let rows = suspect_literals
         .iter()
         .map(|(at, value)| format!("({at}, {value})"));

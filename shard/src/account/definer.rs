@@ -3,7 +3,7 @@
 //! Each cluster user who has defined such an object gets a locked account with that user's privileges. It has
 //! the user's name, so that SHOW CREATE and information_schema show the expected definer.
 
-use super::privileges::target;
+use super::privileges::{NO_ROUTINE, target};
 use super::{AccountId, ManagementConn, lock_name, server_grants};
 use crate::error::ShardError;
 use catalog::routine::{RoutineId, RoutineKind};
@@ -21,6 +21,8 @@ const DROPPED_HOST: &str = "shardwright_dropped";
 const LOCK: &str = "definers";
 /// Timeout for that lock, in seconds.
 const LOCK_S: u32 = 5;
+/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
+const PRIVILEGE_MISSING: u16 = 1227;
 
 /// The definer of a view, routine, trigger or event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,14 +126,24 @@ impl ManagementConn {
                 .without(Privilege::DeleteHistory.into());
             let same = wanted.iter().find(|(level, _)| target(level) == on);
             let gone = all.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
-            if let GrantLevel::Routine(_) = level {
-                // A replica grants a definer privileges on its routines by itself. After a failover, the
-                // REVOKE would stop the replication of a server that has no such grant.
-                self.grant_to(&account, &level, Privilege::AlterRoutine.into())
-                    .await?;
+            let revoke = format!("REVOKE {gone} ON {on} FROM {account}");
+            if !matches!(level, GrantLevel::Routine(_)) {
+                self.revoke(&revoke).await?;
+                continue;
             }
-            self.revoke(&format!("REVOKE {gone} ON {on} FROM {account}"))
-                .await?;
+            // A replica grants a definer privileges on its routines by itself. After a failover, the REVOKE
+            // would stop the replication of a server that has no such grant, unless a GRANT precedes it.
+            let grant = format!("GRANT ALTER ROUTINE ON {on} TO {account}");
+            match self.conn.run_write(&grant).await {
+                // DROP DATABASE has left the grant behind.
+                Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => {
+                    self.revoke_without_binlog(&revoke).await?
+                }
+                granted => {
+                    granted?;
+                    self.revoke(&revoke).await?
+                }
+            }
         }
         for (level, set) in wanted.iter() {
             self.grant_to(&account, &level, set).await?;
@@ -192,6 +204,20 @@ impl ManagementConn {
             }
             other => other.map(drop),
         }
+    }
+
+    /// Runs a REVOKE on this server only. A replica that has the grant loses it when it is promoted.
+    async fn revoke_without_binlog(&mut self, sql: &str) -> Result<(), ShardError> {
+        match self.conn.run("SET SESSION sql_log_bin = 0").await {
+            // An account that manages replicas has this privilege.
+            Err(ShardError::Server { err, .. }) if err.code == PRIVILEGE_MISSING => {
+                return self.revoke(sql).await;
+            }
+            other => drop(other?),
+        }
+        let revoked = self.revoke(sql).await;
+        self.conn.run("SET SESSION sql_log_bin = 1").await?;
+        revoked
     }
 
     /// Drops a definer account. The objects it defined then fail with error 1449, as on a single server.

@@ -63,12 +63,9 @@ impl ManagementConn {
                     .await?;
                 continue;
             }
-            let sql = format!("ALTER USER {} ACCOUNT LOCK", account(*name));
-            match self.conn.run(&sql).await {
-                // The account was dropped concurrently.
-                Err(ShardError::Server { err, .. }) if err.code == 1396 => {}
-                other => drop(other?),
-            }
+            // The account may have been dropped concurrently.
+            let sql = format!("ALTER USER IF EXISTS {} ACCOUNT LOCK", account(*name));
+            self.conn.run(&sql).await?;
         }
         if !self.kill_connections(names).await? {
             return Ok(false);

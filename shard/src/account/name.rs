@@ -1,7 +1,7 @@
 //! Names of proxy accounts on a shard. A name encodes the incarnation and the privileges on all databases, so
 //! that granting and fencing need only the server's account list.
 
-use catalog::{Grants, PrivilegeSet};
+use catalog::{Grants, Privilege, PrivilegeSet};
 
 /// Prefix of every proxy account name.
 pub(super) const PREFIX: &str = "shardwright_";
@@ -87,6 +87,11 @@ impl AccountName {
         }
     }
 
+    /// Returns true if the account may lack CREATE TEMPORARY TABLES where the proxy needs it.
+    pub(crate) fn needs_temporary_role(self) -> bool {
+        self.id != AccountId::OWN && !self.everywhere.has(Privilege::CreateTemporaryTables)
+    }
+
     /// Parses a user name. Returns `None` if it is not a proxy account.
     pub fn read(name: &str) -> Option<Self> {
         let rest = name.strip_prefix(PREFIX)?;
@@ -148,7 +153,6 @@ impl std::fmt::Display for AccountName {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::Privilege;
 
     #[test]
     fn account_names_round_trip() {

@@ -1,6 +1,6 @@
 //! The server privileges of shard accounts, and the statements that grant them.
 
-use super::{AccountId, ManagementConn, pattern};
+use super::{AccountId, AccountName, ManagementConn, account, pattern};
 use crate::error::ShardError;
 use catalog::Privilege::*;
 use catalog::{GrantLevel, Grants, PrivilegeSet};
@@ -9,18 +9,25 @@ use std::collections::BTreeSet;
 
 /// What an account gets of its users' privileges. Schema changes must go through the proxy.
 const PASSED_ON: PrivilegeSet = PrivilegeSet::DML.with(PrivilegeSet::of(&[
-    Execute, ShowView, References, Trigger, Event,
+    Execute,
+    ShowView,
+    References,
+    Trigger,
+    Event,
+    LockTables,
+    CreateTemporaryTables,
 ]));
-/// For every database in which the users have a privilege: cross-shard queries gather rows into temporary
-/// tables and lock them.
-const GATHER: PrivilegeSet = PrivilegeSet::of(&[LockTables, CreateTemporaryTables]);
 /// For the DDL account. RENAME requires INSERT on any table, and schema changes that existing rows could
 /// violate are validated on a copy of the rows.
-const DDL: PrivilegeSet =
-    PrivilegeSet::DDL.with(PrivilegeSet::of(&[Select, Insert, ShowView, References]));
+const DDL: PrivilegeSet = PrivilegeSet::DDL.with(PrivilegeSet::of(&[
+    Select, Insert, ShowView, References, LockTables,
+]));
+/// The role with which the proxy creates its own temporary tables. An account with that privilege would let
+/// a stored program hide a table from another definer's code.
+pub const TEMPORARY_ROLE: &str = "shardwright_temporary";
 /// ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST.
 const NO_TABLE: u16 = 1146;
-const NO_ROUTINE: u16 = 1305;
+pub(super) const NO_ROUTINE: u16 = 1305;
 
 /// Returns the server privileges of account `id`, whose users have `grants`. Global privileges are granted on
 /// each of `databases`, so that they never reach the server's own.
@@ -40,10 +47,12 @@ pub fn server_grants(id: AccountId, grants: &Grants, databases: &BTreeSet<String
             // The internal account reads otherwise hidden definitions, but never rows.
             AccountId::OWN => set = ShowView.into(),
             _ if within.is_empty() => {}
-            _ if id.is_ddl() && within.has_any(PrivilegeSet::DDL) => {
-                set = set.with(GATHER).with(DDL)
-            }
-            _ => set = set.with(GATHER),
+            _ if id.is_ddl() && within.has_any(PrivilegeSet::DDL) => set = set.with(DDL),
+            // On MySQL, LOCK TABLES would allow a reader SELECT ... FOR UPDATE.
+            _ if within.only(PrivilegeSet::DML) == Select.into() => {}
+            // The steps of a write lock rows. It also lets an account without other privileges select the
+            // database.
+            _ => set = set.with(LockTables.into()),
         }
         out.set(&GrantLevel::Database(database.clone()), set);
     }
@@ -152,13 +161,31 @@ impl ManagementConn {
         }
     }
 
-    /// Gives `grantee` the internal roles of a database that users with `grants` need.
-    pub(super) async fn grant_roles(
+    /// Gives an account [`TEMPORARY_ROLE`].
+    pub(super) async fn grant_temporary_role(
         &mut self,
-        grantee: &str,
+        name: AccountName,
+    ) -> Result<(), ShardError> {
+        for sql in [
+            format!("CREATE ROLE IF NOT EXISTS {TEMPORARY_ROLE}"),
+            format!("GRANT CREATE TEMPORARY TABLES ON *.* TO {TEMPORARY_ROLE}"),
+            format!("GRANT {TEMPORARY_ROLE} TO {}", account(name)),
+        ] {
+            self.conn.run_write(&sql).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives an account the internal roles of a database that its users, who have `grants`, need.
+    pub async fn grant_roles(
+        &mut self,
+        grantee: AccountName,
         database: &str,
         grants: &Grants,
     ) -> Result<(), ShardError> {
+        if !self.has_grants() || grantee.id.is_ddl() {
+            return Ok(());
+        }
         let roles = [false, true].map(|writes| InternalRole { database, writes });
         for role in roles.into_iter().filter(|role| role.is_needed_by(grants)) {
             let name = role.name();
@@ -171,7 +198,7 @@ impl ManagementConn {
                 role.privileges(),
             )
             .await?;
-            self.grant_if_supported(&name, grantee).await?;
+            self.grant_if_supported(&name, &account(grantee)).await?;
         }
         Ok(())
     }
@@ -195,7 +222,7 @@ mod tests {
         let rows = AccountId::of_set(0);
         assert_eq!(
             of(rows, &shop, "insert").on(&shop),
-            GATHER.with(Insert.into())
+            PrivilegeSet::of(&[Insert, LockTables])
         );
         assert!(
             !of(rows, &shop, "admin").on(&shop).has(Drop)

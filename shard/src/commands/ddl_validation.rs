@@ -67,7 +67,7 @@ impl ServerConn {
             parts.push(format!("{} INT PRIMARY KEY", quote_name(COPY)));
         }
         let (copy, parts) = (quote_qualified(&name.database, COPY), parts.join(", "));
-        self.run(&format!(
+        self.create_internal_table(&format!(
             "CREATE TEMPORARY TABLE {copy} ({parts}) COLLATE {collation}"
         ))
         .await?;
@@ -161,12 +161,12 @@ impl ServerConn {
         let stored = columns.filter(|c| c.generated.is_none());
         let columns = quote_names(stored.map(|c| &c.name));
         let like = format!("CREATE TEMPORARY TABLE {copy} LIKE {name}");
-        match self.run(&like).await {
+        match self.create_internal_table(&like).await {
             // Temporary tables support no partitions, FULLTEXT or compression: copy only the columns.
             Err(ShardError::Server { .. }) => {
                 let plain =
                     format!("CREATE TEMPORARY TABLE {copy} SELECT {columns} FROM {name} LIMIT 0");
-                self.run(&plain).await?
+                self.create_internal_table(&plain).await?
             }
             other => other?,
         };

@@ -73,9 +73,44 @@ impl ServerConn {
             );
             self.plan(Section::Request, &sql, Effect::Role(role));
         }
-        if !(is_lost || changes_role && self.loses_privileges_with_role()) {
+        if is_lost || changes_role && self.loses_privileges_with_role() {
+            self.plan_use_again();
+        }
+    }
+
+    /// Returns the role that is active once the planned prefixes have run.
+    pub(super) fn planned_role(&self) -> Option<Rc<str>> {
+        let sections = [Section::Transaction, Section::Request];
+        let effects = sections
+            .into_iter()
+            .flat_map(|section| self.planned_effects(section));
+        effects.fold(self.role.clone(), |role, effect| match effect {
+            Effect::Role(planned) => planned.clone(),
+            Effect::PrivilegesLost => None,
+            _ => role,
+        })
+    }
+
+    /// Plans a change of the active role, if it is another one.
+    pub fn plan_role(&mut self, role: Option<Rc<str>>) {
+        if role == self.planned_role() {
             return;
         }
+        let sql = format!("SET ROLE {}", role.as_deref().unwrap_or("NONE"));
+        self.plan(Section::Request, &sql, Effect::Role(role));
+        if self.loses_privileges_with_role() {
+            self.plan_use_again();
+        }
+    }
+
+    /// Records the role and database that relayed SET ROLE and USE statements have selected.
+    pub fn note_relayed_session(&mut self, role: Option<Rc<str>>, database: Option<&str>) {
+        self.role = role;
+        self.database = database.map(Rc::from);
+    }
+
+    /// Plans a USE of the current database, which makes the server reload the privileges on it.
+    fn plan_use_again(&mut self) {
         let (mut database, mut settings) = (self.database.clone(), self.settings.clone());
         for effect in self.planned_effects(Section::Session) {
             match effect {

@@ -1,5 +1,6 @@
 //! Creates and drops temporary tables, and checks whether a server logs or encrypts them.
 
+use crate::account::TEMPORARY_ROLE;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 
@@ -11,6 +12,33 @@ const ADDED_KEY: &str =
     "`__shardwright_key` BIGINT UNSIGNED NOT NULL DEFAULT (UUID_SHORT()) INVISIBLE PRIMARY KEY";
 
 impl ServerConn {
+    /// Runs `create`, a CREATE TEMPORARY TABLE that the proxy needs whether or not the user has that
+    /// privilege. It must call no stored function, which would have the privilege too. A server checks no
+    /// privileges on the table afterwards.
+    pub async fn create_internal_table(&mut self, create: &str) -> Result<(), ShardError> {
+        if !self.needs_temporary_role {
+            return self.run(create).await.map(drop);
+        }
+        let previous = self.planned_role();
+        self.plan_role(Some(TEMPORARY_ROLE.into()));
+        let created = self.run(create).await.map(drop);
+        if !self.dirty {
+            self.plan_role(previous);
+        }
+        created
+    }
+
+    /// Like [`Self::create_internal_table`], but sends the statement with the next request.
+    pub fn plan_internal_table(&mut self, create: &str) {
+        if !self.needs_temporary_role {
+            return self.plan_statement(create);
+        }
+        let previous = self.planned_role();
+        self.plan_role(Some(TEMPORARY_ROLE.into()));
+        self.plan_statement(create);
+        self.plan_role(previous);
+    }
+
     /// Runs `create`, the CREATE TEMPORARY TABLE for the gather table with quoted name `name`. Adds a primary
     /// key if the server requires one.
     pub async fn create_gather_table(
@@ -18,7 +46,7 @@ impl ServerConn {
         name: &str,
         create: &str,
     ) -> Result<(), ShardError> {
-        let made = self.run(create).await.map(drop);
+        let made = self.create_internal_table(create).await;
         let lacks_key = matches!(&made, Err(ShardError::Server { err, .. })
             if LACKS_PRIMARY_KEY.contains(&err.code));
         let head = format!("CREATE TEMPORARY TABLE {name} ");
@@ -29,7 +57,7 @@ impl ServerConn {
             Some(items) => format!("{head}({ADDED_KEY}, {items}"),
             None => format!("{head}({ADDED_KEY}) {definition}"),
         };
-        self.run(&keyed).await.map(drop)
+        self.create_internal_table(&keyed).await
     }
 
     /// Like [`Self::create_gather_table`], but takes only the definition that follows the table name.

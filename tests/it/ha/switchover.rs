@@ -18,6 +18,14 @@ pub fn primary_of(cluster: &Cluster, shard: &str) -> String {
     primary["name"].as_str().unwrap().to_string()
 }
 
+/// Leaves a grant on a missing routine on the replica only: it grants a definer privileges on a new routine by
+/// itself, and DROP DATABASE does not revoke them.
+pub const DROPPED_ROUTINE: [&str; 3] = [
+    "CREATE DATABASE dropped",
+    "CREATE PROCEDURE dropped.p() SELECT 1",
+    "DROP DATABASE dropped",
+];
+
 /// Repeats statements, in which `#` is a new number, until `stop`. Returns the slowest round.
 async fn client(
     port: u16,
@@ -50,6 +58,7 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
         &["CREATE DATABASE bank", "USE bank", table, routine],
     )
     .await;
+    run(&mut c, &DROPPED_ROUTINE).await;
     let [a, b] = keys(&mut c).await;
     let state = (
         Arc::new(AtomicU64::new(1)),

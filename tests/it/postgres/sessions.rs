@@ -39,6 +39,35 @@ async fn until_blocked(database: &str) {
 }
 
 #[tokio::test]
+async fn a_write_without_select_cannot_read_its_table() {
+    let (mut root, _) = two_sessions("erased").await;
+    let grants = [
+        "CREATE USER pg_eraser IDENTIFIED BY 'pw'",
+        "GRANT UPDATE, DELETE ON erased.p TO pg_eraser",
+    ];
+    run(&mut root, &grants).await;
+    let mut c = connect_as(shared().port, "pg_eraser", "pw").await;
+    for sql in [
+        "DELETE FROM erased.p ORDER BY (SELECT v + 0) LIMIT 1",
+        "DELETE FROM erased.p WHERE (SELECT v + 0)",
+        "DELETE FROM erased.p RETURNING 1, p.*",
+        "UPDATE erased.p SET v = 1 ORDER BY (SELECT v + 0) LIMIT 1",
+        "UPDATE erased.p SET v = (SELECT id + 0)",
+    ] {
+        let code = error_of(&mut c, sql).await.0;
+        assert!([1142, 1143].contains(&code), "{sql}: {code}");
+    }
+    // The UPDATE is not translated, and so needs a temporary table.
+    for sql in [
+        "UPDATE erased.p SET v = CRC32('a') % 7",
+        "DELETE FROM erased.p",
+    ] {
+        c.query_drop(sql).await.expect(sql);
+        assert_eq!(c.affected_rows(), 1, "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn users_have_only_their_privileges() {
     let (mut root, _) = two_sessions("granted").await;
     run(

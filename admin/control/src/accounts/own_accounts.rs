@@ -223,10 +223,14 @@ impl OwnAccounts {
             for (level, set) in privileges.on_server.iter() {
                 let is_lost = matches!(&level, GrantLevel::Routine(id) if routines.lacks(name, id));
                 if is_lost || granted.is_none_or(|granted| granted.on_server.at(&level) != set) {
-                    conn.grant(name, (&level, set), &privileges.of_users)
-                        .await
-                        .map_err(text)?;
+                    conn.grant(name, &level, set).await.map_err(text)?;
                 }
+            }
+            let earlier = granted.map(|granted| granted.on_server.named_databases());
+            for database in &privileges.on_server.named_databases() - &earlier.unwrap_or_default() {
+                conn.grant_roles(name, &database, &privileges.of_users)
+                    .await
+                    .map_err(text)?;
             }
             // Only now: a connection would keep the partial privileges of its login.
             if let Some(password) = new_password {

@@ -55,7 +55,7 @@ impl Session {
         }
         let flavor = self.dialect.flavor;
         self.variables = Rc::new(Variables::read(self.dialect.session(), flavor).await?);
-        self.dialect.is_autocommit = self.variables.is_autocommit;
+        self.dialect.note_variables(&self.variables);
         if self.is_clock_changed {
             self.fixed_time = self.dialect.session().clock().await?.parse().ok().map(utc);
             self.is_clock_changed = false;

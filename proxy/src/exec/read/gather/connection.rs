@@ -199,7 +199,7 @@ impl GatherConn {
         columns: &[String],
         sql: &str,
     ) -> Result<(), ShardError> {
-        self.conn()?.run(sql).await?;
+        self.conn()?.create_internal_table(sql).await?;
         self.note(name, columns.to_vec(), Vec::new(), None);
         Ok(())
     }
