@@ -11,6 +11,6 @@ mod replica_reads;
 mod resharding;
 mod schema_changes;
 mod stalled_commits;
-pub mod switchover;
+mod switchover;
 pub mod transfers;
 mod zones;

@@ -87,6 +87,14 @@ impl std::fmt::Display for Definer {
     }
 }
 
+/// The privileges that an account has at one level.
+struct HeldGrant {
+    /// The level as SQL.
+    on: String,
+    level: GrantLevel,
+    privileges: PrivilegeSet,
+}
+
 impl ManagementConn {
     /// Acquires the definer lock until the connection closes. Returns false if another connection holds it.
     pub async fn lock_definers(&mut self) -> Result<bool, ShardError> {
@@ -120,12 +128,18 @@ impl ManagementConn {
         let account = definer.to_string();
         let sql = format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK");
         self.conn.run_write(&sql).await?;
-        for (on, level) in self.granted_levels(definer).await? {
-            let all = level
-                .all_privileges()
-                .without(Privilege::DeleteHistory.into());
+        for HeldGrant {
+            on,
+            level,
+            privileges,
+        } in self.held_grants(definer).await?
+        {
             let same = wanted.iter().find(|(level, _)| target(level) == on);
-            let gone = all.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
+            // MySQL refuses a whole REVOKE that lists a privilege which the account lacks.
+            let gone = privileges.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
+            if gone.is_empty() {
+                continue;
+            }
             let revoke = format!("REVOKE {gone} ON {on} FROM {account}");
             if !matches!(level, GrantLevel::Routine(_)) {
                 self.revoke(&revoke).await?;
@@ -133,7 +147,7 @@ impl ManagementConn {
             }
             // A replica grants a definer privileges on its routines by itself. After a failover, the REVOKE
             // would stop the replication of a server that has no such grant, unless a GRANT precedes it.
-            let grant = format!("GRANT ALTER ROUTINE ON {on} TO {account}");
+            let grant = format!("GRANT {gone} ON {on} TO {account}");
             match self.conn.run_write(&grant).await {
                 // DROP DATABASE has left the grant behind.
                 Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => {
@@ -151,21 +165,22 @@ impl ManagementConn {
         Ok(())
     }
 
-    /// Lists the levels at which a definer account has privileges, each with its SQL.
-    async fn granted_levels(
-        &mut self,
-        definer: &Definer,
-    ) -> Result<Vec<(String, GrantLevel)>, ShardError> {
+    /// Lists the privileges that a definer account has.
+    async fn held_grants(&mut self, definer: &Definer) -> Result<Vec<HeldGrant>, ShardError> {
         let own = format!(
             "WHERE Host = '{}' AND User = {}",
             definer.host(),
             quote_string(&definer.user, false)
         );
+        let of_database = PrivilegeSet::OF_DATABASES.without(Privilege::DeleteHistory.into());
+        let name_if_held =
+            |p: Privilege| format!("IF({}_priv = 'Y', '{}', NULL)", p.column(), p.name());
+        let of_database = Vec::from_iter(of_database.iter().map(name_if_held)).join(", ");
         let mut out = Vec::new();
         for columns in [
-            "Db, '', '' FROM mysql.db",
-            "Db, Table_name, 'TABLE' FROM mysql.tables_priv",
-            "Db, Routine_name, Routine_type FROM mysql.procs_priv",
+            format!("Db, '', '', CONCAT_WS(',', {of_database}) FROM mysql.db").as_str(),
+            "Db, Table_name, 'TABLE', Table_priv FROM mysql.tables_priv",
+            "Db, Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv",
         ] {
             let rows = self
                 .conn
@@ -173,8 +188,8 @@ impl ManagementConn {
                 .await?
                 .text_rows();
             for row in rows.map_err(|e| self.conn.broken(e))? {
-                let [database, name, kind] =
-                    [0, 1, 2].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
+                let [database, name, kind, names] =
+                    [0, 1, 2, 3].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
                 let routine = |kind| GrantLevel::Routine(RoutineId::new(kind, database, name));
                 let level = match kind {
                     "" => GrantLevel::Database(database.to_string()),
@@ -183,14 +198,18 @@ impl ManagementConn {
                     _ => routine(RoutineKind::Procedure),
                 };
                 // A database is stored as the pattern that was granted.
-                out.push((
-                    if kind.is_empty() {
-                        format!("{}.*", quote_name(database))
-                    } else {
-                        target(&level)
-                    },
+                let on = if kind.is_empty() {
+                    format!("{}.*", quote_name(database))
+                } else {
+                    target(&level)
+                };
+                let privileges = names.split(',').filter_map(PrivilegeSet::named);
+                let privileges = privileges.fold(PrivilegeSet::default(), PrivilegeSet::with);
+                out.push(HeldGrant {
+                    on,
                     level,
-                ));
+                    privileges,
+                });
             }
         }
         Ok(out)

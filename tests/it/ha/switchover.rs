@@ -18,9 +18,9 @@ pub fn primary_of(cluster: &Cluster, shard: &str) -> String {
     primary["name"].as_str().unwrap().to_string()
 }
 
-/// Leaves a grant on a missing routine on the replica only: it grants a definer privileges on a new routine by
-/// itself, and DROP DATABASE does not revoke them.
-pub const DROPPED_ROUTINE: [&str; 3] = [
+/// Leaves a grant on a missing routine on the replica only: it grants a definer privileges on a new routine
+/// by itself, and DROP DATABASE does not revoke them.
+const DROPPED_ROUTINE: [&str; 3] = [
     "CREATE DATABASE dropped",
     "CREATE PROCEDURE dropped.p() SELECT 1",
     "DROP DATABASE dropped",

@@ -5,11 +5,11 @@ use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::TestDir;
 use crate::schema_change::stored_objects::run;
-use crate::security::internal_privileges;
 use crate::security::logins::{PASSWORD, users};
+use crate::security::{internal_privileges, revoke_in_session};
 use mysql_async::Conn;
 
-async fn only_superusers_change_superusers(port: u16, root: &mut Conn) {
+async fn only_superusers_change_superusers(port: u16, mut root: Conn) {
     let setup = [
         "CREATE DATABASE office",
         "CREATE USER chief IDENTIFIED BY 'p', deputy IDENTIFIED BY 'p', clerk IDENTIFIED BY 'p'",
@@ -18,7 +18,7 @@ async fn only_superusers_change_superusers(port: u16, root: &mut Conn) {
         "GRANT dba TO deputy",
         "GRANT CREATE USER, SUPER, SELECT, CREATE VIEW ON *.* TO clerk WITH GRANT OPTION",
     ];
-    run(root, &setup).await;
+    run(&mut root, &setup).await;
     let mut clerk = connect_as(port, "clerk", "p").await;
     for sql in [
         "ALTER USER chief IDENTIFIED BY 'taken'",
@@ -52,7 +52,7 @@ async fn only_superusers_change_superusers(port: u16, root: &mut Conn) {
     .await;
 }
 
-async fn select_alone_takes_no_exclusive_locks(port: u16, root: &mut Conn) {
+async fn select_alone_takes_no_exclusive_locks(port: u16, mut root: Conn) {
     let setup = [
         "CREATE DATABASE seats",
         "USE seats",
@@ -63,7 +63,7 @@ async fn select_alone_takes_no_exclusive_locks(port: u16, root: &mut Conn) {
         "GRANT SELECT, EXECUTE ON *.* TO reader, writer",
         "GRANT INSERT, UPDATE ON seats.own TO writer",
     ];
-    run(root, &setup).await;
+    run(&mut root, &setup).await;
     let mut reader = connect_as(port, "reader", "p").await;
     let mut writer = connect_as(port, "writer", "p").await;
     for c in [&mut reader, &mut writer] {
@@ -98,9 +98,19 @@ async fn users_cannot_exceed_their_privileges() {
         &servers.each_ref().map(shard),
         &users(),
     );
-    let mut root = connect_as(proxy.port, "sha2", PASSWORD).await;
-    let mut first_shard = connect(servers[0].port).await;
-    internal_privileges::check(proxy.port, &mut root, &mut first_shard).await;
-    only_superusers_change_superusers(proxy.port, &mut root).await;
-    select_alone_takes_no_exclusive_locks(proxy.port, &mut root).await;
+    let port = proxy.port;
+    let root = async || connect_as(port, "sha2", PASSWORD).await;
+    let first_shard = connect(servers[0].port).await;
+    // Separate tasks, so that one failure does not hide the others.
+    let tasks = tokio::task::LocalSet::new();
+    let checks = [
+        tasks.spawn_local(internal_privileges::check(port, root().await, first_shard)),
+        tasks.spawn_local(revoke_in_session::check_definers(root().await)),
+        tasks.spawn_local(only_superusers_change_superusers(port, root().await)),
+        tasks.spawn_local(select_alone_takes_no_exclusive_locks(port, root().await)),
+    ];
+    tasks.await;
+    for check in checks {
+        check.await.unwrap();
+    }
 }

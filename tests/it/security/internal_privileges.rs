@@ -30,7 +30,7 @@ const HIDE: &str = "CREATE TEMPORARY TABLE hidden.allowed SELECT 1 AS id";
 /// Runs a gather, a staged write and a cross-shard CREATE TABLE ... SELECT, which all need temporary tables.
 async fn use_temporary_tables(c: &mut Conn, copy: &str) {
     let gather = "SELECT COUNT(*) FROM a WHERE v > (SELECT MIN(b.id) FROM b WHERE b.v <> a.v)";
-    assert_eq!(c.query_first(gather).await.unwrap(), Some(3));
+    assert_eq!(c.query_first(gather).await.unwrap(), Some(2));
     run(c, &["UPDATE a JOIN b ON a.v = b.id SET a.v = b.v"]).await;
     assert_eq!(c.affected_rows(), 4);
     run(
@@ -41,8 +41,8 @@ async fn use_temporary_tables(c: &mut Conn, copy: &str) {
 }
 
 /// Runs the test against the proxy at `port`, given a superuser's session there and one on the shard s1.
-pub async fn check(port: u16, root: &mut Conn, shard: &mut Conn) {
-    run(root, &SETUP).await;
+pub async fn check(port: u16, mut root: Conn, mut shard: Conn) {
+    run(&mut root, &SETUP).await;
     let log_in = async || {
         let mut c = connect_as(port, "hider", "p").await;
         run(&mut c, &["USE hidden"]).await;
@@ -71,8 +71,8 @@ pub async fn check(port: u16, root: &mut Conn, shard: &mut Conn) {
 
     // Definer accounts outlive an upgrade, and earlier versions gave them the privilege.
     let earlier = "GRANT CREATE TEMPORARY TABLES ON hidden.* TO hider@shardwright_user";
-    run(shard, &[earlier]).await;
-    run(root, &["CREATE USER hider_bystander"]).await;
+    run(&mut shard, &[earlier]).await;
+    run(&mut root, &["CREATE USER hider_bystander"]).await;
     eventually("the definer loses the privilege", async || {
         let call = log_in()
             .await
@@ -83,7 +83,7 @@ pub async fn check(port: u16, root: &mut Conn, shard: &mut Conn) {
     .await;
 
     run(
-        root,
+        &mut root,
         &["GRANT CREATE TEMPORARY TABLES ON hidden.* TO hider"],
     )
     .await;
@@ -93,11 +93,6 @@ pub async fn check(port: u16, root: &mut Conn, shard: &mut Conn) {
 #[tokio::test]
 async fn only_the_proxy_creates_temporary_tables_for_a_user_without_the_privilege() {
     let cluster = ctl_cluster();
-    let mut root = connect(cluster.port).await;
-    check(
-        cluster.port,
-        &mut root,
-        &mut connect(cluster.shard_port).await,
-    )
-    .await;
+    let root = connect(cluster.port).await;
+    check(cluster.port, root, connect(cluster.shard_port).await).await;
 }

@@ -1,7 +1,9 @@
 //! A privilege ends at once, also for a session whose shard connection cannot change its account.
 
 use crate::harness::cluster::{connect, connect_as, error_of};
+use crate::harness::wait::eventually;
 use crate::operation::shardctl::ctl_cluster;
+use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -67,4 +69,47 @@ pub async fn check(port: u16, mut root: Conn) {
 async fn invoker_code_loses_revoked_privileges_on_a_held_connection() {
     let port = ctl_cluster().port;
     check(port, connect(port).await).await;
+}
+
+/// Checks that routines lose a privilege with their definer, at every level, given a superuser's session.
+pub async fn check_definers(mut root: Conn) {
+    let setup = [
+        "CREATE DATABASE lapsed",
+        "USE lapsed",
+        "CREATE TABLE t (id INT PRIMARY KEY)",
+        "CREATE USER lapser IDENTIFIED BY 'p'",
+        "CREATE PROCEDURE callee() DO 1",
+        "CREATE DEFINER = lapser PROCEDURE on_table() UPDATE t SET id = 1",
+        "CREATE DEFINER = lapser PROCEDURE on_database() DELETE FROM t",
+        "CREATE DEFINER = lapser PROCEDURE on_routine() CALL callee()",
+        "GRANT SELECT, UPDATE ON t TO lapser",
+        "GRANT INSERT, DELETE ON lapsed.* TO lapser",
+    ];
+    run(&mut root, &setup).await;
+    for procedure in ["callee", "on_table", "on_database", "on_routine"] {
+        let grant = format!("GRANT EXECUTE ON PROCEDURE {procedure} TO lapser");
+        run(&mut root, &[&grant]).await;
+    }
+    for (procedure, privilege, code) in [
+        ("on_table", "UPDATE ON t", 1142),
+        ("on_database", "DELETE ON lapsed.*", 1142),
+        ("on_routine", "EXECUTE ON PROCEDURE callee", 1370),
+    ] {
+        let call = format!("CALL {procedure}()");
+        eventually(&format!("the definer has {privilege}"), async || {
+            root.query_drop(&call).await.is_ok()
+        })
+        .await;
+        run(&mut root, &[&format!("REVOKE {privilege} FROM lapser")]).await;
+        eventually(&format!("the definer loses {privilege}"), async || {
+            let called = root.query_drop(&call).await;
+            matches!(called, Err(mysql_async::Error::Server(e)) if e.code == code)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn routines_lose_the_revoked_privileges_of_their_definer() {
+    check_definers(connect(ctl_cluster().port).await).await;
 }
