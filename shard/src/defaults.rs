@@ -58,6 +58,9 @@ const OTHERS: [&str; 7] = [
     "init_connect",
 ];
 
+/// Exists only on MySQL.
+const ACTIVATE_ROLES: &str = "activate_all_roles_on_login";
+
 /// Exists since MySQL 8.0.30. When off, generated invisible primary keys are hidden everywhere.
 const SHOW_GIPK: &str = "show_gipk_in_create_table_and_information_schema";
 
@@ -84,7 +87,7 @@ impl ServerDefaults {
         let names = Vec::from_iter(required.chain(MUST_MATCH).chain(OTHERS).chain([isolation]));
         let list = String::from_iter(names.iter().map(|name| format!(", @@GLOBAL.{name}")));
         // An explicit LIMIT overrides sql_select_limit.
-        let last = format!("/*!80030 , @@GLOBAL.{SHOW_GIPK} */");
+        let last = format!("/*!80002 , @@GLOBAL.{ACTIVATE_ROLES} */ /*!80030 , @@GLOBAL.{SHOW_GIPK} */");
         let first = "VERSION(), @@system_time_zone = 'UTC'";
         let response = conn
             .run(&format!("SELECT {first}, {ZONE}{list} {last} LIMIT 1"))
@@ -94,7 +97,7 @@ impl ServerDefaults {
         let version = row.next().unwrap_or_default();
         let system_is_utc = row.next().is_some_and(|is| is == "1");
         let zone = row.next().unwrap_or_default();
-        let values = names.into_iter().chain([SHOW_GIPK]).zip(row).collect();
+        let values = names.into_iter().chain([ACTIVATE_ROLES, SHOW_GIPK]).zip(row).collect();
         Ok(Self {
             version,
             values,
@@ -193,6 +196,12 @@ impl ServerDefaults {
             return Some(format!(
                 "its {SHOW_GIPK} is 0 and must be 1: otherwise shards could generate duplicate \
                  my_row_id values undetected"
+            ));
+        }
+        if ["1", "ON"].contains(&self.get(ACTIVATE_ROLES)) {
+            return Some(format!(
+                "its {ACTIVATE_ROLES} is 1 and must be 0: otherwise users would get the privileges of the \
+                 proxy's internal roles"
             ));
         }
         if LexMode::has_bracket_quotes(self.sql_mode()) {

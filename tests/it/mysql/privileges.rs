@@ -4,6 +4,7 @@ use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::TestDir;
+use crate::operation::server_settings::wait_for;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use crate::security::{internal_privileges, revoke_in_session};
@@ -113,4 +114,9 @@ async fn users_cannot_exceed_their_privileges() {
     for check in checks {
         check.await.unwrap();
     }
+
+    let mut observer = root().await;
+    let activate = ["SET GLOBAL activate_all_roles_on_login = ON"];
+    run(&mut connect(servers[0].port).await, &activate).await;
+    wait_for(&mut observer, |state| state.contains("activate_all_roles")).await;
 }

@@ -67,7 +67,8 @@ async fn server_with_incompatible_settings_is_not_used() {
 }
 
 /// Waits until the state of the first shard in SHOW SHARDS meets `condition`.
-async fn wait_for(c: &mut Conn, condition: impl Fn(&str) -> bool) {
+/// Waits until the state of the first shard in SHOW SHARDS meets a condition.
+pub async fn wait_for(c: &mut Conn, condition: impl Fn(&str) -> bool) {
     let until = Instant::now() + TIMEOUT;
     loop {
         let shown: Vec<mysql_async::Row> = c.query("SHOW SHARDS").await.unwrap();
