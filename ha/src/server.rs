@@ -167,6 +167,17 @@ impl InstanceConn {
         Ok(self.rows(writable).await?.is_empty())
     }
 
+    /// Returns the quoted path of the CA file with which this server verifies another one: its own `ssl_ca`.
+    /// `None` if it has none, or the shard uses no TLS.
+    pub(crate) async fn quoted_ca_file(&mut self) -> Result<Option<String>, InstanceError> {
+        if !self.with_tls {
+            return Ok(None);
+        }
+        let file: Option<Option<String>> = self.conn.query_first("SELECT @@global.ssl_ca").await?;
+        let file = file.flatten().filter(|file| !file.is_empty());
+        Ok(file.map(|file| sql::ident::quote_string(&file, false)))
+    }
+
     /// Kills a connection, if it still exists.
     pub async fn kill(&mut self, thread: u64) -> Result<(), InstanceError> {
         match self.run(&format!("KILL CONNECTION {thread}")).await {

@@ -1,5 +1,6 @@
 //! A server connection used by one caller at a time: its send queue, pending responses and session state.
 
+mod acknowledgement;
 mod class;
 mod liveness;
 mod prefix;
@@ -74,6 +75,8 @@ pub struct ServerConn {
     due: PendingPrefixes,
     /// Sequence id of the first packet of the last request's response.
     response_seq: u8,
+    /// When the last request was queued.
+    requested_at: Instant,
     /// True while the server's multi-statement option is on.
     multi_statements: bool,
     /// True while SET timestamp is in effect.
@@ -222,6 +225,7 @@ impl ServerConn {
             planned: PrefixQueue::default(),
             due: PendingPrefixes::default(),
             response_seq: 1,
+            requested_at: Instant::now(),
             multi_statements: l.capabilities & wire::caps::CLIENT_MULTI_STATEMENTS != 0,
             clock_is_set: false,
             begun: TransactionKind::default(),

@@ -29,6 +29,7 @@ pub mod read_buffer;
 pub mod replica;
 pub mod rows;
 pub mod scan;
+pub mod semi_sync;
 mod server_kind;
 pub mod settings;
 mod term;

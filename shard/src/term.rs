@@ -3,6 +3,7 @@
 //! Every login and connection belongs to a term and fails once it has ended. A former primary that still runs
 //! therefore gets no request from a pool, an open transaction or a background task.
 
+use crate::semi_sync::SemiSyncState;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -68,6 +69,7 @@ struct TermFlags {
     ended: AtomicBool,
     marked: AtomicBool,
     in_doubt: AtomicBool,
+    semi_sync: SemiSyncState,
 }
 
 impl PrimaryTerm {
@@ -125,6 +127,10 @@ impl PrimaryTerm {
     /// See [`Self::is_in_doubt`].
     pub fn set_in_doubt(&self, in_doubt: bool) {
         self.flags.in_doubt.store(in_doubt, Ordering::Relaxed);
+    }
+
+    pub(crate) fn semi_sync(&self) -> &SemiSyncState {
+        &self.flags.semi_sync
     }
 
     pub(crate) fn end(&self) {

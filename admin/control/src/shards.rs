@@ -364,6 +364,7 @@ async fn watch_health(handle: &ShardHandle, kind: &ServerKind, timing: HealthTim
     health
         .check(&login, &mut None, kind, timing.down_after)
         .await;
+    shard::semi_sync::start_checks(health, login.clone());
     shard::health::start_checks(health, login, kind.clone(), timing);
 }
 

@@ -129,6 +129,11 @@ async fn clone(
             donor_address(attempt)
         ))
         .await?;
+    // The recipient sends the management password to whichever server it accepts as the donor.
+    if let Some(file) = server.quoted_ca_file().await? {
+        let verify = format!("SET GLOBAL clone_ssl_ca = {file}");
+        server.run(&verify).await?;
+    }
     server.run("SET SESSION lock_wait_timeout = 60").await?;
     let [user, host, password] =
         [&login.user, &primary.host, &login.password].map(|t| quote_string(t, false));

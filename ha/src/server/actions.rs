@@ -267,10 +267,13 @@ impl InstanceConn {
                 "SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1, SOURCE_RETRY_COUNT = 86400";
             ("REPLICATION SOURCE", "SOURCE", options)
         };
+        let verification = self.quoted_ca_file().await?.map_or(String::new(), |file| {
+            format!(", {prefix}_SSL_CA = {file}, {prefix}_SSL_VERIFY_SERVER_CERT = 1")
+        });
         let sql = format!(
             "CHANGE {change} TO {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = '{user}', \
              {prefix}_PASSWORD = '{password}', {prefix}_SSL = {tls}, {prefix}_CONNECT_RETRY = 1, \
-             {prefix}_HEARTBEAT_PERIOD = 0.5, {positioning}"
+             {prefix}_HEARTBEAT_PERIOD = 0.5, {positioning}{verification}"
         );
         // A syntax error would quote the statement.
         let changed = self.run(&sql).await;

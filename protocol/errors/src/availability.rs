@@ -45,6 +45,12 @@ area! {
     WentDown { shard: String, why: String } = CR_SERVER_LOST, Unavailable, AfterCheck:
         "shard {shard} went down during the statement: {why}";
 
+    /// The primary reported a commit as done, and the proxy could not confirm that a replica has it. A server
+    /// that shuts down stops waiting for its replicas. A failover may keep the commit or discard it.
+    CommitUnconfirmed { shard: String, why: String } = ER_ERROR_DURING_COMMIT, Unavailable, AfterCheck:
+        "no replica of shard {shard} is known to have the commit, so a failover may discard it ({why}); \
+         check the data before retrying";
+
     /// An internal request that a healthy server completes immediately timed out. The proxy closed the
     /// connection. The message names the timeout setting.
     ResponseTimeout { shard: String, waited_ms: u64, setting: &'static str }

@@ -524,6 +524,10 @@ impl Branches {
         let cause = match cause {
             // The client has no transaction.
             cause if is_hidden => return cause.into(),
+            // A procedure may have committed the transaction.
+            ShardError::Unusable(e @ AvailabilityError::CommitUnconfirmed { .. }) => {
+                return e.into();
+            }
             // A deadlock error already implies a full rollback.
             ShardError::Server { err, .. } if err.code == DEADLOCK => {
                 return ExecError::Server(err);

@@ -38,7 +38,7 @@ impl ServerConn {
             return Ok(());
         }
         let (name, collation) = (quote_name(name), quote_name(collation));
-        self.run_internal(&format!("ALTER DATABASE {name} COLLATE {collation}"))
+        self.run_internal_write(&format!("ALTER DATABASE {name} COLLATE {collation}"))
             .await
             .map(drop)
     }

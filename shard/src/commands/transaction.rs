@@ -180,6 +180,9 @@ impl ServerConn {
             .read_response_within(Expect::Result, Some(limit))
             .await?;
         let done = response.err.map_or(Ok(()), Err);
+        if done.is_ok() {
+            self.confirm_commit().await?;
+        }
         if std::mem::take(&mut self.begun).is_xa() && done.is_err() {
             // Close the connection, and let the server clean up the rest of the branch.
             self.dirty = true;

@@ -11,6 +11,10 @@ use wire::reply::ErrPacket;
 /// The role that writes commit decisions. Client accounts hold it but leave it inactive, so they cannot see
 /// `shardwright_sys` outside a commit.
 pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
+/// A write without effect. Once it is acknowledged, a replica has all earlier commits. No transaction has
+/// this id, and the record is purged like any other.
+pub(crate) const BARRIER_WRITE: &str = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
+    VALUES (CONCAT(X'00000000000000', LEFT(UNHEX(SHA2(UUID(), 256)), 9)), 'aborted', SYSDATE())";
 /// ER_DUP_ENTRY.
 const DUPLICATE: u16 = 1062;
 /// ER_SPECIFIC_ACCESS_DENIED_ERROR.
@@ -112,6 +116,7 @@ impl ServerConn {
             .read_response_within(Expect::Result, Some(limit))
             .await?;
         self.check_response(response)?;
+        self.confirm_commit().await?;
         self.begun = match std::mem::take(&mut self.begun) {
             TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
             TransactionKind::UndoLogged(_) => TransactionKind::Provisional,
@@ -138,28 +143,20 @@ impl ServerConn {
     /// committed. Waits for an in-flight COMMIT.
     pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<bool, ShardError> {
         match self
-            .run_internal(&self.decision_statement(gid, "aborted"))
+            .run_internal_write(&self.decision_statement(gid, "aborted"))
             .await
         {
             Ok(_) => Ok(false),
             Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
                 let decided = self.decision(gid).await?;
                 if self.term.is_marked() {
-                    self.wait_for_replica().await?;
+                    // KILL makes a commit visible that no replica has, and a failover would lose it.
+                    self.run_internal_write(BARRIER_WRITE).await?;
                 }
                 decided.ok_or_else(|| self.broken("a commit decision record disappeared"))
             }
             Err(e) => Err(e),
         }
-    }
-
-    /// Returns once a replica has all that this connection has read. KILL makes a commit visible that no
-    /// replica has acknowledged, and a failover would lose it.
-    async fn wait_for_replica(&mut self) -> Result<(), ShardError> {
-        // No transaction has this id, and the record is purged like any other.
-        let sql = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
-            VALUES (CONCAT(X'00000000000000', LEFT(UNHEX(SHA2(UUID(), 256)), 9)), 'aborted', SYSDATE())";
-        self.run_internal(sql).await.map(drop)
     }
 
     /// Reads the recorded decision on a transaction: true if committed, `None` if there is none.
@@ -189,7 +186,7 @@ impl ServerConn {
             ROLLED_BACK => Some(true),
             _ => None,
         };
-        match self.run_internal(&format!("XA {verb} {xid}")).await {
+        match self.run_internal_write(&format!("XA {verb} {xid}")).await {
             Ok(_) => Ok(true),
             Err(ShardError::Server { shard, err }) => {
                 ended(&err).ok_or(ShardError::Server { shard, err })

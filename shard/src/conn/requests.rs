@@ -6,7 +6,7 @@ use crate::call_timing::CallTimer;
 use crate::error::ShardError;
 use crate::prepared::{ONCE, StatementKey};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wire::command::execute::Execution;
 use wire::command::fetch::Fetch;
 use wire::command::prepare::Prepared;
@@ -95,6 +95,7 @@ impl ServerConn {
         let packets = 1 + bytes.saturating_sub(1) / (HEADER_LEN + MAX_PAYLOAD);
         // Sequence ids wrap around after 255.
         self.response_seq = packets as u8;
+        self.requested_at = Instant::now();
         self.dirty = true;
         // The flag applied to the previous request, which may have failed without clearing it.
         self.leaves_session = false;

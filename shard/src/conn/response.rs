@@ -42,9 +42,13 @@ impl ServerConn {
     }
 
     /// Flushes the queue and buffers the whole response. There is no timeout, but the wait fails when the
-    /// instance is marked down.
+    /// instance is marked down. An OK outside a transaction is confirmed as a commit.
     pub async fn read_response(&mut self, expect: Expect) -> Result<ServerResponse, ShardError> {
-        self.read_response_within(expect, None).await
+        let response = self.read_response_within(expect, None).await?;
+        if response.ok.is_some() && !self.in_transaction {
+            self.confirm_commit().await?;
+        }
+        Ok(response)
     }
 
     /// Flushes the queue and buffers the whole response, with an optional timeout.

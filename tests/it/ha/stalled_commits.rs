@@ -54,8 +54,21 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
     let has_arrived = async || write.is_finished() || number(signals).await > declined;
     eventually("the KILL reaches the primary", has_arrived).await;
     let visible = number("SELECT COUNT(*) FROM d.t").await;
+
+    // A KILL on the server itself does complete the commit, so the proxy holds back the OK.
+    let thread = number(&waiting.replace("COUNT(*)", "IFNULL(MAX(ID), 0)")).await;
+    let mut operator = connect(cluster.shard_port).await;
+    let _ = operator.query_drop(format!("KILL QUERY {thread}")).await;
+    let barrier = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
+        WHERE INFO LIKE 'INSERT INTO shardwright_sys.branch%'";
+    let is_settled = async || write.is_finished() || number(barrier).await > 0;
+    eventually("the proxy has seen the response", is_settled).await;
+    let has_responded = write.is_finished();
     signal("-CONT");
     assert_eq!(visible, 1);
+    let result = write.await.unwrap();
+    assert!(!has_responded, "no replica had the commit: {result:?}");
+    result.unwrap();
     cluster.stop();
 }
 

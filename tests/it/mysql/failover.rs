@@ -12,3 +12,19 @@ async fn writes_resume_after_each_fault() {
         fail_over_repeatedly(count("SHARDWRIGHT_FAILOVERS", 1, 4), Some(&root)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn shutdown_acknowledges_no_waiting_commit() {
+    if enter_namespace(module_path!(), "shutdown_acknowledges_no_waiting_commit") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::shutdown::shut_down_with_waiting_commits(Some(&root)).await;
+    }
+}
+
+#[tokio::test]
+async fn clone_and_replica_verify_the_primary() {
+    if enter_namespace(module_path!(), "clone_and_replica_verify_the_primary") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::replication_tls::check_verification(Some(&root)).await;
+    }
+}

@@ -197,6 +197,12 @@ pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<Stri
             "init_rpl_role is SLAVE; remove it: crash recovery would discard commits".to_string(),
         );
     }
+    if server.requires_tls && server.setting("ssl_ca").is_empty() {
+        out.push(
+            "ssl_ca is not set; set it to the instances' CA file: a replica verifies its primary with it"
+                .to_string(),
+        );
+    }
     out.extend(incomplete_replication(server));
     let missing = missing_privileges(server, provisions).join(", ");
     if !missing.is_empty() {
@@ -253,6 +259,15 @@ fn missing_privileges(server: &ServerFacts, provisions: bool) -> Vec<&'static st
     }
     let missing = needed.into_iter().filter(|any| !any.split('|').any(has));
     missing.filter_map(|any| any.split('|').next()).collect()
+}
+
+/// Reports a replica that was attached before it had an `ssl_ca`.
+pub(super) fn unverified_source(replica: &ServerFacts) -> Option<String> {
+    let mut channels = replica.channels.iter();
+    let is_unverified = channels.any(|c| value(c, "source_ssl_verify_server_cert") == "No");
+    let text = "it does not verify the primary's certificate; once it has ssl_ca, run STOP REPLICA and \
+        RESET REPLICA ALL on it, and the cluster attaches it again";
+    (replica.requires_tls && is_unverified).then(|| replica.about(text))
 }
 
 /// Lists the settings that put commits or replicas at risk, but do not prevent replication.

@@ -15,7 +15,7 @@ const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_s
     OR Variable_name LIKE 'replicate\\_%' OR Variable_name IN ('version', 'server_id', 'server_uuid', \
     'log_bin', 'binlog_format', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'sync_binlog', \
     'innodb_flush_log_at_trx_commit', 'binlog_expire_logs_seconds', 'clone_buffer_size', \
-    'enforce_gtid_consistency')";
+    'enforce_gtid_consistency', 'ssl_ca')";
 /// An installation may come with an empty database `test`, and a file system with `lost+found`.
 const DATABASES: &str = "SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA \
     WHERE SCHEMA_NAME NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
@@ -30,6 +30,8 @@ pub(super) struct ServerFacts {
     /// The server's name in messages.
     pub(super) name: String,
     pub(super) mariadb: bool,
+    /// True if the shard is configured with `tls_ca`.
+    pub(super) requires_tls: bool,
     /// Global variables, filters and `rpl_status`, with the words `source` and `replica` in their names.
     pub(super) settings: NamedValues,
     /// See [`ServerDefaults::agreement_query`].
@@ -149,6 +151,7 @@ async fn query(
     Ok(ServerFacts {
         name,
         mariadb: server.mariadb,
+        requires_tls: login.tls_ca.is_some(),
         settings,
         agreed: agreed.into_iter().flatten().collect(),
         grants,

@@ -57,6 +57,7 @@ pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Fin
             messages.extend(checks::differences(replica, &members, false));
             messages.extend(checks::wrong_settings(replica, false));
             messages.extend(checks::risky_settings(replica));
+            messages.extend(checks::unverified_source(replica));
         }
     }
     let is_known = |id: &&String| {

@@ -188,6 +188,7 @@ pub(crate) async fn exchange(
     let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
     let known_effects = options.known_effects;
     options.holds_ok_without_id = insert_id::may_be_lost(flags);
+    options.may_write = !flags.changes_nothing;
     let mut end = relay_on(s, shard, options).await?;
     if known_effects {
         s.branches.held(shard)?.conn()?.mark_state_known();

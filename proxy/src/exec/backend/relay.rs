@@ -108,6 +108,19 @@ pub(crate) async fn relay(
     if end.err.is_none() {
         r.conn.note_status(r.options.expect, end.status);
         r.conn.note_changes(end.status, &end.session_state);
+        if r.options.may_write
+            && !r.conn.in_transaction
+            && let Err(error) = r.conn.confirm_commit().await
+        {
+            // The packet that reports success has not been flushed yet.
+            if r.options.part == Part::Whole {
+                r.io.rewind(end.before_last_packet);
+            }
+            return Err(RelayError::Shard {
+                error,
+                resumable: true,
+            });
+        }
     }
     Ok(end)
 }

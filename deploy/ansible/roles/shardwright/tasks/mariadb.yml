@@ -4,14 +4,14 @@
 
 - name: Copy MariaDB's certificate
   ansible.builtin.copy:
-    src: "{{ sw_secrets }}/host-{{ inventory_hostname }}.{{ item }}"
+    src: "{{ sw_secrets }}/{{ item }}"
     dest: /etc/mysql/shardwright/
     owner: root
     group: mysql
     mode: "0640"
     directory_mode: "0750"
   diff: false
-  loop: [key, pem]
+  loop: [ca.pem, "host-{{ inventory_hostname }}.key", "host-{{ inventory_hostname }}.pem"]
   register: sw_certificate
 
 - name: Configure MariaDB

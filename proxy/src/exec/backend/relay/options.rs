@@ -36,6 +36,8 @@ pub(crate) struct RelayOptions {
     pub insert_id: Option<u64>,
     /// Leave an OK packet without an insert id in [`RelayEnd::held_ok`], for the caller to send.
     pub holds_ok_without_id: bool,
+    /// The statement may write, so its success outside a transaction may report a commit.
+    pub may_write: bool,
     /// The part of the client's response to produce.
     pub part: Part,
     /// Warning count of the preceding parts.
@@ -60,6 +62,7 @@ impl Default for RelayOptions {
             status_cleared: 0,
             insert_id: None,
             holds_ok_without_id: false,
+            may_write: false,
             part: Part::Whole,
             warnings_before: 0,
             columns: None,
@@ -99,6 +102,8 @@ pub(crate) struct RelayEnd {
     pub ok: Option<OkPacket>,
     /// The OK packet for the client, if it has not been sent.
     pub held_ok: Option<Box<OkPacket>>,
+    /// The mark of the client's output queue before the last control packet.
+    pub before_last_packet: (usize, u8),
     /// Session state changes reported by the last packet.
     pub session_state: Vec<u8>,
     /// The ERR packet, if the statement failed.

@@ -64,6 +64,7 @@ pub(super) fn pass(
                 end.bytes += n;
                 let numbered = !(later && columns_first);
                 let packet = &buf[at..at + n];
+                end.before_last_packet = (io.mark().0, packet[3]);
                 if let Err(e) = pass_control(io, options, end, control, numbered, packet) {
                     return (at, Err(PassError::Malformed(e)));
                 }

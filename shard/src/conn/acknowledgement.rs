@@ -1,0 +1,50 @@
+//! Holds back the success of a commit that a replica may not have; see [`crate::semi_sync`].
+
+use super::liveness::{WaitAborted, wait_while_live};
+use super::{ServerConn, ServerResponse};
+use crate::error::ShardError;
+use errors::AvailabilityError;
+
+impl ServerConn {
+    /// Must follow a successful response that may report a commit, before anyone relies on it. Returns at
+    /// once unless there is a reason for doubt. After an error, the outcome is unknown.
+    pub async fn confirm_commit(&mut self) -> Result<(), ShardError> {
+        if !self.term.is_marked() || !self.term.semi_sync().doubts(self.requested_at) {
+            return Ok(());
+        }
+        // Boxed, because this future is embedded in that of every statement.
+        Box::pin(self.wait_for_check()).await
+    }
+
+    /// Like [`Self::run_internal`], for a write. It is confirmed even without a reason for doubt.
+    pub(crate) async fn run_internal_write(
+        &mut self,
+        text: &str,
+    ) -> Result<ServerResponse, ShardError> {
+        let response = self.run_internal(text).await?;
+        self.wait_for_check().await?;
+        Ok(response)
+    }
+
+    async fn wait_for_check(&mut self) -> Result<(), ShardError> {
+        let term = self.term.clone();
+        if !term.is_marked() || !term.semi_sync().is_checked() {
+            return Ok(());
+        }
+        // A caller that is cancelled here has not processed the response.
+        let was_dirty = std::mem::replace(&mut self.dirty, true);
+        let limit = Some(self.timeouts.commit());
+        let verdict = term.semi_sync().next_verdict();
+        let why = match wait_while_live(self.liveness(), limit, verdict).await {
+            Ok(Ok(())) => {
+                self.dirty = was_dirty;
+                return Ok(());
+            }
+            Ok(Err(why)) => why.to_string(),
+            Err(WaitAborted::Down(why)) => why,
+            Err(timeout) => self.aborted(timeout).to_string(),
+        };
+        let shard = self.shard.to_string();
+        Err(AvailabilityError::CommitUnconfirmed { shard, why }.into())
+    }
+}
