@@ -11,7 +11,6 @@ mod replica_reads;
 pub mod replication_tls;
 mod resharding;
 mod schema_changes;
-pub mod shutdown;
 mod stalled_commits;
 mod switchover;
 pub mod transfers;

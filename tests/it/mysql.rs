@@ -19,6 +19,7 @@ mod postgres;
 mod recovery;
 mod resharding;
 mod server_options;
+mod shutdown;
 mod smoke;
 mod staged_writes;
 mod user_variables;

@@ -48,8 +48,7 @@ area! {
     /// The primary reported a commit as done, and the proxy could not confirm that a replica has it. A server
     /// that shuts down stops waiting for its replicas. A failover may keep the commit or discard it.
     CommitUnconfirmed { shard: String, why: String } = ER_ERROR_DURING_COMMIT, Unavailable, AfterCheck:
-        "no replica of shard {shard} is known to have the commit, so a failover may discard it ({why}); \
-         check the data before retrying";
+        "a failover of shard {shard} may discard the commit, because no replica is known to have it: {why}";
 
     /// An internal request that a healthy server completes immediately timed out. The proxy closed the
     /// connection. The message names the timeout setting.

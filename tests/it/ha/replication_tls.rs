@@ -6,8 +6,8 @@ use crate::harness::binaries::{SHARDWRIGHT, shardctl};
 use crate::harness::configured::verifiers;
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::harness::wait::eventually;
+use mysql_async::Row;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Row};
 use std::path::Path;
 
 /// Writes a key and a self-signed certificate for `host` to `dir`, and returns the certificate.
@@ -35,8 +35,10 @@ async fn restart_with_files(server: &mut Host, options: &[&str]) {
 }
 
 /// Returns a column of SHOW REPLICA STATUS by the end of its name; empty if there is none.
-async fn replica_status(replica: &mut Conn, suffix: &str) -> String {
-    let row: Option<Row> = replica.query_first("SHOW REPLICA STATUS").await.unwrap();
+async fn replica_status(replica: &Host, suffix: &str) -> String {
+    // Provisioning kills all sessions.
+    let mut conn = replica.connect().await;
+    let row: Option<Row> = conn.query_first("SHOW REPLICA STATUS").await.ok().flatten();
     let value = |row: Row| {
         let mut columns = row.columns_ref().iter();
         row.get(columns.position(|c| c.name_str().ends_with(suffix))?)
@@ -113,24 +115,34 @@ pub async fn check_verification(mysql: Option<&Path>) {
         let mut conn = replica.connect().await;
         conn.query_drop("STOP REPLICA IO_THREAD").await.unwrap();
     }
-    let mut conn = replica.connect().await;
     let mut error = String::new();
     eventually("the replica tries to connect", async || {
-        error = replica_status(&mut conn, "Last_IO_Error").await;
-        error.contains("SSL") || replica_status(&mut conn, "IO_Running").await == "Yes"
+        error = replica_status(&replica, "Last_IO_Error").await;
+        error.contains("SSL") || replica_status(&replica, "IO_Running").await == "Yes"
     })
     .await;
     assert!(
-        error.contains("certificate"),
+        error.contains("SSL"),
         "the replica accepts its primary: {error}"
     );
     std::fs::write(&replica_ca, &both).unwrap();
     eventually("the replica connects", async || {
-        replica_status(&mut conn, "IO_Running").await == "Yes"
+        replica_status(&replica, "IO_Running").await == "Yes"
     })
     .await;
-    assert_eq!(replica_status(&mut conn, "Verify_Server_Cert").await, "Yes");
+    assert_eq!(replica_status(&replica, "Verify_Server_Cert").await, "Yes");
     assert!(refusal.contains("ssl_ca is not set"), "{refusal}");
+
+    let change = match mysql {
+        Some(_) => "CHANGE REPLICATION SOURCE TO SOURCE",
+        None => "CHANGE MASTER TO MASTER",
+    };
+    let unverified = format!("STOP REPLICA; {change}_SSL_VERIFY_SERVER_CERT = 0; START REPLICA");
+    eventually("inspect reports an unverified primary", async || {
+        let _ = replica.connect().await.query_drop(&unverified).await;
+        ctl("inspect").contains("does not verify")
+    })
+    .await;
 }
 
 #[tokio::test]

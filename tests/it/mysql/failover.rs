@@ -13,14 +13,6 @@ async fn writes_resume_after_each_fault() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutdown_acknowledges_no_waiting_commit() {
-    if enter_namespace(module_path!(), "shutdown_acknowledges_no_waiting_commit") {
-        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
-        crate::ha::shutdown::shut_down_with_waiting_commits(Some(&root)).await;
-    }
-}
-
 #[tokio::test]
 async fn clone_and_replica_verify_the_primary() {
     if enter_namespace(module_path!(), "clone_and_replica_verify_the_primary") {

@@ -265,8 +265,8 @@ fn missing_privileges(server: &ServerFacts, provisions: bool) -> Vec<&'static st
 pub(super) fn unverified_source(replica: &ServerFacts) -> Option<String> {
     let mut channels = replica.channels.iter();
     let is_unverified = channels.any(|c| value(c, "source_ssl_verify_server_cert") == "No");
-    let text = "it does not verify the primary's certificate; once it has ssl_ca, run STOP REPLICA and \
-        RESET REPLICA ALL on it, and the cluster attaches it again";
+    let text = "it does not verify the primary's certificate; set ssl_ca on all instances, and \
+        then run shardctl shard switchover, which attaches them again";
     (replica.requires_tls && is_unverified).then(|| replica.about(text))
 }
 

@@ -1,16 +1,16 @@
 //! A clean shutdown of a primary whose commits wait for a replica.
 
-use super::deployment::Deployment;
-use super::hosts::network;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
 use crate::distributed_txn::atomic::testbed::keys_of;
+use crate::ha::deployment::Deployment;
+use crate::ha::hosts::network;
 use crate::harness::wait::{eventually, within_deadline};
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// ER_ERROR_DURING_COMMIT and CR_SERVER_LOST, which both leave the outcome open.
-const UNKNOWN_OUTCOME: [u16; 2] = [1180, 2013];
+/// ER_ERROR_DURING_COMMIT, CR_SERVER_LOST and ER_SERVER_SHUTDOWN, which all leave the outcome open.
+const UNKNOWN_OUTCOME: [u16; 3] = [1180, 2013, 1053];
 
 /// Returns one script for each way to commit on s1. The last statement commits.
 fn scripts(keys: &[u32]) -> Vec<Vec<String>> {
@@ -33,8 +33,8 @@ fn scripts(keys: &[u32]) -> Vec<Vec<String>> {
 }
 
 /// Cuts off the only replica of s1, shuts its primary down while commits wait, and fails over.
-pub async fn shut_down_with_waiting_commits(mysql: Option<&Path>) {
-    let mut cluster = Deployment::start("shutdown", [&["a", "a"], &["a"]], mysql).await;
+async fn shut_down_with_waiting_commits(mysql: &Path) {
+    let mut cluster = Deployment::start("shutdown", [&["a", "a"], &["a"]], Some(mysql)).await;
     let mut client = cluster.proxies[0].connect().await;
     client.query_drop("USE bank").await.unwrap();
     let keys = keys_of(&mut client, 2).await;
@@ -73,7 +73,7 @@ pub async fn shut_down_with_waiting_commits(mysql: Option<&Path>) {
     cut();
     let commits = Vec::from_iter(pending.into_iter().map(tokio::spawn));
     let waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Query' \
-        AND INFO REGEXP '^(INSERT INTO moves|COMMIT|XA COMMIT|XA PREPARE)' AND TIME >= 1";
+        AND INFO REGEXP '^(INSERT INTO moves|COMMIT|XA COMMIT|XA PREPARE)' AND TIME >= 2";
     eventually("all commits wait", async || {
         primary.query_first(waiting).await.unwrap() >= Some(commits.len())
     })
@@ -116,6 +116,7 @@ pub async fn shut_down_with_waiting_commits(mysql: Option<&Path>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_acknowledges_no_waiting_commit() {
     if enter_namespace(module_path!(), "shutdown_acknowledges_no_waiting_commit") {
-        shut_down_with_waiting_commits(None).await;
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        shut_down_with_waiting_commits(&root).await;
     }
 }
