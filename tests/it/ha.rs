@@ -9,6 +9,7 @@ pub mod lost_locks;
 pub mod partitions;
 mod provisioning;
 mod replica_reads;
+pub mod replication_tls;
 mod resharding;
 mod schema_changes;
 mod stalled_commits;

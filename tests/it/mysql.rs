@@ -21,6 +21,7 @@ mod privileges;
 mod recovery;
 mod resharding;
 mod server_options;
+mod shutdown;
 mod smoke;
 mod staged_writes;
 mod user_variables;

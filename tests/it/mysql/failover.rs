@@ -12,3 +12,11 @@ async fn writes_resume_after_each_fault() {
         fail_over_repeatedly(count("SHARDWRIGHT_FAILOVERS", 1, 4), Some(&root)).await;
     }
 }
+
+#[tokio::test]
+async fn clone_and_replica_verify_the_primary() {
+    if enter_namespace(module_path!(), "clone_and_replica_verify_the_primary") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::replication_tls::check_verification(Some(&root)).await;
+    }
+}
