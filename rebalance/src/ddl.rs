@@ -6,3 +6,4 @@ pub(crate) mod foreign_keys;
 pub(crate) mod routines;
 pub(crate) mod table_definition;
 pub(crate) mod triggers;
+pub mod views;

@@ -15,7 +15,7 @@ pub mod distinct_pushdown;
 pub mod dml;
 mod dml_cte;
 mod expr_builder;
-mod expr_children;
+pub(crate) mod expr_children;
 pub mod expr_properties;
 mod from;
 pub(crate) mod implied_predicates;

@@ -38,6 +38,8 @@ pub struct SchemaTableEdit {
     pub table: &'static str,
     /// The sharded tables whose sizes the query may show.
     pub sized: Vec<TableName>,
+    /// The sizes of those tables, to be read from their shards.
+    pub totals: TotalSizes,
     /// All columns of the information_schema table, to be read from a shard.
     pub columns: Vec<String>,
     hides_index_tables: bool,
@@ -69,7 +71,8 @@ pub(crate) fn edits(
     let edit = |table: &'static str| {
         let filter = lookup.filter_on(table, args)?;
         let admitted = || catalog.tables.values().filter(|t| filter.admits(&t.name));
-        let shows_sizes = table == "TABLES" && table_sizes::may_be_shown(args.text, args.tokens);
+        let shows_sizes = table_sizes::partition_expression(table).is_some()
+            && table_sizes::may_be_shown(args.text, args.tokens);
         let sized = admitted().filter(|t| shows_sizes && t.sharding().is_some());
         let sized = Vec::from_iter(sized.map(|t| t.name.clone()));
         let hides_index_tables =
@@ -83,6 +86,7 @@ pub(crate) fn edits(
         is_needed.then_some(SchemaTableEdit {
             table,
             sized,
+            totals: TotalSizes::new(),
             columns: Vec::new(),
             hides_index_tables,
             keys,
@@ -100,7 +104,6 @@ pub fn rewrite(
     (database, flavor): (Option<&str>, Flavor),
     (text, tokens): (&[u8], &[Token]),
     edits: &[SchemaTableEdit],
-    totals: &TotalSizes,
 ) -> Vec<u8> {
     // MariaDB names a result column as the query spells it, except for columns of a derived table.
     let names = tokens.iter().filter_map(|t| spelling_of(text, *t));
@@ -108,7 +111,7 @@ pub fn rewrite(
     let written: Vec<String> = names.filter(|_| keeps_spelling).collect();
     let mut splices = Splices::default();
     for edit in edits {
-        let query = edit.query(&written, totals, flavor);
+        let query = edit.query(&written, flavor);
         for (range, with) in in_place_of((edit.table, &query), database, text, tokens) {
             splices.replace(range, with);
         }
@@ -123,12 +126,14 @@ impl SchemaTableEdit {
         self.keys.retain(|key| is_visible(&key.child));
     }
 
-    fn query(&self, written: &[String], totals: &TotalSizes, flavor: Flavor) -> String {
+    fn query(&self, written: &[String], flavor: Flavor) -> String {
+        let partition =
+            table_sizes::partition_expression(self.table).filter(|_| !self.totals.is_empty());
         let item = |column: &String| {
             let name = written.iter().find(|n| n.eq_ignore_ascii_case(column));
             let size = SIZE_COLUMNS.iter().position(|c| c.0 == column);
-            let value = match size.filter(|_| self.table == "TABLES" && !totals.is_empty()) {
-                Some(size) => table_sizes::total(size, totals),
+            let value = match size.zip(partition) {
+                Some((size, partition)) => table_sizes::total(size, partition, &self.totals),
                 None => quote_name(column),
             };
             format!("{value} AS {}", quote_name(name.unwrap_or(column)))

@@ -26,7 +26,7 @@ mod session_tracking;
 pub mod status;
 mod stored_objects;
 mod table_locks;
-mod table_sizes;
+pub mod table_sizes;
 pub(crate) mod temporary_tables;
 pub mod transaction;
 pub mod undo_log;

@@ -12,6 +12,7 @@ mod hints;
 mod index_ddl;
 mod json;
 mod locks;
+mod migrations;
 mod name_case;
 mod parameters;
 mod partitions;

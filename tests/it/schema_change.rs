@@ -9,6 +9,7 @@ pub mod epoch_barrier;
 pub mod foreign_key_rules;
 pub mod global_indexes;
 pub mod job_runner;
+pub mod migrations;
 pub mod online;
 pub mod partitions;
 pub mod resumption;

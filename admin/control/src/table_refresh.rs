@@ -6,6 +6,7 @@ use crate::refusal::refused;
 use crate::shard_tables::holders;
 use catalog::{Catalog, ChangeResult, Command, Rejected, TableDefinition, TableName};
 use meta_client::{MetaError, Precondition};
+use rebalance::ddl::views::{refresh_views, set_definitions};
 use schema::{definition_update, difference, is_current};
 use std::time::Duration;
 
@@ -41,6 +42,12 @@ pub(crate) async fn refresh(
                 let known = updates.wait_for(|c| c.epoch >= now);
                 // On a timeout, the next attempt reports the conflict.
                 let _ = tokio::time::timeout(CATALOG_WAIT, known).await;
+            }
+            Ok(done) if !request.dry_run => {
+                let table = std::slice::from_ref(&request.table);
+                let views = refresh_views(&cluster.meta, &cluster.shards, table, set_definitions);
+                let failed = |why| refused(format!("cannot refresh the table's views: {why}"));
+                return views.await.map(|()| done).map_err(failed);
             }
             done => return done,
         }

@@ -15,7 +15,7 @@ pub enum Enforcement {
     NotEnforced,
     /// Only the catalog has the key, and its referential actions never run.
     NotEnforcedWithoutCascade,
-    /// Colocated where possible, otherwise not enforced. Only for a database.
+    /// Colocated where resharding can verify that, otherwise not enforced. Only for a database.
     ColocatedOrNotEnforced,
 }
 

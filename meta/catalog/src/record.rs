@@ -105,6 +105,12 @@ impl Catalog {
             TableId(0) => TableId(self.next_id()),
             known => known,
         };
+        // A table that gets a new id for its sequence still has the rows of its last cutover.
+        let replaced = self.tables.get(&record.name).filter(|t| t.id != id);
+        let cutover = replaced.and_then(|t| self.moved.get(&t.id)).copied();
+        if let Some(epoch) = cutover.filter(|_| record.id != TableId(0)) {
+            Arc::make_mut(&mut self.moved).insert(id, epoch);
+        }
         let placement = match record.placement {
             PlacementRecord::Single(s) => Placement::Single(s),
             PlacementRecord::View(s) => Placement::View(s),

@@ -5,7 +5,7 @@ use super::lease::{Generations, Surroundings};
 use super::sequence::{IdAction, IdRequest, IdResult, Requester, Sequence, SequenceSpec};
 use crate::metrics::Metrics;
 use catalog::sequence::{LeasedIds, SequenceClaim, SequenceGrant};
-use catalog::{Change, ChangeResult, Placement, Table, TableId};
+use catalog::{Catalog, Change, ChangeResult, JobId, JobKind, Placement, Table, TableId};
 use meta_client::{MetaError, MetaService};
 use peers::call::ids::{BorrowIds, BorrowedIds, IdRefusal};
 use peers::{CallRefused, PeerError, Peers};
@@ -172,8 +172,30 @@ impl Sequences {
     pub(super) async fn request(&self, table: TableId, request: IdRequest) -> IdResult {
         match self.with(table, |s| s.try_issue(request, Instant::now())) {
             Some(Some(ids)) => Ok(ids),
-            _ => Box::pin(self.wait(table, request)).await,
+            Some(None) => Box::pin(self.wait(table, request)).await,
+            None => {
+                Box::pin(self.await_restart(table)).await?;
+                Box::pin(self.wait(table, request)).await
+            }
         }
+    }
+
+    /// Waits while a DDL job, whose id the table has taken, determines where its new sequence starts.
+    async fn await_restart(&self, table: TableId) -> Result<(), IdRefusal> {
+        let is_restarting = |catalog: &Catalog| {
+            let job = catalog.jobs.get(&JobId(table.0)).map(|job| &job.kind);
+            matches!(job, Some(JobKind::Ddl(ddl)) if ddl.phase.is_applying())
+                && catalog.tables.values().any(|t| t.id == table)
+        };
+        let mut catalogs = self.0.meta.watch();
+        let started = catalogs.wait_for(|catalog| !is_restarting(catalog));
+        if matches!(timeout(STATEMENT_WAIT, started).await, Ok(Ok(_))) {
+            return Ok(());
+        }
+        Err(IdRefusal::Unavailable(format!(
+            "DDL job {} is resetting the AUTO_INCREMENT value; see shardctl job list",
+            table.0
+        )))
     }
 
     async fn wait(&self, table: TableId, request: IdRequest) -> IdResult {

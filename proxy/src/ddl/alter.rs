@@ -139,15 +139,26 @@ impl DdlExecutor<'_> {
             }
             match Box::pin(self.plan_alter(request)).await? {
                 AlterPlan::OnShards(plan) => Box::pin(self.alter_on_shards(request, plan)).await?,
-                AlterPlan::Rebuild(job) => Box::pin(self.rebuild(name, *job)).await?,
+                AlterPlan::Rebuild(job) => {
+                    if request.changes_key {
+                        // Statements on the views would still be routed by the old key.
+                        Box::pin(self.gather_views_of(name)).await?;
+                    }
+                    Box::pin(self.rebuild(name, *job)).await?
+                }
             }
         }
         // A column that their foreign keys reference may have been renamed.
         let children = child_tables(&self.worker.catalog(), std::slice::from_ref(name));
         self.refresh_definitions(&children).await;
         let now = self.find(name);
-        self.raise_auto_increment(now.as_deref().unwrap_or(entry), run)
-            .await
+        let now = now.as_deref().unwrap_or(entry);
+        // A table with a new id has a new sequence, which starts at the requested value.
+        if now.id == entry.id {
+            Box::pin(self.warn_unless_lowered(now, run)).await?;
+            self.raise_auto_increment(now, run).await?;
+        }
+        Ok(())
     }
 
     /// Starts or resumes the job in which the shards apply the statement, and runs it to its end.
@@ -234,6 +245,7 @@ impl DdlExecutor<'_> {
         if let Err(stop) = done {
             return Err(self.revert_alter(job, name, &before).await?.unwrap_or(stop));
         }
+        Box::pin(self.lower_auto_increment(job, name, run)).await?;
         let known = self.find(name).ok_or(DdlError::JobCancelled)?;
         Box::pin(self.finish_alter(job, (&known, &before), change)).await
     }

@@ -9,7 +9,7 @@ use catalog::global_index::is_index_table;
 use catalog::{ShardId, TableName};
 use errors::{Cause, ReadError};
 use router::ListPlan;
-use router::table_sizes::SIZE_COLUMNS;
+use router::table_sizes::{SIZE_COLUMNS, SizedObject};
 use std::collections::BTreeMap;
 use txn::undo::is_undo_trigger;
 use wire::resultset::ResultSet;
@@ -82,9 +82,13 @@ async fn filter_and_send(
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));
         let listed: Vec<TableName> = set.rows.iter().filter_map(name).collect();
-        let totals = table_sizes::totals(s, run.catalog, &listed).await?;
+        let totals = table_sizes::totals(s, run.catalog, "TABLES", &listed).await?;
         for row in &mut set.rows {
-            let Some(total) = name(row).and_then(|name| totals.get(&name)) else {
+            let whole = name(row).map(|table| SizedObject {
+                table,
+                partition: String::new(),
+            });
+            let Some(total) = whole.and_then(|whole| totals.get(&whole)) else {
                 continue;
             };
             for (column, value) in set.columns.iter().zip(row) {

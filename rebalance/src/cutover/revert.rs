@@ -3,6 +3,7 @@
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
 use crate::cutover::operations::{has_foreign_keys, row_move};
+use crate::ddl::views::{refresh_views, set_definitions};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
@@ -22,7 +23,21 @@ pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result
         ReshardMethod::TableSwap => revert_on(servers, plan, *shard).await,
         ReshardMethod::RowMove => row_move::revert_on(servers, plan, *shard).await,
     });
-    join_all(each).await.into_iter().collect()
+    join_all(each)
+        .await
+        .into_iter()
+        .collect::<Result<(), _>>()?;
+    refresh_views_of_altered(servers, plan).await
+}
+
+/// Gives the views of a rebuilt table the column types of the table that now has its name on the shards.
+pub(crate) async fn refresh_views_of_altered(
+    servers: &Servers,
+    plan: &CopyPlan,
+) -> Result<(), ReshardError> {
+    let altered = plan.tables.iter().filter(|t| t.conversion.is_some());
+    let names = Vec::from_iter(altered.map(|t| t.name.clone()));
+    refresh_views(&servers.meta, &servers.shards, &names, set_definitions).await
 }
 
 async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result<(), ReshardError> {

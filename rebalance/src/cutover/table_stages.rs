@@ -5,7 +5,7 @@ use crate::backfill::row_diff::Mismatch;
 use crate::context::JobContext;
 use crate::cutover::attempt::BufferedTables;
 use crate::cutover::operations::Cutover;
-use crate::cutover::revert::revert_cutover;
+use crate::cutover::revert::{refresh_views_of_altered, revert_cutover};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::Layout;
 use crate::state_machine::Stage;
@@ -59,6 +59,7 @@ impl BufferedTables for TableCutover<'_> {
             }
             Stage::RenameIn => {
                 cutover.rename_in(until).await?;
+                refresh_views_of_altered(&self.cx.servers, self.plan).await?;
                 raise_ids(self.cx, (self.job, self.plan), cutover).await
             }
         }

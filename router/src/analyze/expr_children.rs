@@ -244,7 +244,7 @@ pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
 }
 
 /// True for a bare column reference.
-pub(super) fn is_name(e: &Expr) -> bool {
+pub(crate) fn is_name(e: &Expr) -> bool {
     match e {
         Expr::Nested(e) => is_name(e),
         e => matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),

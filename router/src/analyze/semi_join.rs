@@ -66,7 +66,7 @@ impl JoinKeyType {
         })
     }
 
-    pub(super) fn of_both(a: &Column, b: &Column) -> Option<Self> {
+    pub(crate) fn of_both(a: &Column, b: &Column) -> Option<Self> {
         let kind = Self::of(a).filter(|kind| Self::of(b) == Some(*kind))?;
         let is_compatible = match kind {
             Self::Text | Self::Ascii => a.collation == b.collation,
@@ -275,7 +275,7 @@ impl<'a> Analysis<'a> {
 }
 
 /// The operands of `=`.
-pub(super) fn operands(e: &Expr) -> Option<(&Expr, &Expr)> {
+pub(crate) fn operands(e: &Expr) -> Option<(&Expr, &Expr)> {
     match e {
         Expr::BinaryOp {
             left,

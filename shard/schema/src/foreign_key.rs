@@ -127,10 +127,24 @@ pub enum KeyDecision {
     NotEnforced,
 }
 
+/// Whether the caller of [`decide`] verifies that existing children have their parent's sharding key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowCheck {
+    /// Resharding checks all rows, and refuses a colocated key that they contradict.
+    AllRows,
+    /// Only the names suggest colocation, and a comment's `user_id` is not that of its post.
+    NoRows,
+}
+
 /// Applies the declarations to a key of `child`: those in its options, then those that the catalog has for
 /// its name, or else the default of its database. A key whose parent does not exist yet is kept unless it is
 /// declared NOT ENFORCED. The error shows the statements that would allow the key.
-pub fn decide(catalog: &Catalog, child: &Table, key: &ForeignKey) -> Result<KeyDecision, DdlError> {
+pub fn decide(
+    catalog: &Catalog,
+    child: &Table,
+    key: &ForeignKey,
+    check: RowCheck,
+) -> Result<KeyDecision, DdlError> {
     let locality = locality(catalog, child, key);
     let can_keep = locality == KeyLocality::Local || parent_of(catalog, child, key).is_none();
     let widened = |any_names: bool| match &locality {
@@ -146,6 +160,7 @@ pub fn decide(catalog: &Catalog, child: &Table, key: &ForeignKey) -> Result<KeyD
         Enforcement::Colocated => widened(is_for_key),
         Enforcement::NotEnforced => unenforced(),
         Enforcement::NotEnforcedWithoutCascade => Some(KeyDecision::NotEnforced),
+        Enforcement::ColocatedOrNotEnforced if check == RowCheck::NoRows => unenforced(),
         Enforcement::ColocatedOrNotEnforced => widened(is_for_key).or_else(unenforced),
     };
     let for_name = catalog.foreign_key_rules.get(&child.name);

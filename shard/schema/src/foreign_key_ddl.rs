@@ -2,7 +2,7 @@
 //! shards, and computes the keys that only the catalog has afterwards.
 
 use crate::foreign_key::{
-    KeyDecision, decide, declared_rule, index_name, missing_parent_key, starts_with,
+    KeyDecision, RowCheck, decide, declared_rule, index_name, missing_parent_key, starts_with,
 };
 use crate::foreign_key_text::{constraint, index, parent_key};
 use crate::rule;
@@ -217,8 +217,8 @@ impl<'a> KeyRewrite<'a> {
             let key = foreign_key(&self.table.name, added, statement.mariadb);
             let predicted = rule.map(|rule| self.sharded(rule, &key));
             let decision = match &predicted {
-                None => decide(statement.catalog, &self.table, &key)?,
-                Some(Some(table)) => decide(statement.catalog, table, &key)?,
+                None => decide(statement.catalog, &self.table, &key, RowCheck::NoRows)?,
+                Some(Some(table)) => decide(statement.catalog, table, &key, RowCheck::NoRows)?,
                 // The invalid rule is reported once the table's columns are known.
                 Some(None) => KeyDecision::Keep,
             };

@@ -3,7 +3,7 @@
 use crate::column::{self, DefaultFormat};
 use crate::trigger;
 use catalog::TableName;
-use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
+use catalog::definition::{Action, Column, ForeignKey, TableDefinition, UniqueKey};
 use shard::{EngineCommand, ServerConn, ShardError};
 use sql::ident::quote_string;
 use sql::{Flavor, LexMode};
@@ -69,6 +69,21 @@ pub async fn table(
     let exact = found.remove(&name.table);
     // The server may store names in lower case.
     Ok(exact.or_else(|| found.into_values().next()))
+}
+
+/// Reads only the columns of a table or view; empty if it does not exist or the server cannot open it.
+pub async fn columns_of(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<Vec<Column>, ShardError> {
+    let scope = Scope {
+        database: &name.database,
+        table: Some(&name.table),
+    };
+    let mut found = columns(conn, &scope).await?;
+    let exact = found.remove(&name.table);
+    let info = exact.or_else(|| found.into_values().next());
+    Ok(info.unwrap_or_default().definition.columns)
 }
 
 /// Reads every table and view of a database.

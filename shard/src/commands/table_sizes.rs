@@ -1,4 +1,4 @@
-//! Table sizes from information_schema.TABLES.
+//! Table sizes from information_schema.TABLES and PARTITIONS.
 
 use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
@@ -6,6 +6,28 @@ use crate::error::ShardError;
 use catalog::TableName;
 use sql::ident::quote_string;
 use std::collections::BTreeSet;
+
+/// The sizes that [`ServerConn::sizes_of`] reads.
+#[derive(Debug, Clone, Copy)]
+pub struct SizeQuery<'a> {
+    /// TABLES or PARTITIONS.
+    pub schema_table: &'a str,
+    /// The SQL expression for [`SizeRow::partition`].
+    pub partition: &'a str,
+    /// The numeric columns.
+    pub columns: &'a [&'a str],
+}
+
+/// The sizes of a table or partition on one server.
+#[derive(Debug, Clone)]
+pub struct SizeRow {
+    /// The table.
+    pub table: TableName,
+    /// Identifies the partition; empty for a whole table.
+    pub partition: String,
+    /// The values of [`SizeQuery::columns`], with 0 for NULL.
+    pub sizes: Vec<u64>,
+}
 
 impl ServerConn {
     /// Returns the column names of a table of information_schema.
@@ -15,14 +37,14 @@ impl ServerConn {
         Ok(rows.filter_map(|row| row.into_iter().next()).collect())
     }
 
-    /// Returns the numeric `columns` (0 for NULL) for those of `tables` that the account can see. `raw` is
-    /// the connection's NO_BACKSLASH_ESCAPES.
+    /// Returns the sizes of those of `tables` that the account can see. `raw` is the connection's
+    /// NO_BACKSLASH_ESCAPES.
     pub async fn sizes_of(
         &mut self,
         tables: &[&TableName],
-        columns: &[&str],
+        query: SizeQuery<'_>,
         raw: bool,
-    ) -> Result<Vec<(TableName, Vec<u64>)>, ShardError> {
+    ) -> Result<Vec<SizeRow>, ShardError> {
         if !self.engine.is_native() {
             let sizes = self
                 .ask_engine(EngineCommand::TableSizes, NO_ARGUMENTS)
@@ -36,15 +58,16 @@ impl ServerConn {
                     "DATA_LENGTH" => bytes.parse().unwrap_or(0),
                     _ => 0,
                 };
-                Some((
-                    TableName::new(database, table),
-                    columns.iter().map(value).collect(),
-                ))
+                Some(SizeRow {
+                    table: TableName::new(database, table),
+                    partition: String::new(),
+                    sizes: query.columns.iter().map(value).collect(),
+                })
             };
             return Ok(sizes
                 .into_iter()
                 .filter_map(of_table)
-                .filter(|(name, _)| tables.contains(&name))
+                .filter(|row| tables.contains(&&row.table))
                 .collect());
         }
         let list = |part: fn(&TableName) -> &str| {
@@ -52,20 +75,25 @@ impl ServerConn {
             Vec::from_iter(names).join(", ")
         };
         let sql = format!(
-            "SELECT TABLE_SCHEMA, TABLE_NAME, {} FROM information_schema.TABLES \
+            "SELECT TABLE_SCHEMA, TABLE_NAME, {}, {} FROM information_schema.{} \
              WHERE TABLE_SCHEMA IN ({}) AND TABLE_NAME IN ({})",
-            columns.join(", "),
+            query.partition,
+            query.columns.join(", "),
+            query.schema_table,
             list(|t| &t.database),
             list(|t| &t.table),
         );
         let sizes = |row: Vec<String>| {
-            let [database, table, sizes @ ..] = &row[..] else {
+            let [database, table, partition, sizes @ ..] = &row[..] else {
                 return None;
             };
-            let sizes = sizes.iter().map(|n| n.parse().unwrap_or(0)).collect();
-            Some((TableName::new(database, table), sizes))
+            Some(SizeRow {
+                table: TableName::new(database, table),
+                partition: partition.clone(),
+                sizes: sizes.iter().map(|n| n.parse().unwrap_or(0)).collect(),
+            })
         };
         let rows = self.rows_of(&sql).await?.into_iter().filter_map(sizes);
-        Ok(rows.filter(|(name, _)| tables.contains(&name)).collect())
+        Ok(rows.filter(|row| tables.contains(&&row.table)).collect())
     }
 }

@@ -242,7 +242,7 @@ pub async fn check_forward_references(c: &mut Conn, db: &str) {
         format!("CREATE SHARDING RULE FOR DATABASE {db} FOREIGN KEYS COLOCATED OR NOT ENFORCED");
     let statements = [
         default.as_str(),
-        "CREATE SHARDING RULE FOR item HASH (uid)",
+        "CREATE SHARDING RULE FOR item HASH (uid) FOREIGN KEY (oid) COLOCATED",
         "SET foreign_key_checks = 0",
         "CREATE TABLE item (uid BIGINT NOT NULL, oid BIGINT, p INT, KEY of_order (oid), KEY of_product (p), \
          CONSTRAINT of_order FOREIGN KEY (oid) REFERENCES o (id), \

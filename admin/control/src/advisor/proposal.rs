@@ -5,7 +5,7 @@ use super::schema_graph::{Entity, SchemaGraph, TableNode};
 use admin_types::advice::{AdvisedRule, ShardingAdvice};
 use catalog::definition::ForeignKey;
 use catalog::{Catalog, Table, TableName};
-use schema::foreign_key::{KeyLocality, decide, locality};
+use schema::foreign_key::{KeyLocality, RowCheck, decide, locality};
 use schema::key::sharding_key;
 use schema::rule_clause::rule_of;
 use sql::ObjectName;
@@ -149,7 +149,7 @@ impl RuleProposal {
             }
         };
         let keys = child.definition.foreign_keys.iter();
-        let keys = keys.filter(|key| decide(&self.later, child, key).is_err());
+        let keys = keys.filter(|key| decide(&self.later, child, key, RowCheck::AllRows).is_err());
         keys.map(|key| (key, widened(key))).collect()
     }
 

@@ -4,7 +4,7 @@ use catalog::definition::ForeignKey;
 use catalog::foreign_key_rule::{ForeignKeyChanges, KeyConversion};
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Table, TableName};
-use schema::foreign_key::{KeyDecision, decide, missing_parent_key};
+use schema::foreign_key::{KeyDecision, RowCheck, decide, missing_parent_key};
 
 /// Records in `moves` the keys that become colocated or not enforced, and adds the tables at their other
 /// ends. Keys that no declaration allows are left for the preflight checks to report.
@@ -20,7 +20,7 @@ pub(super) fn convert(catalog: &Catalog, moves: &mut Vec<TableMove>) -> Result<(
                 continue;
             };
             let [child_moves, parent_moves] = [child, parent].map(|t| moving.contains(&t.name));
-            let after = match decide(&later, child, key) {
+            let after = match decide(&later, child, key, RowCheck::AllRows) {
                 Ok(KeyDecision::NotEnforced) if child_moves || parent_moves => None,
                 Ok(KeyDecision::Colocate(widened)) if child_moves && parent_moves => Some(widened),
                 Ok(KeyDecision::Colocate(_)) if child_moves || parent_moves => {

@@ -71,10 +71,12 @@ impl DdlExecutor<'_> {
         phase: &DdlPhase,
         (table, index_tables): (&Table, &[Table]),
     ) -> Result<(), ExecError> {
+        let effect = Effect::put_indexed_table(table, index_tables);
+        Box::pin(self.refresh_views(job, &effect)).await?;
         let advance = Command::AdvanceJob {
             job: job.id,
             phase: phase.clone(),
-            effect: Effect::put_indexed_table(table, index_tables),
+            effect,
         };
         let epoch = self.propose(job.as_owner(advance)).await?.epoch;
         self.await_epoch(epoch, &job.objects).await

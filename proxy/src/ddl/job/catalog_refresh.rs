@@ -1,11 +1,16 @@
-//! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger, or
-//! through the parent table of a foreign key.
+//! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger,
+//! through the parent table of a foreign key, or as views of a table.
 
 use super::epoch_barrier::WARNING_CODE;
+use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
-use catalog::{Catalog, Command, DefinitionUpdate, Rejected, Table, TableName};
+use crate::session::ExecError;
+use catalog::job::Effect;
+use catalog::{Catalog, Command, DefinitionUpdate, Rejected, Table, TableName, TableRecord};
+use errors::DdlError;
 use meta_client::{MetaError, Precondition};
+use rebalance::ddl::views::refresh_views;
 use schema::{definition_update, is_current};
 use sql::ObjectName;
 use sql::cursor::Cursor;
@@ -45,6 +50,48 @@ impl DdlExecutor<'_> {
             table: h.table.name,
         }));
         out
+    }
+
+    /// Reloads the column types of the views over the tables that `effect` is about to create, change or
+    /// rename. This is a step of the job, so it is repeated if the job is interrupted.
+    pub(crate) async fn refresh_views(
+        &mut self,
+        job: &ActiveJob,
+        effect: &Effect,
+    ) -> Result<(), ExecError> {
+        let has_new_columns = |new: &&TableRecord| {
+            let known = self.find(&new.name);
+            known.is_none_or(|old| old.definition.columns != new.definition.columns)
+        };
+        let changed = |tables: &[TableRecord]| {
+            Vec::from_iter(
+                tables
+                    .iter()
+                    .filter(has_new_columns)
+                    .map(|t| t.name.clone()),
+            )
+        };
+        let tables = match effect {
+            Effect::PutTable(table) => changed(std::slice::from_ref(&**table)),
+            Effect::PutTables(tables) => changed(tables),
+            Effect::Rename(pairs) => pairs.iter().map(|(_, to)| to.clone()).collect(),
+            _ => return Ok(()),
+        };
+        let phase = self.phase_of(job);
+        // Unlike SetDefinitions, this also changes a view whose other tables are being resharded.
+        let command = |views: &[Table]| {
+            job.as_owner(Command::AdvanceJob {
+                job: job.id,
+                phase: phase.clone(),
+                effect: Effect::PutTables(views.iter().map(TableRecord::from).collect()),
+            })
+        };
+        let shared = &self.worker.shared;
+        let refreshed = refresh_views(&shared.meta, &shared.directory, &tables, command).await;
+        Ok(refreshed.map_err(|why| DdlError::JobInterrupted {
+            job: job.id.0,
+            progress: format!("reading the columns of dependent views: {why}"),
+        })?)
     }
 
     /// Reloads table definitions from the shards into the catalog. The DDL has already been applied, so a

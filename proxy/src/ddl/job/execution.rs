@@ -404,6 +404,7 @@ impl DdlExecutor<'_> {
         job: &ActiveJob,
         effect: Effect,
     ) -> Result<(), ExecError> {
+        Box::pin(self.refresh_views(job, &effect)).await?;
         let finish = Command::FinishJob {
             job: job.id,
             effect,

@@ -54,6 +54,7 @@ impl DdlExecutor<'_> {
         if let (Effect::Nothing, [truncated]) = (&effect, &tables[..]) {
             // Emptying its index tables would lose the entries of new rows, so they are replaced.
             Box::pin(self.drop_indexes(&job, truncated, |_| true)).await?;
+            Box::pin(self.reset_exhausted_sequence(&job, truncated)).await?;
         }
         self.finish_job(&job, effect).await
     }

@@ -51,7 +51,12 @@ impl DdlExecutor<'_> {
                     .await?;
             }
         }
-        for view in views {
+        self.gather_views_of(name).await
+    }
+
+    /// Turns the views that use `name` into gathered views, because its placement is about to change.
+    pub(crate) async fn gather_views_of(&mut self, name: &TableName) -> Result<(), ExecError> {
+        for view in views_naming(&self.worker.catalog(), name) {
             self.make_gathered(&view).await?;
         }
         Ok(())
@@ -77,8 +82,8 @@ impl DdlExecutor<'_> {
         let step = steps::drop_view(&view.name, shards);
         self.step(step, Effect::put_table(&gathered)).await?;
         let text = format!(
-            "View {} is now computed by a gather, because one of its tables was replaced. Run CREATE OR \
-             REPLACE VIEW to let the shards evaluate it again",
+            "View {} is now computed by a gather, because one of its tables was replaced or got another \
+             sharding key. Run CREATE OR REPLACE VIEW to let the shards evaluate it again",
             view.name
         );
         self.notes.warn(WARNING_CODE, text);

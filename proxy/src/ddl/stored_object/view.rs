@@ -95,6 +95,12 @@ impl DdlExecutor<'_> {
             auto_increment: None,
             options: Default::default(),
         };
+        if old
+            .as_ref()
+            .is_none_or(|old| old.placement != table.placement)
+        {
+            Box::pin(self.gather_views_of(&name)).await?;
+        }
         self.finish_job(&job, Effect::put_table(&table)).await?;
         let mut before = old.map_or_else(Vec::new, |t| self.shards_of(&t));
         before.retain(|s| !shards.contains(s));

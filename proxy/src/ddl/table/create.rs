@@ -280,7 +280,8 @@ impl DdlExecutor<'_> {
         )))
     }
 
-    fn pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {
+    /// Returns the rule that CREATE SHARDING RULE has declared for a name.
+    pub(super) fn pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {
         let catalog = self.worker.catalog();
         let Some(pending) = catalog.rules.get(name) else {
             return Ok(None);

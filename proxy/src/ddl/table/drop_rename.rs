@@ -2,11 +2,12 @@
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::catalog_refresh::child_tables;
+use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::progress::exchanges_names;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::Effect;
-use catalog::{Placement, TableName};
+use catalog::{FunctionKind, Placement, Table, TableName};
 use errors::NameError;
 use router::plan::ddl::alter::check_not_used_by_triggers;
 use router::plan::ddl::rename::Renames;
@@ -14,6 +15,7 @@ use router::plan::ddl::steps::{self, JobStep};
 use schema::dependents::TableDistribution;
 use sql::ObjectName;
 use sql::cursor::Cursor;
+use sql::shard_by::ShardBy;
 
 /// Orders tables so that each is dropped after the tables whose triggers use it. A DROP can stop midway, and
 /// must not leave a trigger that refers to a name another table could take.
@@ -60,6 +62,22 @@ fn order_by_foreign_keys(
         order.push(remaining.remove(next));
     }
     order
+}
+
+/// Returns true if the table has the method and the sharding key of a rule. Its shards may differ, because
+/// resharding does not update rules.
+fn has_method_and_key(table: &Table, rule: &ShardBy) -> bool {
+    let (kind, columns) = match rule {
+        ShardBy::Single { .. } => return matches!(table.placement, Placement::Single(_)),
+        ShardBy::Reference => return table.placement == Placement::Reference,
+        ShardBy::Hash { columns, .. } => (FunctionKind::Hash, columns),
+        ShardBy::Range { columns, .. } => (FunctionKind::Range, columns),
+        ShardBy::List { columns, .. } => (FunctionKind::List, columns),
+    };
+    table.sharding().is_some_and(|sharding| {
+        let positions = columns.iter().map(|column| sharding.key_index(column));
+        table.placement.kind() == kind.name() && positions.eq((0..sharding.key.len()).map(Some))
+    })
 }
 
 impl DdlExecutor<'_> {
@@ -240,7 +258,34 @@ impl DdlExecutor<'_> {
         let done = self.run_job(&mut job, &step.sql).await;
         self.table_locks.clear();
         done?;
-        self.finish_job(&job, Effect::Rename(renames)).await
+        self.finish_job(&job, Effect::Rename(renames)).await?;
+        for (name, _) in placements {
+            self.warn_of_ignored_rule(name);
+        }
+        Ok(())
+    }
+
+    /// Warns if a renamed table is not sharded as the rule for its new name declares. Rules apply only when
+    /// a table is created.
+    fn warn_of_ignored_rule(&mut self, name: &TableName) {
+        let catalog = self.worker.catalog();
+        let (Some(table), Some(declared), Ok(Some(rule))) = (
+            catalog.tables.get(name).filter(|t| !t.is_view()),
+            catalog.rules.get(name),
+            self.pending_rule(name),
+        ) else {
+            return;
+        };
+        if !has_method_and_key(table, &rule.by) {
+            let clause = &declared.clause;
+            let text = format!(
+                "Table {name} keeps its placement ({}), although the sharding rule for that name is {clause}. \
+                 To apply the rule, run shardctl reshard start --rule {name} \"{clause}\"",
+                table.placement.kind()
+            );
+            tracing::warn!(table = %name, "a renamed table does not follow the sharding rule for its name");
+            self.notes.warn(WARNING_CODE, text);
+        }
     }
 
     /// Refreshes renamed tables and their children: the server also renames auto-named foreign keys.

@@ -11,7 +11,7 @@ use catalog::{Command, Placement, Rejected, Reshard, Table, TableName};
 use errors::{ClientError, DdlError};
 use meta_client::MetaError;
 use router::Refusal;
-use schema::foreign_key::{KeyDecision, KeyLocality, decide, locality, refusal};
+use schema::foreign_key::{KeyDecision, KeyLocality, RowCheck, decide, locality, refusal};
 use schema::foreign_key_ddl::{KeyPlan, KeyStatement};
 use schema::foreign_key_text::{add_parent_key, indexes_of, redeclare};
 use schema::side_effects;
@@ -214,7 +214,7 @@ impl DdlExecutor<'_> {
             for key in keys.filter(|key| key.table == table.name) {
                 let found = locality(&catalog, child, key);
                 if found != KeyLocality::Local
-                    && !(resolves && decide(&catalog, child, key).is_ok())
+                    && !(resolves && decide(&catalog, child, key, RowCheck::NoRows).is_ok())
                 {
                     return Err(refusal(&child.name, key, &found).into());
                 }
@@ -234,7 +234,8 @@ impl DdlExecutor<'_> {
             let keys = child.definition.foreign_keys.iter();
             for key in keys.filter(|key| key.table == *parent) {
                 if locality(&catalog, child, key) != KeyLocality::Local {
-                    let stays_enforced = decide(&catalog, child, key)? != KeyDecision::NotEnforced;
+                    let stays_enforced =
+                        decide(&catalog, child, key, RowCheck::NoRows)? != KeyDecision::NotEnforced;
                     let steps = redeclare(&child.name, key, stays_enforced).into_iter();
                     statements.extend(steps.map(|sql| (&child.name, sql)));
                 }

@@ -17,8 +17,6 @@ pub(crate) async fn run(
     mut edits: Vec<SchemaTableEdit>,
     run: Run<'_>,
 ) -> ExecResult {
-    let sized = Vec::from_iter(edits.iter().flat_map(|edit| edit.sized.clone()));
-    let totals = totals(s, run.catalog, &sized).await?;
     let grants = s.client.privileges(run.catalog)?;
     for edit in &mut edits {
         edit.restrict_to(|table| {
@@ -27,6 +25,7 @@ pub(crate) async fn run(
                 .is_empty()
         });
         let table = edit.table;
+        edit.totals = totals(s, run.catalog, table, &edit.sized).await?;
         let columns = run_on_shard(s, shard, async |conn| {
             conn.schema_table_columns(table).await
         });
@@ -36,7 +35,7 @@ pub(crate) async fn run(
     let text = session_functions::replace(s, run.text, &run.lexed.tokens);
     let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
     let session = (s.client.database.name(), flavor);
-    let text = rewrite(session, (&text, &lexed.tokens), &edits, &totals);
+    let text = rewrite(session, (&text, &lexed.tokens), &edits);
     let request = leased::request_with(s, run, text);
     leased::run_request(s, shard, (request, None, run.plan.flags), run).await
 }

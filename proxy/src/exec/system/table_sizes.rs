@@ -5,16 +5,22 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
-use router::table_sizes::{SIZE_COLUMNS, TotalSizes};
+use router::table_sizes::{SIZE_COLUMNS, SizedObject, TotalSizes, partition_expression};
+use shard::commands::table_sizes::{SizeQuery, SizeRow};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
 
-/// Returns the total sizes of the sharded tables among `tables`. Fails if a shard does not respond.
+/// Returns the total sizes of the sharded tables among `tables`, for the rows of the information_schema
+/// table `schema_table`. Fails if a shard does not respond.
 pub(crate) async fn totals(
     s: &Session,
     catalog: &Catalog,
+    schema_table: &str,
     tables: &[TableName],
 ) -> Result<TotalSizes, ExecError> {
+    let Some(partition) = partition_expression(schema_table) else {
+        return Ok(TotalSizes::new());
+    };
     let shards_of = |name: &TableName| match catalog
         .tables
         .get(name)
@@ -26,18 +32,26 @@ pub(crate) async fn totals(
         _ => &[],
     };
     let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
-    let (raw, columns) = (
-        s.worker.default_mode().0.no_backslash_escapes,
-        SIZE_COLUMNS.map(|c| c.0),
-    );
+    let raw = s.worker.default_mode().0.no_backslash_escapes;
+    let query = SizeQuery {
+        schema_table,
+        partition,
+        columns: &SIZE_COLUMNS.map(|c| c.0),
+    };
     let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
-    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, &columns, raw).await;
+    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, query, raw).await;
     let results = try_join_all(shards.iter().map(|shard| run_on_shard(s, *shard, &sizes)));
     let mut totals = TotalSizes::new();
     for (shard, rows) in shards.iter().zip(results.await?) {
-        for (name, sizes) in rows {
-            if shards_of(&name).contains(shard) {
-                for (sum, size) in totals.entry(name).or_default().iter_mut().zip(sizes) {
+        for SizeRow {
+            table,
+            partition,
+            sizes,
+        } in rows
+        {
+            if shards_of(&table).contains(shard) {
+                let sums = totals.entry(SizedObject { table, partition }).or_default();
+                for (sum, size) in sums.iter_mut().zip(sizes) {
                     *sum = sum.saturating_add(size);
                 }
             }

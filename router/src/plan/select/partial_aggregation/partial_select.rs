@@ -66,6 +66,8 @@ pub(in crate::plan::select) struct GroupColumn {
     pub is_shown: bool,
     /// A join condition uses the column.
     pub is_joined: bool,
+    /// Every join condition on the column finds the same rows with an index as without one.
+    pub may_be_indexed: bool,
 }
 
 /// A reference to a grouping column outside of aggregates.
@@ -205,7 +207,10 @@ impl PartialSelect {
             [b"SELECT ", &items[..], b" ", source, tail.as_bytes()].concat()
         };
         let source = self.source.render(args);
-        let indexed = self.columns.iter().filter(|c| c.is_joined);
+        let indexed = self
+            .columns
+            .iter()
+            .filter(|c| c.is_joined && c.may_be_indexed);
         PartRoute {
             shards,
             columns,

@@ -9,8 +9,10 @@ use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, of_column};
 use crate::analyze::distinct_pushdown::is_grouped_as_string;
+use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::limit_pushdown::tie_breakers;
+use crate::analyze::semi_join::{JoinKeyType, operands};
 use crate::plan::select::merge::planner::MergePlanner;
 use catalog::SameName;
 use catalog::definition::{Column, TableDefinition};
@@ -24,8 +26,17 @@ enum ColumnRole {
     Shown,
     /// It is an argument of `COUNT(DISTINCT ...)`, which is not rewritten.
     Counted,
-    /// A condition with other tables uses it.
-    Joined,
+    /// An equality with a column of the same type uses it.
+    JoinKey,
+    /// Another condition with other tables uses it, or a subquery selects it. It gets no index: MariaDB would
+    /// convert the other value to the index's type, and so find 1 for 1.2.
+    Compared,
+}
+
+impl ColumnRole {
+    fn is_joined(self) -> bool {
+        matches!(self, Self::JoinKey | Self::Compared)
+    }
 }
 
 /// Builds one fragment of a partial aggregation.
@@ -138,9 +149,12 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             }
             joined.extend(items.flatten());
         }
-        for column in joined.iter().flat_map(|c| &c.columns) {
-            if column.binding == Binding::Instance(i) {
-                planner.add_column(column, ColumnRole::Joined)?;
+        for expression in joined {
+            let role = planner.role_in(expression);
+            for column in &expression.columns {
+                if column.binding == Binding::Instance(i) {
+                    planner.add_column(column, role)?;
+                }
             }
         }
         planner
@@ -181,6 +195,21 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             own,
             out,
         })
+    }
+
+    /// The role of the columns in a join condition, or in the select list of a subquery.
+    fn role_in(&self, expression: &AnalyzedExpr<'a>) -> ColumnRole {
+        let is_equality = operands(expression.expr).is_some_and(|(a, b)| is_name(a) && is_name(b));
+        let stored = |n: usize| Some(self.stored_column(expression.columns.get(n)?)?.1);
+        let is_alike = |(a, b): (&Column, &Column)| {
+            a.data_type == b.data_type && a.collation == b.collation
+                || JoinKeyType::of_both(a, b).is_some()
+        };
+        if is_equality && stored(0).zip(stored(1)).is_some_and(is_alike) {
+            ColumnRole::JoinKey
+        } else {
+            ColumnRole::Compared
+        }
     }
 
     fn finish(self) -> Option<PartialSelect> {
@@ -297,11 +326,13 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
                 is_text,
                 is_shown: false,
                 is_joined: false,
+                may_be_indexed: true,
             });
             columns.len() - 1
         });
         columns[at].is_shown |= role == ColumnRole::Shown;
-        columns[at].is_joined |= role == ColumnRole::Joined;
+        columns[at].is_joined |= role.is_joined();
+        columns[at].may_be_indexed &= role != ColumnRole::Compared;
         if self.own.len() > 1 {
             let is_item = self
                 .block
@@ -459,7 +490,7 @@ fn is_text_group(column: &Column, role: ColumnRole) -> Option<bool> {
         is_grouped_as_string(column)?;
     }
     match column.base_type() {
-        "char" | "varchar" if role == ColumnRole::Joined && column.may_change_in_utf8() => None,
+        "char" | "varchar" if role.is_joined() && column.may_change_in_utf8() => None,
         "char" | "varchar" => Some(true),
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "date"
         | "datetime" | "time" | "year" | "binary" | "varbinary" => Some(false),
