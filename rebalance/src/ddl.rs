@@ -1,4 +1,4 @@
-//! The schema of shadow tables: definitions, constraints, triggers and translation between engines.
+//! The schema of shadow tables: definitions, constraints, triggers, views and translation between engines.
 
 pub(crate) mod check_constraints;
 pub mod cross_engine;

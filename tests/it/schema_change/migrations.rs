@@ -162,7 +162,7 @@ async fn views_follow_rebuilt_tables(Sessions { mut dba, mut app }: Sessions) {
 
 async fn views_follow_sharding_keys(Sessions { mut dba, mut app }: Sessions) {
     let by_code = [
-        "CREATE TABLE t (id INT PRIMARY KEY, code INT NOT NULL) SHARD BY HASH (code) TRUST UNIQUE",
+        "CREATE TABLE t (id INT PRIMARY KEY, code INT NOT NULL) SHARD BY HASH (code) TRUST UNIQUE (id)",
         &format!("INSERT INTO t {CODES}"),
         "CREATE VIEW v AS SELECT id, code FROM t",
         "CREATE VIEW w AS SELECT * FROM v",
@@ -227,7 +227,8 @@ async fn next_id(c: &mut Conn) -> u64 {
 }
 
 async fn counter_is_lowered(Sessions { mut dba, mut app }: Sessions) {
-    let create = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, owner INT NOT NULL) SHARD BY HASH (owner)";
+    let create = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, owner INT NOT NULL) \
+                  SHARD BY HASH (owner)";
     let stray = "INSERT INTO t VALUES (2147483647, 3)";
     run(&mut dba, &[create]).await;
     assert_eq!([next_id(&mut app).await, next_id(&mut dba).await], [1, 2]);
@@ -346,7 +347,7 @@ async fn default_accepts_other_owners(Sessions { mut dba, mut app }: Sessions) {
 async fn migrations_leave_correct_results() {
     let many = MultiProxy::with_shards("migrations", 2);
     many.first.set(LONG_PAUSE[0], LONG_PAUSE[1]);
-    let second = many.add("second", "");
+    let second = many.add_with("second", "", true);
     let session = async |proxy: usize| match proxy {
         0 => connect(many.first.port).await,
         _ => connect_as(second.port, "app", "pw").await,
@@ -365,6 +366,11 @@ async fn migrations_leave_correct_results() {
     run(&mut dba, &statements).await;
     let distinct = "SELECT COUNT(DISTINCT code) FROM undone.w";
     expect(&mut app, distinct, "1").await;
+    let assert_view_is_current = || {
+        let report = ctl_ok(&many.first, &["table", "refresh", "undone.w", "--dry-run"]);
+        assert!(report.contains("nothing has changed"), "{report}");
+    };
+    assert_view_is_current();
     let job_of_table = || {
         let jobs = json(&many.first, &["reshard", "status"]);
         let mut jobs = jobs.as_array().unwrap().iter();
@@ -377,8 +383,7 @@ async fn migrations_leave_correct_results() {
     );
     eventually("the rollback has ended", async || job_of_table().is_none()).await;
     expect(&mut dba, distinct, "2").await;
-    let collation = json(&many.first, &["table", "show", "undone.w"]).to_string();
-    assert!(!collation.contains("general_ci"), "{collation}");
+    assert_view_is_current();
     drop((dba, app, second));
     many.first.stop();
 }

@@ -96,8 +96,8 @@ impl DdlExecutor<'_> {
         let leased = self.next_leased_id(table).await?;
         if self.next_id_on_shards(table).await? < leased {
             let text = format!(
-                "The AUTO_INCREMENT value of {} was not lowered, and may be up to {leased}. Set it in an ALTER \
-                 TABLE of its own, without LOCK TABLES. Tables on PostgreSQL keep their value",
+                "The AUTO_INCREMENT value of {} was not lowered, and may be up to {leased}. Set it in an \
+                 ALTER TABLE of its own, without LOCK TABLES. Tables on PostgreSQL keep their value",
                 table.name
             );
             self.notes.warn(WARNING_CODE, text);

@@ -279,8 +279,8 @@ impl DdlExecutor<'_> {
         if !has_method_and_key(table, &rule.by) {
             let clause = &declared.clause;
             let text = format!(
-                "Table {name} keeps its placement ({}), although the sharding rule for that name is {clause}. \
-                 To apply the rule, run shardctl reshard start --rule {name} \"{clause}\"",
+                "Table {name} keeps its placement ({}), although the sharding rule for that name is \
+                 {clause}. To apply the rule, run shardctl reshard start --rule {name} \"{clause}\"",
                 table.placement.kind()
             );
             tracing::warn!(table = %name, "a renamed table does not follow the sharding rule for its name");
