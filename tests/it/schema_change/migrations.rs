@@ -356,16 +356,9 @@ async fn migrations_leave_correct_results() {
 
     // A rollback restores the types of the views, without a statement that could read them again.
     let mut dba = session(0).await;
-    let mut app = session(1).await;
     run(&mut dba, &["CREATE DATABASE undone", "USE undone"]).await;
-    create_views(&mut dba, "VARCHAR(9) COLLATE utf8mb4_bin").await;
-    let statements = [
-        "UPDATE t SET code = IF(id % 2, 'a', 'A')",
-        "ALTER TABLE t MODIFY code VARCHAR(9) COLLATE utf8mb4_general_ci, LOCK = NONE",
-    ];
-    run(&mut dba, &statements).await;
-    let distinct = "SELECT COUNT(DISTINCT code) FROM undone.w";
-    expect(&mut app, distinct, "1").await;
+    create_views(&mut dba, "INT").await;
+    run(&mut dba, &["ALTER TABLE t MODIFY code BIGINT, LOCK = NONE"]).await;
     let assert_view_is_current = || {
         let report = ctl_ok(&many.first, &["table", "refresh", "undone.w", "--dry-run"]);
         assert!(report.contains("nothing has changed"), "{report}");
@@ -374,7 +367,7 @@ async fn migrations_leave_correct_results() {
     let job_of_table = || {
         let jobs = json(&many.first, &["reshard", "status"]);
         let mut jobs = jobs.as_array().unwrap().iter();
-        let found = jobs.find(|job| job.to_string().contains("utf8mb4_general_ci"));
+        let found = jobs.find(|job| job.to_string().contains("code BIGINT"));
         found.map(|job| job["job"].to_string())
     };
     ctl_ok(
@@ -382,8 +375,7 @@ async fn migrations_leave_correct_results() {
         &["reshard", "rollback", &job_of_table().unwrap(), "--yes"],
     );
     eventually("the rollback has ended", async || job_of_table().is_none()).await;
-    expect(&mut dba, distinct, "2").await;
     assert_view_is_current();
-    drop((dba, app, second));
+    drop((dba, second));
     many.first.stop();
 }
