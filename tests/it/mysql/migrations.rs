@@ -1,19 +1,27 @@
-//! Migrations on MySQL, through two proxies.
+//! Migrations on MySQL. The MariaDB test covers the second proxy.
 
-use crate::distributed_txn::atomic::network::namespace::enter_namespace;
-use crate::ha::deployment::Deployment;
+use super::{MySql, shard};
+use crate::harness::cluster::connect_as;
+use crate::harness::configured::ProxyProcess;
+use crate::harness::temp_dir::TestDir;
+use crate::operation::shardctl::ctl_at;
 use crate::schema_change::migrations::{LONG_PAUSE, check_migrations};
-use std::path::PathBuf;
+use crate::security::logins::{PASSWORD, users};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn migrations_leave_correct_results() {
-    if !enter_namespace(module_path!(), "migrations_leave_correct_results") {
-        return;
-    }
-    let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
-    let cluster = Deployment::start("migrations", [&["a"]; 2], Some(&root)).await;
-    cluster
-        .ctl(&["settings", "set", LONG_PAUSE[0], LONG_PAUSE[1]])
-        .await;
-    check_migrations(async |proxy: usize| cluster.proxies[proxy].connect().await).await;
+    let dir = TestDir::new("mysql-migrations");
+    let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
+    let shards = servers.each_ref().map(shard);
+    let open = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", token)];
+    let proxy = ProxyProcess::start_with_env("mysql-migrations-proxy", &shards, &users(), &open);
+    let session = async |_: usize| connect_as(proxy.port, "sha2", PASSWORD).await;
+    // The proxy is ready once it accepts a login.
+    drop(session(0).await);
+    let (code, output) = ctl_at(
+        proxy.admin,
+        &["settings", "set", LONG_PAUSE[0], LONG_PAUSE[1]],
+    );
+    assert_eq!(code, 0, "{output}");
+    check_migrations(session).await;
 }

@@ -1,5 +1,5 @@
-//! What applications see after the usual steps of a migration, through two proxies: views, counters,
-//! partition sizes, rules and foreign keys.
+//! What applications see after the usual steps of a migration: views, counters, partition sizes,
+//! rules and foreign keys.
 
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::wait::eventually;
@@ -14,7 +14,7 @@ use std::pin::Pin;
 /// The setting with which a debug build on a busy machine manages a cutover.
 pub const LONG_PAUSE: [&str; 2] = ["online_ddl_pause_ms_max", "5000"];
 
-/// Sessions on two proxies of a cluster with two shards, in the same empty database.
+/// Sessions of a cluster with two shards, on different proxies if it has two, in the same empty database.
 struct Sessions {
     dba: Conn,
     app: Conn,
