@@ -13,6 +13,7 @@ mod index_ddl;
 mod json;
 mod locks;
 mod lost_locks;
+mod migrations;
 mod name_case;
 mod parameters;
 mod partitions;
