@@ -32,6 +32,10 @@ fn load_config(cli: &cli::Cli, args: &cli::ProxyArgs) -> Result<config::Config> 
     let mut config = config::load(&args.config)?;
     config.log.format = cli.log_format.unwrap_or(config.log.format);
     log::start(&config.log)?;
+    if !config.users.is_empty() && meta_client::private_files::is_exposed(&args.config) {
+        let file = args.config.display();
+        tracing::warn!(%file, "other users can read the password hashes in the configuration: run chmod 640");
+    }
     Ok(config)
 }
 

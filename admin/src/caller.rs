@@ -1,9 +1,10 @@
 //! The authenticated caller of a request, and its name in the audit log.
 
 use crate::role::required_for_command;
+use admin_types::administrator::AdministratorRequest;
 use admin_types::command::AdminCommand;
 use catalog::Catalog;
-use catalog::administrator::{AccessRole, AdminVerifier, AdministratorCommand};
+use catalog::administrator::{AccessRole, AdminVerifier};
 
 /// Maximum length of the name that a client gives for itself.
 const CLIENT_CHARS_MAX: usize = 32;
@@ -71,7 +72,7 @@ impl Caller {
     /// Returns the role that the caller needs for a command. Everybody may change their own password.
     pub(crate) fn role_needed_for(&self, command: &AdminCommand, catalog: &Catalog) -> AccessRole {
         match command {
-            AdminCommand::Administrator(AdministratorCommand::SetAdministratorPassword {
+            AdminCommand::Administrator(AdministratorRequest::SetAdministratorPassword {
                 name,
                 ..
             }) if self.person() == Some(name) => AccessRole::Viewer,

@@ -208,6 +208,8 @@ impl Repository {
 
     async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
         self.check_present().await?;
+        let place = self.location.clone();
+        blocking(move || location::restrict(&place, &[MANIFESTS, DATA])).await??;
         let written = self.store.put(&path.into(), bytes.into()).await;
         written
             .map(drop)

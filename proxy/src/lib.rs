@@ -20,6 +20,7 @@ mod exec;
 mod gauges;
 mod history_collector;
 mod listener;
+mod login_throttle;
 mod metrics;
 mod pipeline_eligibility;
 mod pool_size;

@@ -5,6 +5,7 @@
 //! SHA256(SHA256(password)), which is cached in memory after the first full authentication.
 
 use crate::config::UserConfig;
+use crate::login_throttle::LoginThrottle;
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, UserName, Verifiers};
 use sha_crypt::{PasswordVerifier, ShaCrypt};
@@ -27,6 +28,8 @@ pub struct LoginUser {
     pub(crate) policy: LoginPolicy,
     /// Consecutive failed logins at this proxy.
     failed_logins: AtomicU32,
+    /// Set for a user from the configuration file who has a password.
+    pub(crate) throttle: Option<LoginThrottle>,
     native: Option<[u8; 20]>,
     crypt: Option<String>,
     fast: Mutex<Option<[u8; 32]>>,
@@ -61,6 +64,7 @@ impl LoginUser {
             policy: user.policy.clone(),
             // A catalog user without a password cannot log in.
             no_password: false,
+            throttle: None,
             catalog_verifiers: Some(user.password.clone()),
             ..LoginUser::new(&UserConfig { name, password })?
         })
@@ -106,6 +110,7 @@ impl LoginUser {
             ..Default::default()
         };
         user.no_password = config.password.is_empty();
+        user.throttle = (!user.no_password).then(LoginThrottle::default);
         for v in &config.password {
             if let Some(hex) = v.strip_prefix('*') {
                 let bytes = from_hex(hex).and_then(|b| <[u8; 20]>::try_from(b).ok());
@@ -136,6 +141,14 @@ impl LoginUser {
     /// Returns true if the user has no password.
     pub(crate) fn without_password(&self) -> bool {
         self.no_password
+    }
+
+    /// Returns true if a correct caching_sha2_password scramble is accepted without full authentication.
+    pub(crate) fn has_fast_path(&self) -> bool {
+        self.fast
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some()
     }
 
     /// Checks a scramble.

@@ -6,6 +6,7 @@ pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
 mod gather_slots;
+mod insert_fences;
 pub(crate) mod lock_waits;
 mod managed_shards;
 pub(crate) mod partition_maintenance;

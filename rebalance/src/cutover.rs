@@ -6,6 +6,7 @@ pub(crate) mod backoff;
 pub(crate) mod blockers;
 pub(crate) mod drain;
 pub(crate) mod external_rename;
+pub(crate) mod fenced_rename;
 pub(crate) mod operations;
 pub(crate) mod revert;
 pub(crate) mod table_stages;

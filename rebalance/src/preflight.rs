@@ -1,6 +1,7 @@
 //! Read-only checks before a job starts, cuts over or removes a shard.
 
 pub mod cutover_dry_run;
+pub mod direct_sessions;
 pub mod job_checks;
 pub(crate) mod local_objects;
 pub mod method_choice;

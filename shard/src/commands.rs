@@ -12,6 +12,7 @@ pub mod engine;
 pub mod found_rows;
 pub mod globals;
 pub mod insert_id;
+mod key_sample;
 pub mod kill;
 pub mod lock_waits;
 mod named_locks;

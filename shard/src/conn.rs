@@ -90,6 +90,10 @@ pub struct ServerConn {
     pub dirty: bool,
     /// True if the server last reported an open transaction. ERR packets do not carry this flag.
     pub in_transaction: bool,
+    /// True if the server last reported that autocommit is on.
+    is_autocommit: bool,
+    /// See [`ServerConn::may_hold_stray_locks`].
+    pub(crate) may_hold_stray_locks: bool,
     /// True if the session state changed in an untracked way.
     state_changed: bool,
     /// True if the pending request runs no user-defined stored programs.
@@ -230,6 +234,8 @@ impl ServerConn {
             role: None,
             dirty: false,
             in_transaction: false,
+            is_autocommit: true,
+            may_hold_stray_locks: false,
             state_changed: false,
             runs_no_code: false,
             leaves_session: false,
@@ -390,8 +396,29 @@ impl ServerConn {
     /// Records the status flags of a successful response, if its kind carries them.
     pub fn note_status(&mut self, expect: Expect, status: u16) {
         if matches!(expect, Expect::Result | Expect::Cursor | Expect::Rows) {
-            self.in_transaction = status & wire::caps::SERVER_STATUS_IN_TRANS != 0;
+            self.note_transaction_status(status);
         }
+    }
+
+    fn note_transaction_status(&mut self, status: u16) {
+        self.in_transaction = status & wire::caps::SERVER_STATUS_IN_TRANS != 0;
+        self.is_autocommit = status & wire::caps::SERVER_STATUS_AUTOCOMMIT != 0;
+        // The end of the transaction releases all locks.
+        self.may_hold_stray_locks &= !self.in_transaction;
+    }
+
+    /// Records that the last request may have taken metadata locks: it has failed, or used a table or routine.
+    pub fn note_possible_locks(&mut self) {
+        self.may_hold_stray_locks |= !self.is_autocommit
+            && !self.in_transaction
+            && self.engine.is_native()
+            && !self.version.contains("MariaDB");
+    }
+
+    /// Returns true if the server may hold metadata locks although it reports no transaction. With autocommit
+    /// off, MySQL keeps them until COMMIT or ROLLBACK even if the statement has not reached InnoDB.
+    pub fn may_hold_stray_locks(&self) -> bool {
+        self.may_hold_stray_locks
     }
 
     /// Records whether a response reports a session state change; `state` is its session tracking data. The
@@ -476,6 +503,7 @@ impl ServerConn {
     pub(crate) fn is_reusable(&self) -> bool {
         !self.dirty
             && !self.in_transaction
+            && !self.may_hold_stray_locks()
             && !self.state_changed
             && !self.begun.is_distributed()
             && self.carry.is_empty()

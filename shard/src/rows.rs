@@ -175,6 +175,7 @@ impl RowStream {
                     StreamEnd::Ok(ok)
                 }
                 RowEvent::Err(mut err) => {
+                    conn.note_possible_locks();
                     crate::account::mask_account(&mut err);
                     StreamEnd::Err(err)
                 }

@@ -37,6 +37,7 @@ impl ServerConn {
                 Step::Control(control, n) => {
                     let packet: Vec<u8> = self.carry.drain(..n).collect();
                     if control == Control::Err {
+                        self.note_possible_locks();
                         let err = ErrPacket::decode(&packet[HEADER_LEN..]);
                         let err = err.map_err(|e| self.broken(e))?;
                         let shard = self.shard.to_string();

@@ -272,6 +272,8 @@ fn start_one(
         print_line(&format!("{label} is running on port {port}"));
         return Ok((Server { name, port, number }, None));
     }
+    meta_client::private_files::create_dir(&shard_dir)
+        .map_err(|e| anyhow!("{}: {e}", shard_dir.display()))?;
     if !data.join("mysql").is_dir() {
         print_line(&format!("creating {label}"));
         install(&shard_dir, &data, options, time_zones::file(dir)?)?;

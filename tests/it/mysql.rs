@@ -1,6 +1,7 @@
 //! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
+mod adoption;
 mod backups;
 mod diagnosis;
 mod dump;
@@ -12,6 +13,7 @@ mod hints;
 mod index_ddl;
 mod json;
 mod locks;
+mod metadata_locks;
 mod name_case;
 mod parameters;
 mod partitions;

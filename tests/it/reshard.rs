@@ -9,6 +9,7 @@ mod bank_adoption;
 mod bank_workload;
 pub mod constraint_names;
 mod cutover_faults;
+pub mod direct_clients;
 pub mod exact_definitions;
 mod faults;
 mod foreign_keys;

@@ -5,6 +5,7 @@ pub mod admin_tls;
 pub mod administrators;
 pub mod attacks;
 pub mod dml_audit;
+mod file_modes;
 pub mod login_options;
 pub mod logins;
 pub mod privilege_fuzzing;

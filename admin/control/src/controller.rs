@@ -10,7 +10,7 @@ use crate::proxies::Proxies;
 use crate::shard_tasks::ShardTasks;
 use crate::table_refresh::RefreshParams;
 use crate::transactions::ResolveParams;
-use crate::{Cluster, ShardConfig, backups, instances, job_control, reshard};
+use crate::{Cluster, ShardConfig, administrators, backups, instances, job_control, reshard};
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::Report;
@@ -171,10 +171,14 @@ impl Controller {
         for name in command.names_mut() {
             *name = self.normalize_name(name);
         }
+        let mut warnings = Vec::new();
         if let AdminCommand::SetReshardGoal { job, goal } = command {
             self.check_not_paused(job, goal)?;
             if goal == Goal::RolledBack {
                 self.check_rollback_window(job).await?;
+            }
+            if goal == Goal::CutOver {
+                warnings = self.tasks.direct_sessions(JobId(job)).await;
             }
         }
         let (answer, mut notes) = match command {
@@ -219,6 +223,7 @@ impl Controller {
                 (done?, notes)
             }
         };
+        notes.extend(warnings);
         if !dry_run {
             notes.extend(self.wait_for_proxies(&answer).await);
         }
@@ -541,7 +546,9 @@ impl Controller {
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::Backup(c) => backups::start(&self.cluster, c, dry_run).await?,
             AdminCommand::Replication(c) => return instances::change(&self.cluster, c).await,
-            AdminCommand::Administrator(c) => Change::Catalog(Command::Administrator(c)),
+            AdminCommand::Administrator(request) => Change::Catalog(Command::Administrator(
+                administrators::command(request).await?,
+            )),
             AdminCommand::Traffic(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::Silence(command) => Change::Catalog(command.into_catalog(now_ms())),
             AdminCommand::User(command) => {

@@ -11,4 +11,5 @@ mod view;
 
 pub(crate) use database::{DatabaseImportParams, import_database};
 pub use handler::ImportHandler;
+pub(crate) use rows::{describe_key, key_value};
 pub(crate) use table::{ImportParams, ImportResult, import};

@@ -25,7 +25,12 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let mut out = Vec::new();
     shards(cluster, &mut out).await;
     out.extend(crate::transaction_mode::inspect(cluster).await);
-    out.extend(crate::orphans::inspect(cluster).await);
+    // Concurrently, because each may use up its time limit.
+    let (orphans, misplaced) = tokio::join!(
+        crate::orphans::inspect(cluster),
+        crate::misplaced_rows::inspect(cluster)
+    );
+    out.extend(orphans.into_iter().chain(misplaced));
     out.extend(crate::backups::inspect(cluster).await);
     out.extend(certificates::inspect_proxies(cluster).await);
     match cluster.meta.cluster().await {

@@ -5,6 +5,7 @@
 //! only as a [`LocalProxy`]. Shard connections stay on the thread that runs these tasks.
 
 pub mod accounts;
+mod administrators;
 mod advisor;
 mod alert_state;
 pub mod alerts;
@@ -27,6 +28,7 @@ mod inspection;
 mod instances;
 mod job_control;
 mod lock_waits;
+mod misplaced_rows;
 mod name_case;
 mod orphans;
 mod ownership;

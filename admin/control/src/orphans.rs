@@ -41,9 +41,11 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
                 let (text, advice) = (format!("not checked: {error}"), "run the inspection again");
                 Finding::new(Severity::Warning, subject, text, advice)
             }
-            Err(_) => Finding::ok(
+            Err(_) => Finding::new(
+                Severity::Warning,
                 subject,
                 "not checked: the search for orphans ran out of time",
+                "look for orphans with a query",
             ),
         });
     }

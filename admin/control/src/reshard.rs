@@ -141,6 +141,9 @@ async fn examine(
     ) {
         notes.extend(size_notes(catalog, &weighted));
     }
+    notes.extend(BTreeSet::from_iter(
+        found.iter().flat_map(|f| f.direct_sessions.clone()),
+    ));
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
     let obstacles = obstacles.chain(cross_engine.obstacles).chain(planning);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();

@@ -20,6 +20,7 @@ use admin_types::transaction::{TransactionList, TransactionView};
 use catalog::{ChangeResult, Command, JobId, TableName};
 use meta_client::{BoxFuture, MetaError};
 use rebalance::preflight::cutover_dry_run::DryRunReport;
+use rebalance::preflight::direct_sessions::direct_sessions_of_job;
 use schema::size::TableSizes;
 use shard::Timeouts;
 use std::rc::Rc;
@@ -70,6 +71,10 @@ enum ShardTask {
     ValidateCutover {
         job: JobId,
         reply: oneshot::Sender<Result<DryRunReport, MetaError>>,
+    },
+    DirectSessions {
+        job: JobId,
+        reply: oneshot::Sender<Vec<String>>,
     },
     ImportDatabase {
         params: Box<DatabaseImportParams>,
@@ -256,6 +261,14 @@ impl ShardTasks {
         )
     }
 
+    /// Returns warnings about the clients that use a resharding job's servers without a proxy.
+    pub(crate) fn direct_sessions(&self, job: JobId) -> BoxFuture<Vec<String>> {
+        self.call(
+            |reply| ShardTask::DirectSessions { job, reply },
+            |why| vec![format!("warning: cannot list the direct sessions: {why}")],
+        )
+    }
+
     /// Starts resharding jobs.
     pub(crate) fn reshard(
         &self,
@@ -392,6 +405,12 @@ async fn serve_request(cluster: Arc<Cluster>, locks: Rc<LockListCache>, request:
         }
         ShardTask::ValidateCutover { job, reply } => {
             let work = async move |c: &Cluster| reshard::validate_cutover(c, job).await;
+            spawn(&cluster, reply, work);
+        }
+        ShardTask::DirectSessions { job, reply } => {
+            let work = async move |c: &Cluster| {
+                direct_sessions_of_job(c.meta.clone(), c.shards.clone(), job).await
+            };
             spawn(&cluster, reply, work);
         }
         ShardTask::ImportDatabase { params, reply } => {

@@ -1,4 +1,5 @@
-//! Reads a password from a file or the terminal, or generates one. New passwords are sent only as hashes.
+//! Reads a password from a file or the terminal, or generates one.
+//! The passwords of SQL users are sent only as hashes.
 
 use crate::CliError;
 use catalog::Verifiers;

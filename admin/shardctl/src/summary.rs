@@ -1,5 +1,6 @@
 //! Describes what an admin command did, or would do in a dry run.
 
+use admin_types::administrator::AdministratorRequest;
 use admin_types::alert::SilenceCommand;
 use admin_types::backup::BackupCommand;
 use admin_types::command::AdminCommand;
@@ -8,7 +9,6 @@ use admin_types::job::JobRequest;
 use admin_types::reshard::ReshardOperation;
 use admin_types::traffic::TrafficCommand;
 use admin_types::user::UserCommand;
-use catalog::administrator::AdministratorCommand;
 use catalog::reshard::Goal;
 
 /// A verb in the past tense and in the infinitive.
@@ -123,8 +123,8 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
     }
 }
 
-fn describe_administrator(command: &AdministratorCommand) -> (Verb, String) {
-    use AdministratorCommand as C;
+fn describe_administrator(command: &AdministratorRequest) -> (Verb, String) {
+    use AdministratorRequest as C;
     match command {
         C::AddAdministrator { name, role, .. } => {
             (ADD, format!("administrator {name} ({})", role.name()))

@@ -1,5 +1,6 @@
 //! Request and response types of `POST /v1/commands`.
 
+use crate::administrator::AdministratorRequest;
 use crate::alert::SilenceCommand;
 use crate::backup::BackupCommand;
 use crate::instance::ReplicationCommand;
@@ -9,7 +10,6 @@ use crate::shard::PostgresShardRequest;
 use crate::traffic::TrafficCommand;
 use crate::user::UserCommand;
 use catalog::ChangeResult;
-use catalog::administrator::AdministratorCommand;
 use catalog::reshard::Goal;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -173,7 +173,7 @@ pub enum AdminCommand {
     Replication(ReplicationCommand),
     /// Changes the list of administrators.
     #[serde(untagged)]
-    Administrator(AdministratorCommand),
+    Administrator(AdministratorRequest),
     /// Creates or drops a traffic rule.
     #[serde(untagged)]
     Traffic(TrafficCommand),

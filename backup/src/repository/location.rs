@@ -1,6 +1,6 @@
 //! Opens the object store that a location names.
 
-use crate::error::{BackupError, refused};
+use crate::error::{BackupError, failed, refused};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
@@ -77,6 +77,20 @@ fn hide_if_empty(path: &Path) {
     if let Some(mode) = mode.ok().filter(|mode| is_empty && mode & 0o1000 == 0) {
         let _ = std::fs::set_permissions(path, PermissionsExt::from_mode(mode & !0o007));
     }
+}
+
+/// Closes the repository's own `directories` to other users, because the location itself may have other uses.
+/// The store deletes empty directories, so this precedes every write.
+pub(super) fn restrict(location: &str, directories: &[&str]) -> Result<(), BackupError> {
+    if location.starts_with("s3://") {
+        return Ok(());
+    }
+    for directory in directories {
+        let path = Path::new(location).join(directory);
+        let created = meta_client::private_files::create_dir(&path);
+        created.map_err(|e| failed(format!("cannot create {}: {e}", path.display())))?;
+    }
+    Ok(())
 }
 
 /// Describes a location that has no repository.

@@ -3,7 +3,6 @@
 
 use catalog::Catalog;
 use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
-use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
@@ -43,7 +42,8 @@ pub fn read(path: &Path) -> Result<Catalog, CacheError> {
 pub fn write(path: &Path, catalog: &Catalog) -> Result<(), CacheError> {
     let json = serde_json::to_vec(catalog).map_err(std::io::Error::other)?;
     let tmp = path.with_extension("new");
-    let mut file = File::create(&tmp)?;
+    let mut file = crate::private_files::open(&tmp)?;
+    file.set_len(0)?;
     file.write_all(&magic(catalog.current_format()))?;
     file.write_all(&crc32fast::hash(&json).to_le_bytes())?;
     file.write_all(&json)?;

@@ -7,6 +7,7 @@ pub mod cache;
 pub mod clock;
 pub mod http;
 mod precondition;
+pub mod private_files;
 pub mod protocol;
 pub mod remote;
 pub mod request;

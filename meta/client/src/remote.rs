@@ -130,6 +130,10 @@ impl RemoteMeta {
     }
 
     async fn first_catalog(&self) -> Result<(), MetaError> {
+        if let Some(cache) = &self.0.config.cache {
+            // An earlier version may have written it.
+            crate::private_files::restrict(cache);
+        }
         let path = format!("/v1/catalog?epoch={NO_EPOCH}&wait_ms=0&format={LATEST_FORMAT}");
         let got: Result<CatalogUpdateResponse, _> = self.get(&path, STARTUP_TIMEOUT).await;
         let cached = self.0.config.cache.as_deref().map(cache::read);

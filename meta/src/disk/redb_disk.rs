@@ -19,6 +19,7 @@ pub struct RedbDisk {
 impl RedbDisk {
     /// Opens or creates the file. Fails if another process has it open.
     pub fn open(path: &Path) -> DiskResult<Self> {
+        meta_client::private_files::open(path).map_err(|e| DiskError::new(path, e))?;
         let db = Database::create(path).map_err(|e| match e {
             DatabaseError::DatabaseAlreadyOpen => {
                 DiskError::new(path, "it is in use by another process")

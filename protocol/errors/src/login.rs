@@ -24,6 +24,13 @@ area! {
         = ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK, Denied, No:
         "Access denied for user {account}. Account is blocked due to {attempts} consecutive failed logins";
 
+    /// A user from the configuration file has had too many failed logins from the client's address at this
+    /// proxy. Other addresses are not affected.
+    AddressBlocked { user: String, attempts: u32 }
+        = ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK, Denied, No:
+        "Access denied for user '{user}' after {attempts} failed logins from this address; try again in a \
+         minute";
+
     /// The password has expired, and the client cannot open a session that may only change it.
     PasswordExpired = ER_MUST_CHANGE_PASSWORD_LOGIN, Denied, No:
         "Your password has expired. To log in you must change it using a client that supports expired \

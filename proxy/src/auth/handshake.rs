@@ -13,6 +13,7 @@ use errors::{ClientError, LoginError};
 use shard::NetStream;
 use stats::trace::TraceContext;
 use std::sync::Arc;
+use std::time::Instant;
 use wire::caps::*;
 use wire::handshake::*;
 use wire::reply::OkPacket;
@@ -255,7 +256,17 @@ pub(crate) async fn authenticate(
     }
     // Some clients send a single zero byte for an empty password.
     let auth_data: &[u8] = if auth_data == [0] { &[] } else { &auth_data };
+    let throttled = |error: LoginError| {
+        count(&shared.metrics.logins_refused);
+        Some(ClientError::from(error))
+    };
+    login_policy::check_throttle(&user, peer).map_err(throttled)?;
     let mut verdict = user.check(plugin, &nonce, auth_data);
+    // A request for full authentication can tell that the guess was wrong, and the client need not go on.
+    let is_counted = verdict == Verdict::NeedsPassword && user.has_fast_path();
+    if let Some(throttle) = user.throttle.as_ref().filter(|_| is_counted) {
+        throttle.record_failure(peer, Instant::now());
+    }
     if verdict == Verdict::Accepted && plugin == CACHING_SHA2 && !auth_data.is_empty() {
         io.put(&[1, 3]);
     }
@@ -270,6 +281,15 @@ pub(crate) async fn authenticate(
         };
     }
     let is_accepted = known.is_some() && verdict == Verdict::Accepted;
+    match &user.throttle {
+        Some(throttle) if is_accepted && is_counted => throttle.forgive(peer, Instant::now()),
+        Some(throttle) if !is_accepted && !is_counted => {
+            throttle.record_failure(peer, Instant::now())
+        }
+        _ => {}
+    }
+    // Concurrent guesses have all passed the first check.
+    login_policy::check_throttle(&user, peer).map_err(throttled)?;
     let refusal = match login_policy::check_lockout(shared, &user, !is_accepted).await {
         Ok(()) if !is_accepted => denied(&response.user, !auth_data.is_empty()),
         allowed => match allowed.and(login_policy::check(

@@ -1,12 +1,27 @@
 //! Enforces an account's login options: lockout, ACCOUNT LOCK, REQUIRE SSL and password expiry.
 
+use crate::login_throttle::FAILURES_MAX;
 use crate::process_state::Shared;
 use crate::users::LoginUser;
 use catalog::Command;
 use catalog::user::{AccountAction, AccountChange, LoginOption};
 use errors::LoginError;
 use meta_client::clock::now_ms;
+use std::time::Instant;
 use wire::caps::CLIENT_CAN_HANDLE_EXPIRED_PASSWORDS;
+
+/// Fails if a user from the configuration file has had too many failed logins from the address of `peer`.
+pub(super) fn check_throttle(user: &LoginUser, peer: &str) -> Result<(), LoginError> {
+    match &user.throttle {
+        Some(throttle) if throttle.is_blocked(peer, Instant::now()) => {
+            Err(LoginError::AddressBlocked {
+                user: user.name.clone(),
+                attempts: FAILURES_MAX,
+            })
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Counts a login, and fails if the account is blocked, whether or not the password was correct.
 pub(super) async fn check_lockout(

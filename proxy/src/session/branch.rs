@@ -206,6 +206,11 @@ impl Branch {
         self.replica_epoch.is_some() && !self.pins.is_empty()
     }
 
+    /// Returns true if the connection may hold metadata locks although it is no part of a transaction.
+    pub(crate) fn may_hold_stray_locks(&self) -> bool {
+        !self.open && self.lease.may_hold_stray_locks()
+    }
+
     /// Returns true if this branch can be prepared before it commits.
     pub(crate) fn can_prepare(&self) -> bool {
         self.lease.is_branch()

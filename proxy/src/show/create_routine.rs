@@ -53,6 +53,7 @@ pub(crate) async fn run(
         spawn_kill(pool.login.with_account(class.account), conn.thread_id);
     }
     let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
+    conn.note_possible_locks();
     let mut outcome = Outcome {
         path: Path::Exclusive,
         bytes: end.bytes,

@@ -124,6 +124,7 @@ impl Worker {
             _ => return false,
         };
         plan.task.expires_below = expires_below;
+        self.drop_fences_for_partitions(&plan).await;
         let origin = JobOrigin {
             user: USER.to_string(),
             statement: Some(text.clone()),

@@ -13,6 +13,7 @@ use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, misma
 use crate::backfill::row_diff::Mismatch;
 use crate::cutover::auto_increment::Counters;
 use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
+use crate::cutover::fenced_rename::FencedRename;
 use crate::cutover::{auto_increment, undo_capture};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -25,6 +26,7 @@ use crate::verify::Verifier;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
 use peers::Peers;
+use schema::insert_fence;
 use shard::{BinlogPosition, ServerConn};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -101,6 +103,7 @@ impl RenameHook {
     /// Statements are buffered, so tables that are to have no foreign keys or triggers are skipped.
     async fn run(
         self,
+        servers: &Servers,
         plan: &CopyPlan,
         shard: ShardId,
         conn: &mut ServerConn,
@@ -129,8 +132,17 @@ impl RenameHook {
                         foreign_keys::drop_all(conn, table, name).await?;
                     }
                     triggers::drop_known(conn, table).await?;
+                    if FencedRename::of_serving(table, shard).is_none() {
+                        // A fence may be left from when the shard owned no rows.
+                        insert_fence::drop_from(conn, name).await?;
+                    }
                 }
-                RenameHook::AfterAway => foreign_keys::drop_all(conn, table, &table.away).await?,
+                RenameHook::AfterAway => {
+                    if let Some(fenced) = FencedRename::of_serving(table, shard) {
+                        fenced.put_away(conn).await?;
+                    }
+                    foreign_keys::drop_all(conn, table, &table.away).await?
+                }
                 RenameHook::BeforeIn => {
                     foreign_keys::add_before_rename(conn, &table.shadow, keys, &copies).await?
                 }
@@ -142,6 +154,15 @@ impl RenameHook {
                         triggers::sync(conn, name, &table.triggers).await?;
                     }
                 }
+            }
+        }
+        if matches!(self, RenameHook::BeforeIn) {
+            // Last, because foreign keys name their parents by the shadow tables.
+            for fenced in tables
+                .iter()
+                .filter_map(|t| FencedRename::of_shadow(t, shard))
+            {
+                fenced.bring_in(servers, conn).await?;
             }
         }
         Ok(())
@@ -318,7 +339,10 @@ impl<'r> Cutover<'r> {
 
     async fn run_hook(&mut self, hook: RenameHook) -> Result<(), ReshardError> {
         let plan = self.plan;
-        let done = run_on_all(&mut self.conns, |shard, conn| hook.run(plan, shard, conn));
+        let servers = self.servers;
+        let done = run_on_all(&mut self.conns, |shard, conn| {
+            hook.run(servers, plan, shard, conn)
+        });
         collect_results(done.await).map(drop)
     }
 
@@ -338,8 +362,10 @@ impl<'r> Cutover<'r> {
             guards.push(stream.step_lock.lock().await);
         }
         let here = |shard| {
-            let buffered = outgoing(plan, shard);
-            buffered.map(|t| (t.name.clone(), t.away.clone())).collect()
+            let away = |t| FencedRename::of_serving(t, shard).map_or(t.away.clone(), |f| f.transit);
+            outgoing(plan, shard)
+                .map(|t| (t.name.clone(), away(t)))
+                .collect()
         };
         self.run_hook(RenameHook::BeforeAway).await?;
         self.rename(until, here).await?;
@@ -437,7 +463,9 @@ impl<'r> Cutover<'r> {
         }
         let here = |shard| {
             let got = incoming(plan, shard, servers.is_external(shard));
-            got.map(|t| (t.shadow.clone(), t.name.clone())).collect()
+            let shadow =
+                |t| FencedRename::of_shadow(t, shard).map_or(t.shadow.clone(), |f| f.transit);
+            got.map(|t| (shadow(t), t.name.clone())).collect()
         };
         self.raise_counters().await?;
         self.run_hook(RenameHook::BeforeIn).await?;

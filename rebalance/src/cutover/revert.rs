@@ -2,6 +2,7 @@
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
+use crate::cutover::fenced_rename::FencedRename;
 use crate::cutover::operations::{has_foreign_keys, row_move};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -33,6 +34,7 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
     for child in plan.staying.iter().filter(|child| child.shard == shard) {
         foreign_keys::drop_regained(&mut conn, child).await?;
     }
+    end_transits(&mut conn, plan, shard).await?;
     let (mut renames, mut back) = (Vec::new(), Vec::new());
     for table in &plan.tables {
         let there = ExistingNames {
@@ -51,8 +53,10 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         }
         let named = |name: &CutoverName| match name {
             CutoverName::Own => quoted(&table.name),
-            CutoverName::Away => quoted(&table.away),
-            CutoverName::Shadow => table.shadow_sql(),
+            CutoverName::Away => FencedRename::of_serving(table, shard)
+                .map_or(quoted(&table.away), |f| quoted(&f.transit)),
+            CutoverName::Shadow => FencedRename::of_shadow(table, shard)
+                .map_or(table.shadow_sql(), |f| quoted(&f.transit)),
         };
         back.extend(
             pairs
@@ -70,10 +74,17 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         foreign_keys::add_before_rename(&mut conn, &table.away, &table.foreign_keys, &copies)
             .await?;
     }
+    for fenced in back
+        .iter()
+        .filter_map(|t| FencedRename::of_serving(t, shard))
+    {
+        fenced.bring_in(servers, &mut conn).await?;
+    }
     if !renames.is_empty() {
         // A single statement, so that direct writers find either all of the tables or none.
         conn.run(&format!("RENAME TABLE {}", renames.join(", ")))
             .await?;
+        end_transits(&mut conn, plan, shard).await?;
     }
     // All tables have their names again.
     let serves = |t: &&MovingTable| !t.keeps_source && t.holders.contains(&shard);
@@ -91,6 +102,26 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
     if !servers.replicas(shard).is_empty() {
         // An interrupted revert may have left names that no replica has yet; a failover would undo them.
         commit_probe(&mut conn).await?;
+    }
+    Ok(())
+}
+
+/// Returns the tables that have a transit name to the shadow database.
+async fn end_transits(
+    conn: &mut ServerConn,
+    plan: &CopyPlan,
+    shard: ShardId,
+) -> Result<(), ReshardError> {
+    for table in &plan.tables {
+        let both = [
+            FencedRename::of_serving(table, shard),
+            FencedRename::of_shadow(table, shard),
+        ];
+        for fenced in both.into_iter().flatten() {
+            if exists(conn, &fenced.transit).await? {
+                fenced.put_away(conn).await?;
+            }
+        }
     }
     Ok(())
 }

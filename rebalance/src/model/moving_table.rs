@@ -39,6 +39,8 @@ pub(crate) struct MovingTable {
     pub conversion: Option<RowConversion>,
     /// Positions of the sharding key columns in `columns`.
     pub sharding_columns: Vec<usize>,
+    /// The serving placement.
+    pub from: Placement,
     /// The target placement.
     pub to: Placement,
     /// The affected shards that have the serving table.
@@ -204,6 +206,7 @@ pub(crate) fn moving_table(
         keeps_source,
         holders: holders_now,
         sources,
+        from,
         to,
         away: serving.name(job, table.id),
         shadow: serving.other().name(job, table.id),

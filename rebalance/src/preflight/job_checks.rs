@@ -10,7 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
 use crate::preflight::local_objects::find_local_objects;
-use crate::preflight::postgres;
+use crate::preflight::{direct_sessions, postgres};
 use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
@@ -52,6 +52,8 @@ pub struct PreflightReport {
     pub estimates: Vec<TableEstimate>,
     /// Obstacles to the job, each with its remedy.
     pub obstacles: Vec<String>,
+    /// Warnings about clients that bypass the proxies.
+    pub direct_sessions: Vec<String>,
     /// Free disk space by shard name, for servers that report it.
     pub free_bytes: BTreeMap<String, u64>,
     /// Binlog retention in seconds by shard name, for servers that purge their binlog.
@@ -107,6 +109,7 @@ pub async fn run_preflight(
         return Ok(out);
     }
     out.obstacles.extend(too_many_foreign_keys(&plan, asked));
+    out.direct_sessions = direct_sessions::describe(&servers, &plan).await;
     for shard in plan.affected_shards() {
         check_server((&servers, shard), &asked.tables, &mut out).await?;
     }

@@ -139,6 +139,14 @@ impl Servers {
         active.map(|r| (r.host.clone(), r.port)).collect()
     }
 
+    /// True if the proxies have accounts of their own on the shard with this name.
+    pub(crate) fn has_proxy_accounts(&self, shard: &str) -> bool {
+        let handles = self.shards.all();
+        handles
+            .get(shard)
+            .is_some_and(|handle| handle.manager.is_some())
+    }
+
     /// Returns the most privileged login for a shard.
     pub(crate) fn login(&self, shard: ShardId) -> Result<Login, ReshardError> {
         let name = self.name(shard);

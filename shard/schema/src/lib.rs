@@ -16,6 +16,7 @@ pub mod foreign_key_text;
 pub mod global_index;
 pub mod hypothetical;
 pub mod indexes;
+pub mod insert_fence;
 pub mod key;
 pub mod partition;
 pub mod postgres;

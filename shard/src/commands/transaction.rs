@@ -232,6 +232,14 @@ impl ServerConn {
         Ok(())
     }
 
+    /// Releases the locks of [`ServerConn::may_hold_stray_locks`]. No transaction may be open.
+    pub async fn release_stray_locks(&mut self) -> Result<(), ShardError> {
+        self.unplan_all();
+        self.run_internal("ROLLBACK").await?;
+        self.may_hold_stray_locks = false;
+        Ok(())
+    }
+
     /// Asks the server whether a transaction is open, which an ERR packet does not report.
     pub async fn is_transaction_open(&mut self) -> Result<bool, ShardError> {
         self.unplan_all();

@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use wire::caps::{SERVER_MORE_RESULTS_EXISTS, SERVER_STATUS_IN_TRANS};
+use wire::caps::SERVER_MORE_RESULTS_EXISTS;
 use wire::command::{query, set_option};
 use wire::packet::{HEADER_LEN, Header};
 use wire::reply::{ErrPacket, OkPacket, decode_eof};
@@ -231,7 +231,7 @@ impl ServerConn {
     }
 
     fn take_effect(&mut self, effect: Effect, status: u16) {
-        self.in_transaction = status & SERVER_STATUS_IN_TRANS != 0;
+        self.note_transaction_status(status);
         match effect {
             Effect::Settings(settings) => self.settings = settings,
             Effect::Database(database) => (self.database, self.needs_use) = (Some(database), false),

@@ -89,6 +89,8 @@ impl ServerConn {
             let ok = response.ok.as_ref();
             let state = ok.map_or(&[][..], |ok| &ok.session_state);
             self.note_changes(framer.status, state);
+        } else {
+            self.note_possible_locks();
         }
         Ok(response)
     }

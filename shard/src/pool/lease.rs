@@ -114,6 +114,11 @@ impl Lease {
         self.conn.as_ref().is_some_and(|c| c.in_transaction)
     }
 
+    /// See [`ServerConn::may_hold_stray_locks`].
+    pub fn may_hold_stray_locks(&self) -> bool {
+        self.conn.as_ref().is_some_and(|c| c.may_hold_stray_locks())
+    }
+
     /// Returns true if the connection runs a transaction branch that can be prepared.
     pub fn is_branch(&self) -> bool {
         self.conn.as_ref().is_some_and(|c| c.is_branch())

@@ -4,7 +4,7 @@ use super::admin_roles::with_roles;
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::harness::wait::{DEADLINE, eventually};
-use crate::operation::admin_api::{csrf_token, form, http};
+use crate::operation::admin_api::{csrf_token, form, http, send};
 use crate::operation::shardctl::ctl_at;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -82,6 +82,19 @@ impl AdminPortBed {
         eventually(&what, async || text().contains(&line)).await;
     }
 
+    /// Sends a command to the API with the admin token, and returns the response.
+    fn post(&self, command: &str) -> String {
+        let token = std::fs::read_to_string(&self.token).unwrap();
+        let body = format!(r#"{{"command": {command}}}"#);
+        let request = format!(
+            "POST /v1/commands HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+            token.trim(),
+            body.len()
+        );
+        send(self.proxy.admin, &request)
+    }
+
     fn log_in(&self, name: &str, password: &str) -> String {
         form(
             self.proxy.admin,
@@ -141,6 +154,18 @@ async fn shardctl_acts_as_the_authenticated_person() {
     let short = secret_file(&bed.dir, "short", "secret");
     let change = ["admin", "password", "bob", "--password-file", &short];
     bed.by("bob", &change, (1, "at least 12 characters"));
+    // The API cannot be given a short password either, nor its hash.
+    let hash_of_x = "f8d59b2b78d9a4bd652514abcb74d3148b1ce24f400927b08cff47ca7e86e79f";
+    let verifier = format!("pbkdf2-sha256$100000${}${hash_of_x}", "0".repeat(32));
+    let add = |field: &str| {
+        bed.post(&format!(
+            r#"{{"add_administrator": {{"name": "eve", "role": "admin", {field}}}}}"#
+        ))
+    };
+    let response = add(&format!(r#""verifier": "{verifier}""#));
+    assert!(response.starts_with("HTTP/1.1 4"), "{response}");
+    let response = add(r#""password": "x""#);
+    assert!(response.contains("at least 12 characters"), "{response}");
     let change = |name| ["admin", "password", name, "--generate"];
     bed.by("bob", &change("ann"), (1, "requires the role admin"));
     bed.by("bob", &change("bob"), (0, "Generated password"));

@@ -80,6 +80,33 @@ fn respond(raw: &mut Raw, user: &str, plugin: &str, auth: Vec<u8>) {
     raw.send(1, &out);
 }
 
+/// Returns true once a wrong guess is refused with error 3955. Hangs up when asked for the password itself.
+fn is_guess_blocked(port: u16, user: &str, plugin: &str) -> bool {
+    let mut raw = Raw::connect(port);
+    raw.read().unwrap();
+    respond(
+        &mut raw,
+        user,
+        plugin,
+        vec![7; if plugin == NATIVE { 20 } else { 32 }],
+    );
+    raw.read().unwrap().starts_with(&[0xff, 0x73, 0x0f])
+}
+
+#[tokio::test]
+async fn guessing_the_password_of_a_configured_user_is_blocked() {
+    let server = proxy();
+    for (user, plugin) in [("native", NATIVE), ("sha2", CACHING_SHA2)] {
+        assert_eq!(log_in(server.port, user, PASSWORD, true).await, Ok(()));
+        assert!(
+            (0..30).any(|_| is_guess_blocked(server.port, user, plugin)),
+            "{user}"
+        );
+        assert_eq!(log_in(server.port, user, PASSWORD, true).await, Err(3955));
+    }
+    assert_eq!(log_in(server.port, "both", PASSWORD, true).await, Ok(()));
+}
+
 #[test]
 fn full_authentication_over_rsa_then_the_fast_path() {
     let server = proxy();

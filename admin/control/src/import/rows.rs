@@ -94,13 +94,7 @@ pub(super) async fn check_placement(
     let mut rows = 0;
     conn.scan(&sql, |row| {
         rows += 1;
-        let shown = || {
-            let text = |v: &Option<Vec<u8>>| match v {
-                None => "NULL".to_string(),
-                Some(v) => String::from_utf8_lossy(v).into_owned(),
-            };
-            row.iter().map(text).collect::<Vec<_>>().join(", ")
-        };
+        let shown = || describe_key(&row);
         let mut key = Vec::with_capacity(row.len());
         for (value, column) in row.iter().zip(&sharding.key) {
             let value = key_value(value.as_deref(), &column.kind);
@@ -127,8 +121,17 @@ pub(super) async fn check_placement(
     Ok(rows)
 }
 
+/// Formats the values of a stored sharding key for a message.
+pub(crate) fn describe_key(values: &[Option<Vec<u8>>]) -> String {
+    let text = |value: &Option<Vec<u8>>| match value {
+        None => "NULL".to_string(),
+        Some(value) => String::from_utf8_lossy(value).into_owned(),
+    };
+    Vec::from_iter(values.iter().map(text)).join(", ")
+}
+
 /// Parses a stored key value from the server's text protocol representation.
-fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue, String> {
+pub(crate) fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue, String> {
     let Some(text) = text else {
         return Ok(KeyValue::Null);
     };

@@ -5,15 +5,10 @@ use crate::client::Client;
 use crate::output::{json, table};
 use crate::password::{self, PasswordSource};
 use crate::{CliError, CliResult};
-use admin_types::administrator::AdministratorView;
+use admin_types::administrator::{AdminPassword, AdministratorRequest, AdministratorView};
 use admin_types::command::AdminCommand;
-use aws_lc_rs::{pbkdf2, rand};
-use catalog::administrator::{AccessRole, AdminVerifier, AdministratorCommand, Pbkdf2Hash};
+use catalog::administrator::AccessRole;
 use clap::Subcommand;
-use std::num::NonZeroU32;
-
-/// Minimum length of a password, in characters.
-const PASSWORD_CHARS_MIN: usize = 12;
 
 /// Examples for `--help`.
 pub(crate) const EXAMPLES: &str = "Examples:\n  \
@@ -68,10 +63,10 @@ pub(crate) enum Verb {
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     let (mut generated, mut question) = (None, None);
-    let mut new_verifier = |source: &PasswordSource| {
+    let mut new_password = |source: &PasswordSource| {
         let password = password::plain_text(source)?;
         generated = source.generate.then(|| password.clone());
-        verifier_of(&password)
+        Ok::<_, CliError>(AdminPassword(password))
     };
     let (command, options) = match verb {
         Verb::List => return list(client).await,
@@ -81,10 +76,10 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password,
             options,
         } => {
-            let command = AdministratorCommand::AddAdministrator {
+            let command = AdministratorRequest::AddAdministrator {
                 name: name.clone(),
                 role: *role,
-                verifier: new_verifier(password)?,
+                password: new_password(password)?,
             };
             (command, options)
         }
@@ -94,7 +89,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             options,
         } => {
             let (name, role) = (name.clone(), *role);
-            let command = AdministratorCommand::SetAdministratorRole { name, role };
+            let command = AdministratorRequest::SetAdministratorRole { name, role };
             (command, options)
         }
         Verb::Password {
@@ -102,14 +97,16 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password,
             options,
         } => {
-            let (name, verifier) = (name.clone(), new_verifier(password)?);
-            let command = AdministratorCommand::SetAdministratorPassword { name, verifier };
+            let command = AdministratorRequest::SetAdministratorPassword {
+                name: name.clone(),
+                password: new_password(password)?,
+            };
             (command, options)
         }
         Verb::Drop { name, options } => {
             question = Some(format!("Drop administrator {name}?"));
             let name = name.clone();
-            (AdministratorCommand::DropAdministrator { name }, options)
+            (AdministratorRequest::DropAdministrator { name }, options)
         }
     };
     let command = AdminCommand::Administrator(command);
@@ -120,26 +117,6 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         eprintln!("Generated password: {password}");
     }
     Ok(code)
-}
-
-/// Hashes a new password with a random salt.
-fn verifier_of(password: &str) -> Result<AdminVerifier, CliError> {
-    if password.chars().count() < PASSWORD_CHARS_MIN {
-        let why =
-            format!("an administrator's password needs at least {PASSWORD_CHARS_MIN} characters");
-        return Err(why.into());
-    }
-    let (iterations, mut salt, mut hash) = (Pbkdf2Hash::ITERATIONS, [0; 16], [0; 32]);
-    let no_salt = |_| "cannot hash the password: no random source is available".to_string();
-    rand::fill(&mut salt).map_err(no_salt)?;
-    let count = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
-    let algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
-    pbkdf2::derive(algorithm, count, &salt, password.as_bytes(), &mut hash);
-    Ok(AdminVerifier::from(Pbkdf2Hash {
-        iterations,
-        salt,
-        hash,
-    }))
 }
 
 async fn list(client: &Client) -> CliResult {

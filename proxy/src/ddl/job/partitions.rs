@@ -70,6 +70,7 @@ impl DdlExecutor<'_> {
     ) -> Result<PartitionOutcome, ExecError> {
         let (objects, shards) = (&plan.objects, plan.shards());
         let lock = self.acquire_ddl_lock(objects, shards.first()).await?;
+        self.worker.drop_fences_for_partitions(plan).await;
         let origin = JobOrigin {
             is_automatic: true,
             ..JobOrigin::clone(&self.job_origin(statement))

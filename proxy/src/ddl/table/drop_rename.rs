@@ -230,6 +230,13 @@ impl DdlExecutor<'_> {
             for name in &tables {
                 Box::pin(self.drop_indexes(&job, name, |_| true)).await?;
             }
+            // A table with a trigger cannot change its database.
+            for shard in &step.shards {
+                if let Err(error) = self.worker.drop_insert_fences(*shard, &tables).await {
+                    self.abandon_unless_begun(&job).await?;
+                    return Err(error.into());
+                }
+            }
         }
         // With NOWAIT, the proxy must not wait for locks either.
         let statement = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);

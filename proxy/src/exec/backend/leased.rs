@@ -277,6 +277,7 @@ pub(crate) async fn query_rows(
     acquired.await?;
     let response = run_internal(s, shard, sql).await;
     let conn = s.branches.held(shard)?.conn()?;
+    conn.note_possible_locks();
     let (columns, rows) = match response.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
         Ok(result) => result,
         Err(e) => return Err(s.branches.abort_unless_server(e).await),
@@ -496,6 +497,10 @@ pub(crate) async fn apply_response(
     let branch = s.branches.held(shard)?;
     branch.pins.user_variables |= flags.writes_user_variables;
     branch.pins.named_locks |= flags.named_locks;
+    if flags.stored_code || !flags.keeps_conditions {
+        // The statement has used a table or routine.
+        branch.conn()?.note_possible_locks();
+    }
     if let Some(ok) = &end.ok {
         outcome.row_count = Some(ok.affected_rows as i64);
         outcome.found_rows = found_into_variables(flags, ok.affected_rows);

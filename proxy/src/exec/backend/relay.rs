@@ -108,6 +108,8 @@ pub(crate) async fn relay(
     if end.err.is_none() {
         r.conn.note_status(r.options.expect, end.status);
         r.conn.note_changes(end.status, &end.session_state);
+    } else {
+        r.conn.note_possible_locks();
     }
     Ok(end)
 }

@@ -1,6 +1,7 @@
 //! Determines what a failed statement has left of the transaction on each shard.
 
 use super::{Branches, DEADLOCK};
+use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
 use crate::session::exec_error::{ExecError, ExecResult};
 use crate::session::transaction::Transaction;
@@ -78,11 +79,26 @@ impl Branches {
         Ok(())
     }
 
+    /// Releases the metadata locks that a statement has left outside the transaction's branches, which the
+    /// session's COMMIT would not reach.
+    async fn release_stray_locks(&mut self) {
+        for branch in self.iter_mut().filter(|b| b.may_hold_stray_locks()) {
+            if let Ok(conn) = branch.idle_conn()
+                && conn.release_stray_locks().await.is_err()
+            {
+                branch.lease.discard();
+            }
+        }
+    }
+
     /// Releases idle connections after a statement. If it failed and a branch was lost, reports the loss.
     pub(crate) async fn finish_statement(&mut self, done: ExecResult) -> ExecResult {
         let was_victim = lock_waits::was_victim(self.watch.take()).await;
         if was_victim && done.is_err() {
             self.rollback_all().await;
+        }
+        if self.iter().any(Branch::may_hold_stray_locks) {
+            Box::pin(self.release_stray_locks()).await;
         }
         self.release_idle();
         match done {

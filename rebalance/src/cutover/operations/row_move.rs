@@ -15,6 +15,7 @@ use crate::model::row_move::MoveSize;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, ShardId};
+use schema::insert_fence;
 use shard::ServerConn;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -169,6 +170,7 @@ async fn prepare_on(
                 .await?;
             conn.run(&format!("DELETE FROM {away}")).await?;
         } else if table.targets.contains(&shard) {
+            insert_fence::drop_from(conn, &table.name).await?;
             size += measure(
                 conn,
                 (catalog, table),

@@ -8,7 +8,7 @@ use crate::net::NetStream;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use wire::caps::CLIENT_MULTI_STATEMENTS;
+use wire::caps::{CLIENT_MULTI_STATEMENTS, SERVER_STATUS_IN_TRANS};
 use wire::command::execute::Execution;
 use wire::framer::Expect;
 use wire::packet::put_packet_with;
