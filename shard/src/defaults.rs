@@ -87,7 +87,8 @@ impl ServerDefaults {
         let names = Vec::from_iter(required.chain(MUST_MATCH).chain(OTHERS).chain([isolation]));
         let list = String::from_iter(names.iter().map(|name| format!(", @@GLOBAL.{name}")));
         // An explicit LIMIT overrides sql_select_limit.
-        let last = format!("/*!80002 , @@GLOBAL.{ACTIVATE_ROLES} */ /*!80030 , @@GLOBAL.{SHOW_GIPK} */");
+        let last =
+            format!("/*!80002 , @@GLOBAL.{ACTIVATE_ROLES} */ /*!80030 , @@GLOBAL.{SHOW_GIPK} */");
         let first = "VERSION(), @@system_time_zone = 'UTC'";
         let response = conn
             .run(&format!("SELECT {first}, {ZONE}{list} {last} LIMIT 1"))
@@ -97,7 +98,11 @@ impl ServerDefaults {
         let version = row.next().unwrap_or_default();
         let system_is_utc = row.next().is_some_and(|is| is == "1");
         let zone = row.next().unwrap_or_default();
-        let values = names.into_iter().chain([ACTIVATE_ROLES, SHOW_GIPK]).zip(row).collect();
+        let values = names
+            .into_iter()
+            .chain([ACTIVATE_ROLES, SHOW_GIPK])
+            .zip(row)
+            .collect();
         Ok(Self {
             version,
             values,

@@ -1,6 +1,7 @@
 //! Tests with real MySQL servers as shards. `make test-mysql` installs the servers, selects one through
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
+mod adoption;
 mod backups;
 mod diagnosis;
 mod dump;
@@ -13,6 +14,7 @@ mod index_ddl;
 mod json;
 mod locks;
 mod lost_locks;
+mod metadata_locks;
 mod migrations;
 mod name_case;
 mod parameters;

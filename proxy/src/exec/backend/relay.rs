@@ -121,6 +121,8 @@ pub(crate) async fn relay(
                 resumable: true,
             });
         }
+    } else {
+        r.conn.note_possible_locks();
     }
     Ok(end)
 }
