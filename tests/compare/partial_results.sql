@@ -9,7 +9,8 @@ CREATE TABLE single (id INT NOT NULL PRIMARY KEY, v INT)
 INSERT INTO ref VALUES (0, 'zero'), (1, 'one'), (2, 'two'), (9, 'nine')
 INSERT INTO single VALUES (1, 10), (2, 900)
 INSERT INTO few VALUES (1, 2, -7)
--- rows of t and o
+INSERT INTO t VALUES ROWS
+INSERT INTO o VALUES ROWS
 -- Subqueries in predicates are evaluated first.
 SELECT id, v FROM t WHERE v > (SELECT AVG(v) FROM t) ORDER BY id
 sorted: SELECT * FROM t WHERE v > (SELECT AVG(v) FROM t)

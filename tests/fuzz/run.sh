@@ -13,7 +13,8 @@ for target in "${@:-packets handshake statements}"; do
   for one in $target; do
     mkdir -p "corpus/$one"
     if [ "$one" = statements ] && [ -z "$(ls corpus/statements)" ]; then
-      grep -v '^--' ../compare/single_shard.sql | grep . | sed 's,^,0,' | split -l 1 -a 4 - corpus/statements/seed-
+      grep -v '^--' ../compare/single_shard.sql | grep . | sed -E 's/^([a-z][a-z0-9 ,.+-]*: )*/0/' |
+        split -l 1 -a 4 - corpus/statements/seed-
     fi
     echo "fuzzing $one for ${SECONDS_EACH:-60} s"
     "target/$host/release/$one" "corpus/$one" -max_total_time="${SECONDS_EACH:-60}" -timeout=10 \

@@ -2,6 +2,7 @@
 //! `SHARDWRIGHT_MYSQL` and runs the short suite; `make soak` runs all of these tests on each version.
 
 mod backups;
+mod corpora;
 mod diagnosis;
 mod dump;
 mod everyday_keys;
@@ -27,7 +28,6 @@ mod verification;
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
 use crate::harness::ports::free_port;
-use crate::query::compare;
 use crate::query::compare::Pair;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
@@ -113,7 +113,7 @@ fn shard(server: &MySql) -> Server {
 }
 
 #[tokio::test]
-async fn single_shard_results_match_a_single_mysql_server() {
+async fn random_statements_and_drivers_match_a_single_mysql_server() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql");
     let mut servers = Vec::new();
     for _ in 0..3 {
@@ -125,20 +125,20 @@ async fn single_shard_results_match_a_single_mysql_server() {
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let theirs = connect(servers[2].port).await;
     let mut pair = Pair::between(ours, theirs, "corpus").await;
-    pair.corpus(include_str!("../compare/single_shard.sql"))
-        .await;
     let sql = "SELECT @@collation_connection, @@version, @@transaction_isolation";
     pair.read(sql).await;
-    pair.check(400);
+    pair.check(10);
     let mut shard = connect(servers[0].port).await;
     let own = "SELECT User FROM mysql.user WHERE User LIKE 'shardwright\\_%'";
     let own: Option<String> = shard.query_first(own).await.unwrap();
     assert_eq!(own.as_deref(), Some("shardwright_1"));
     drop(pair);
+    let mut tally = crate::query::random::Tally::default();
     for seed in crate::query::random::seeds().take(4) {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-        crate::query::random::compare(seed, ours, connect(servers[2].port).await).await;
+        tally += crate::query::random::compare(seed, ours, connect(servers[2].port).await).await;
     }
+    tally.check_refusals(49);
     for driver in crate::client_protocol::clients::DRIVERS {
         crate::client_protocol::clients::run(driver, proxy.port, "sha2", PASSWORD);
     }
@@ -223,9 +223,8 @@ async fn mysql_connections_are_reused_across_accounts() {
     .await;
 }
 
-/// Cross-shard statements return the same results as a single MySQL server.
 #[tokio::test]
-async fn cross_shard_results_match_a_single_mysql_server() {
+async fn whole_schemas_match_a_single_mysql_server() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-together");
     let mut servers = Vec::new();
     for _ in 0..3 {
@@ -233,45 +232,7 @@ async fn cross_shard_results_match_a_single_mysql_server() {
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-together-proxy", &shards, &users());
-    let partial_results = crate::query::pushdown::partial_results::corpus();
-    for (name, corpus, at_least) in [
-        ("partial", &*partial_results, 700),
-        ("merged", compare::MERGE, 1_000),
-        ("by_key", compare::BY_KEY, 500),
-        ("several", compare::GATHER, 700),
-        ("writes", compare::WRITES, 150),
-        (
-            "through_views",
-            crate::schema_change::views::THROUGH_VIEWS,
-            150,
-        ),
-        ("ctes", include_str!("../compare/cte_dml.sql"), 50),
-        ("by_id", crate::locking::by_id::CORPUS, 100),
-        ("own", include_str!("../compare/mysql.sql"), 50),
-    ] {
-        let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-        let theirs = connect(servers[2].port).await;
-        let mut pair = Pair::between(ours, theirs, name).await.in_any_order();
-        pair.corpus(corpus).await;
-        pair.check(at_least);
-    }
-    let mut ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-    // Parameters keep their values when a statement reads a table twice.
-    let sql = "SELECT a.id, b.id, ? FROM several.u a JOIN several.u b ON b.id = a.id + 1 \
-        WHERE a.id > ? AND b.id IN (SELECT id FROM several.u WHERE id < ?) ORDER BY 1";
-    let pairs: Vec<(u32, u32, String)> = ours.exec(sql, ("x", 2, 6)).await.unwrap();
-    assert_eq!(pairs, [(3, 4, "x".to_string()), (4, 5, "x".to_string())]);
-    // A server that lacks a built-in function treats the name as a stored function.
-    let sql = "SELECT a.id FROM u a JOIN u b ON b.id = a.id + 1 WHERE MD5(a.id) > ''";
-    let mut errors = Vec::new();
-    for c in [&mut ours, &mut connect(servers[2].port).await] {
-        c.query_drop("USE several").await.unwrap();
-        errors.push(c.query_drop(sql).await.map_err(|e| e.to_string()));
-    }
-    assert_eq!(errors[0], errors[1]);
-    let sql = "WITH c AS (SELECT RAND() FROM several.u) SELECT COUNT(*) FROM c a JOIN c b";
-    let (code, text) = crate::harness::cluster::error_of(&mut ours, sql).await;
-    assert!(code == 1235 && text.contains("used twice"), "{text}");
+    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     crate::query::schemas::on_mysql(ours, connect(servers[2].port).await).await;
 }
 
@@ -291,20 +252,6 @@ async fn mysql_gather_copies_only_the_needed_rows() {
         crate::query::pushdown::random::compare(seed, ours().await, connect(servers[2].port).await)
             .await;
     }
-    let theirs = connect(servers[2].port).await;
-    let mut pair = Pair::between(ours().await, theirs, "ahead")
-        .await
-        .in_any_order();
-    // MySQL sorts small temporary tables where it would read the original table by its index. Only the number
-    // of warnings is compared.
-    let corpus = crate::query::pushdown::predicates::corpus();
-    for line in corpus
-        .lines()
-        .filter(|l| !l.contains("/* MariaDB */") && *l != "SHOW WARNINGS")
-    {
-        pair.corpus(line).await;
-    }
-    pair.check(500);
     let mut c = ours().await;
     c.query_drop("CREATE DATABASE sized; USE sized")
         .await
@@ -353,17 +300,7 @@ async fn mysql_folded_aggregates_match_a_single_server() {
     );
     let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = Pair::between(ours, connect(servers[2].port).await, "folded").await;
-    folded_aggregates::agrees(pair.in_any_order(), false).await;
-    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-    let pair = Pair::between(ours, connect(servers[2].port).await, "unfolded").await;
-    let mut pair = pair.in_any_order();
-    pair.corpus(folded_aggregates::LOOKALIKES).await;
-    pair.check(300);
-    let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
-    let pair = Pair::between(ours, connect(servers[2].port).await, "regrouped").await;
-    let mut pair = pair.in_any_order();
-    pair.corpus(crate::query::merge::REGROUPED).await;
-    pair.check(200);
+    folded_aggregates::agrees(pair.in_any_order()).await;
 }
 
 async fn shard_of_another_flavor_is_not_used(other: &MySql) {

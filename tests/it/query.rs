@@ -3,6 +3,7 @@
 pub mod auto_increment;
 pub mod compare;
 pub mod computed_values;
+pub mod corpus;
 pub mod everyday_keys;
 pub mod explain;
 pub mod gather;

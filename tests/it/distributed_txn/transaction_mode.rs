@@ -4,7 +4,7 @@ use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, error_of, plain};
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::json;
-use crate::query::compare::{Pair, WRITES};
+use crate::query::compare::Pair;
 use crate::query::random;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -122,13 +122,14 @@ async fn statements_agree_with_a_single_server_in_mode_compensating() {
     };
     let (ours, theirs) = both().await;
     // Other tests create the databases of low seeds on the plain server.
-    let (compared, refused) = random::compare(900_000, ours, theirs).await;
-    assert!(compared > refused, "{compared} compared, {refused} refused");
+    random::compare(900_000, ours, theirs)
+        .await
+        .check_refusals(49);
     let (ours, theirs) = both().await;
     let mut pair = Pair::between(ours, theirs, "compensated")
         .await
         .compensating();
-    pair.corpus(WRITES).await;
+    pair.file("writes").await;
     pair.check(150);
     cluster.stop();
 }

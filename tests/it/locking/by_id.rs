@@ -8,8 +8,6 @@ use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-pub const CORPUS: &str = include_str!("../../compare/by_id.sql");
-
 /// Creates table `o` with rows 1 to 8, whose sharding keys equal their ids.
 async fn fill(site: &Site) -> (Conn, Conn) {
     let (mut c, mut other) = site.pair().await;
@@ -59,7 +57,7 @@ async fn shards_without_the_row_lock_nothing() {
 #[tokio::test]
 async fn statements_by_id_match_a_single_server() {
     let mut pair = Pair::new("by_id").await;
-    pair.corpus(CORPUS).await;
+    pair.file("by_id").await;
     pair.check(100);
 }
 

@@ -102,7 +102,7 @@ async fn mysql_json_hints_and_variables_match_a_single_server() {
     let ours = async || connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = async |name| {
         let pair = Pair::between(ours().await, connect(servers[2].port).await, name);
-        pair.await.in_any_order().without_errors()
+        pair.await.in_any_order()
     };
     json_values_keep_their_types(pair("documents").await).await;
     let mut c = ours().await;

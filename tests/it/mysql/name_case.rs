@@ -5,8 +5,9 @@ use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::configured::ProxyProcess;
 use crate::operation::shardctl::refused;
 use crate::query::compare::Pair;
+use crate::query::corpus::Corpus;
 use crate::query::name_case::{
-    CORPUS, check_case_folding, privileges_ignore_case, refusals_ignore_case, respelled,
+    check_case_folding, privileges_ignore_case, refusals_ignore_case, respelled,
 };
 use crate::security::logins::{PASSWORD, users};
 
@@ -21,11 +22,11 @@ async fn table_names_are_case_insensitive_on_mysql() {
     let shards = [&servers[0], &servers[1]].map(shard);
     let proxy = ProxyProcess::start("mysql-name-case-proxy", &shards, &users());
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
-    let own = respelled(include_str!("../../compare/mysql.sql"));
-    for (name, corpus, at_least) in [("Shop", CORPUS, 300), ("Own", &own, 50)] {
+    let own = respelled(Corpus::file("mysql"));
+    for (name, corpus, at_least) in [("Shop", Corpus::file("name_case"), 300), ("Own", own, 50)] {
         let pair = Pair::between(ours().await, connect(servers[2].port).await, name).await;
         let mut pair = pair.in_any_order();
-        pair.corpus(corpus).await;
+        pair.run(&corpus).await;
         pair.check(at_least);
     }
     let mut root = ours().await;

@@ -10,6 +10,7 @@ use crate::operation::shardctl::ctl_at;
 use crate::postgres::comparison::compare;
 use crate::postgres::tls_server::TlsServer;
 use crate::postgres::{placed, shown};
+use crate::query::corpus::checker::assert_none;
 use crate::query::random::{self, Rng};
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
@@ -128,26 +129,21 @@ async fn results_match_a_single_mysql_server() {
 
     strings_compare_alike(ours().await, theirs().await).await;
     let on_one = |sql: &str| placed(sql).replace("pg2", "s1");
+    let mut violations = Vec::new();
     for name in by_tier(&["postgres"][..], &["postgres", "single_shard", "writes"]) {
-        let (different, compared, refused) =
-            compare(name, (ours().await, theirs().await), on_one).await;
-        println!("{name}: {compared} statements compared, {refused} refused");
-        assert!(
-            different.is_empty() && refused * 10 < compared,
-            "{}",
-            different.join("\n")
-        );
+        violations.extend(compare(name, ours().await, theirs().await, on_one).await);
     }
+    assert_none(&violations);
+    let mut tally = random::Tally::default();
     for seed in random::seeds_or(by_tier(0..0, 6..9)) {
-        let (compared, refused) = random::compare_placed(
+        tally += random::compare_placed(
             ("on_pg_random", seed),
             (ours().await, theirs().await),
             on_one,
         )
         .await;
-        println!("seed {seed}: {compared} statements compared, {refused} refused");
-        assert!(compared > 3 * refused);
     }
+    tally.check_refusals(49);
     let location = dir.join("backups").display().to_string();
     let (code, text) = ctl(&["backup", "create", "--to", &location, "--wait"]);
     assert_eq!(code, 0, "{text}");

@@ -4,8 +4,8 @@ use super::{MySql, shard};
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::ProxyProcess;
 use crate::harness::temp_dir::TestDir;
-use crate::query::compare;
 use crate::query::compare::Pair;
+use crate::query::corpus::Corpus;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
@@ -41,20 +41,20 @@ async fn commits_reads_and_writes_match_a_single_server() {
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
     privileges_survive_the_commit_role(&mut ours().await).await;
     for (name, corpus, at_least) in [
-        ("several", compare::GATHER, 700),
-        ("writes", compare::WRITES, 150),
+        ("several", Corpus::file("cross_shard"), 700),
+        ("writes", Corpus::file("writes"), 150),
         (
             "routines",
-            crate::schema_change::routed_routines::CORPUS,
+            Corpus::parse("routines", crate::schema_change::routed_routines::CORPUS),
             60,
         ),
-        ("global_keys", crate::query::global_keys::CORPUS, 100),
+        ("global_keys", Corpus::file("global_keys"), 100),
     ] {
         let theirs = connect(servers[2].port).await;
         let mut pair = Pair::between(ours().await, theirs, name)
             .await
             .in_any_order();
-        pair.corpus(corpus).await;
+        pair.run(&corpus).await;
         pair.check(at_least);
     }
     let theirs = connect(servers[2].port).await;

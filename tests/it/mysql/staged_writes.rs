@@ -1,9 +1,9 @@
 //! Staged writes on MySQL that read views, contain subqueries or fire triggers.
 
 use super::{MySql, shard};
-use crate::harness::cluster::{connect, connect_as};
+use crate::harness::cluster::connect_as;
 use crate::harness::configured::{ProxyProcess, Server};
-use crate::query::staged_subqueries::{check_views_lock_latest_rows, corpora_agree};
+use crate::query::staged_subqueries::check_views_lock_latest_rows;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
@@ -11,13 +11,12 @@ use mysql_async::prelude::Queryable;
 async fn mysql_agrees_on_views_subqueries_and_triggers() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-staged");
     let mut servers = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..2 {
         servers.push(MySql::start(&dir, &[]).await);
     }
-    let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
+    let shards: Vec<Server> = servers.iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-staged-proxy", &shards, &users());
     let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
-    corpora_agree(&mut c, &mut connect(servers[2].port).await, false).await;
     let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
     c.query_drop("CREATE DATABASE newest; USE newest")
         .await

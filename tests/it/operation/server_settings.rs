@@ -31,7 +31,7 @@ async fn auto_increment_step_and_max_sort_length_follow_the_servers() {
     let cluster = Cluster::start("server-settings", 2, &options);
     let plain = Cluster::start("server-settings-plain", 1, &options);
     let (ours, theirs) = (connect(cluster.port).await, connect(plain.shard_port).await);
-    let mut pair = Pair::between(ours, theirs, "d").await.without_errors();
+    let mut pair = Pair::between(ours, theirs, "d").await;
     pair.corpus(CORPUS).await;
     pair.check(10);
     cluster.stop();

@@ -4,6 +4,9 @@
 mod types;
 
 use crate::harness::cluster::{connect, plain, shared};
+use crate::query::corpus::checker::{Checker, Execution};
+use crate::query::corpus::{Condition, Corpus, Line};
+use crate::query::schemas::script::{has_order, sequence_tables};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
@@ -37,6 +40,14 @@ const DECIMALS_UNKNOWN: u8 = 39;
 const DECIMALS_UNKNOWN_ON_MYSQL: u8 = 31;
 
 impl Seen {
+    /// The code, if this is an error.
+    pub fn error(&self) -> Option<u16> {
+        match self {
+            Seen::Error(code, ..) => Some(*code),
+            Seen::Success { .. } => None,
+        }
+    }
+
     /// Formats the result for failure messages, without truncating values.
     pub fn shown(&self) -> String {
         match self {
@@ -44,9 +55,9 @@ impl Seen {
                 rows,
                 columns,
                 affected,
+                insert_id,
                 warnings,
                 info,
-                ..
             } => {
                 let row = |r: &Vec<Value>| {
                     r.iter()
@@ -55,7 +66,9 @@ impl Seen {
                         .join(", ")
                 };
                 let rows: Vec<_> = rows.iter().map(row).collect();
-                format!("{rows:?}, {affected} affected, {warnings} warnings, {info:?}, {columns:?}")
+                format!(
+                    "{rows:?}, {affected} affected, id {insert_id:?}, {warnings} warnings, {info:?}, {columns:?}"
+                )
             }
             error => format!("{error:?}"),
         }
@@ -129,6 +142,13 @@ impl Seen {
             chars.for_each(|c| c.2 = 253);
         }
         out
+    }
+
+    fn without_count(mut self) -> Seen {
+        if let Seen::Success { affected, .. } = &mut self {
+            *affected = 0;
+        }
+        self
     }
 
     fn without_keys(&self) -> Seen {
@@ -227,15 +247,10 @@ pub struct Pair {
     theirs: Conn,
     /// Ignore the order of rows for statements without ORDER BY.
     any_order: bool,
-    /// Treat an error as a difference, even if both sides return it.
-    without_errors: bool,
-    /// Skip the writes that mode `compensating` refuses on a participant.
-    is_compensating: bool,
-    /// Executions of each read, as text and prepared.
+    /// Executions of each read, as text and prepared. A read counts as [`READ_RUNS`] comparisons in every
+    /// tier.
     runs: [usize; 2],
-    /// A read counts as [`READ_RUNS`] comparisons in every tier.
-    compared: usize,
-    different: Vec<String>,
+    checker: Checker,
 }
 
 impl Pair {
@@ -247,15 +262,11 @@ impl Pair {
     /// Pairs a proxy connection with a server connection, and creates `database` on both.
     pub async fn between(ours: Conn, theirs: Conn, database: &str) -> Pair {
         let mut pair = Pair {
+            checker: Checker::new(&theirs),
             ours,
             theirs,
             any_order: false,
-            without_errors: false,
-            is_compensating: crate::harness::cluster::transaction_mode()
-                .is_some_and(|m| m == "compensating"),
             runs: READ_RUNS,
-            compared: 0,
-            different: Vec::new(),
         };
         pair.same(&format!("CREATE DATABASE {database}")).await;
         pair.same(&format!("USE {database}")).await;
@@ -271,144 +282,118 @@ impl Pair {
 
     /// For a proxy in mode `compensating`.
     pub fn compensating(mut self) -> Pair {
-        self.is_compensating = true;
+        self.checker.add(Condition::Compensating);
         self
     }
 
-    /// Requires every statement to succeed.
-    pub fn without_errors(mut self) -> Pair {
-        self.without_errors = true;
-        self
-    }
-
-    async fn compare(&mut self, sql: &str, prepared: bool, sorted: bool) {
-        let sorted = sorted || self.any_order && !crate::query::schemas::script::has_order(sql);
-        let ours = see(&mut self.ours, sql, prepared, Params::Empty, sorted).await;
-        let is_undo =
-            |text: &str| text.contains("began on another shard") || text.contains("be undone");
-        if self.is_compensating && matches!(&ours, Seen::Error(1235, _, text) if is_undo(text)) {
-            return;
-        }
-        let mut theirs = see(&mut self.theirs, sql, prepared, Params::Empty, sorted).await;
-        if let (Seen::Success { affected: ours, .. }, Seen::Success { affected, .. }) =
-            (&ours, &mut theirs)
-            && self.is_compensating
-            && sql.starts_with("CALL ")
-        {
-            // The count includes the statements of the undo triggers.
-            *affected = *ours;
-        }
-        if self.without_errors && matches!(theirs, Seen::Error(..)) {
-            return self.different.push(format!("{sql}\n  theirs: {theirs:?}"));
-        }
-        // A statement that no server would run may be refused as "not supported" before a server sees it. A
-        // syntax error found by the tokenizer has its own message.
-        if let (Seen::Error(1235 | 1064, ..), Seen::Error(..)) = (&ours, &theirs) {
-            return;
-        }
-        let agree = match (self.any_order, &theirs) {
-            // The proxy can read a session's temporary table twice in one statement if there are few values.
-            (true, Seen::Error(1137, ..)) => true,
+    async fn compare(&mut self, line: &Line, prepared: bool) {
+        let sql = &line.sql;
+        let any_order = self.any_order;
+        let is_compensating = self.checker.has(Condition::Compensating);
+        let agree = |ours: &Seen, theirs: &Seen| match theirs {
+            // A syntax error found by the tokenizer has its own message.
+            Seen::Error(1064, ..) => ours.error() == Some(1064),
             // Either side may report a different duplicate row first.
-            (true, Seen::Error(1062, ..)) => matches!(ours, Seen::Error(1062, ..)),
-            (_, Seen::Error(code, state, text)) if ours.has_shard_row_number() => {
+            Seen::Error(1062, ..) if any_order => ours.error() == Some(1062),
+            Seen::Error(code, state, text) if ours.has_shard_row_number() => {
                 let head = |text: &str| text.split(" at row ").next().map(str::to_string);
-                matches!(&ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
+                matches!(ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
-            (true, _) => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
+            _ if any_order => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
+            // The count includes the statements of the undo triggers.
+            _ if is_compensating && sql.starts_with("CALL ") => {
+                ours.without_keys().without_count() == theirs.without_keys().without_count()
+            }
             // Column flags depend on whether a derived table is materialized. They also depend on the join
             // order, which a server chooses by row counts, and temporary tables have fewer rows.
             // Undo logs make a corpus slow enough for InnoDB to update those counts on one side first.
-            (false, _)
-                if self.is_compensating
-                    || sql.contains("FROM (SELECT")
-                    || sql.contains("any plan") =>
-            {
+            _ if is_compensating || sql.contains("FROM (SELECT") || sql.contains("any plan") => {
                 ours.without_keys() == theirs.without_keys()
             }
-            (false, _) => ours == theirs,
+            _ => ours == theirs,
         };
-        if !agree {
-            let how = if prepared { "prepared" } else { "text" };
-            let lines = format!("{sql} ({how})\n  ours:   {ours:?}\n  theirs: {theirs:?}");
-            self.different.push(lines);
-        }
-        self.compared += 1;
+        let execution = Execution {
+            ours: &mut self.ours,
+            theirs: &mut self.theirs,
+            params: prepared.then_some(Params::Empty),
+            in_any_order: any_order && !has_order(sql),
+        };
+        self.checker.compare(line, execution, agree).await;
     }
 
-    /// Asserts that no results differed and that more than `at_least` were compared.
+    /// Asserts that all results agree, that all marks hold, and that more than `at_least` were compared.
     pub fn check(&self, at_least: usize) {
-        let list = self.different.join("\n");
-        assert!(list.is_empty(), "{} differ:\n{list}", self.different.len());
-        assert!(self.compared > at_least, "{}", self.compared);
+        self.checker.check(at_least);
     }
 
-    async fn same(&mut self, sql: &str) {
-        self.compare(sql, false, false).await;
+    /// Returns what [`Self::check`] would report.
+    pub fn violations(self) -> Vec<String> {
+        self.checker.violations
+    }
+
+    async fn same(&mut self, text: &str) {
+        self.compare(&Line::parse("statement", text), false).await;
     }
 
     /// Compares a read, which is safe to repeat, several times in both protocols.
-    pub async fn read(&mut self, sql: &str) {
+    pub async fn read(&mut self, text: &str) {
+        self.repeat(&Line::parse("statement", text)).await;
+    }
+
+    async fn repeat(&mut self, line: &Line) {
         for (protocol, prepared) in [false, true].into_iter().enumerate() {
-            let (before, runs) = (self.compared, self.runs[protocol]);
-            for _ in 0..runs {
-                self.compare(sql, prepared, false).await;
+            let before = self.checker.compared;
+            for _ in 0..self.runs[protocol] {
+                self.compare(line, prepared).await;
             }
-            self.compared = before + (self.compared - before) * READ_RUNS[protocol] / runs;
+            let compared = self.checker.compared - before;
+            self.checker.compared = before + compared * READ_RUNS[protocol] / self.runs[protocol];
         }
     }
-}
 
-impl Pair {
-    /// Compares each line of a corpus. The prefix `sorted:` marks a statement whose rows have no defined
-    /// order.
+    /// Compares each line of `tests/compare/{name}.sql`.
+    pub async fn file(&mut self, name: &str) {
+        self.run(&Corpus::file(name)).await;
+    }
+
+    /// Compares each line of `text`.
     pub async fn corpus(&mut self, text: &str) {
-        for line in text.lines().map(str::trim) {
-            if line == "-- reads: cross-shard" {
-                // Cross-shard reads are never pipelined: one run plans them, and one finds the cached plan.
-                self.runs = crate::harness::tier::by_tier([2, 1], READ_RUNS);
+        self.run(&Corpus::parse("line", text)).await;
+    }
+
+    /// Compares each line of a corpus.
+    pub async fn run(&mut self, corpus: &Corpus) {
+        if corpus.has_cross_shard_reads {
+            // Cross-shard reads are never pipelined: one run plans them, and one finds the cached plan.
+            self.runs = crate::harness::tier::by_tier([2, 1], READ_RUNS);
+        }
+        if self.checker.has(Condition::MySql) {
+            for table in sequence_tables(corpus.lines.iter().map(|line| &line.sql)) {
+                self.same(&table.create).await;
+                self.same(&table.insert).await;
             }
-            // MySQL has no RETURNING, and the ids of such an INSERT would be used up.
-            let unknown = self.any_order && line.contains(" RETURNING ");
-            if line.is_empty() || line.starts_with("--") || unknown {
-                continue;
-            }
-            match line.strip_prefix("sorted: ") {
-                Some(sql) => self.compare(sql, false, true).await,
-                None if line.to_ascii_lowercase().starts_with("select") => self.read(line).await,
-                None => self.same(line).await,
+        }
+        for line in &corpus.lines {
+            if line.is_read() && !line.is_sorted() {
+                self.repeat(line).await;
+            } else {
+                self.compare(line, false).await;
             }
         }
     }
 }
-
-/// Statements on a hash-sharded, a range-sharded, a reference and an unsharded table.
-const CORPUS: &str = include_str!("../../compare/single_shard.sql");
-
-/// Cross-shard queries that are gathered on one shard.
-pub const GATHER: &str = include_str!("../../compare/cross_shard.sql");
-
-/// Cross-shard queries whose partial results are merged.
-pub const MERGE: &str = include_str!("../../compare/merge.sql");
-
-/// Statements that process one sharding key at a time, and some that only appear to.
-pub const BY_KEY: &str = include_str!("../../compare/by_key.sql");
-
-/// Staged writes.
-pub const WRITES: &str = include_str!("../../compare/writes.sql");
 
 #[tokio::test]
 async fn cross_shard_writes_agree() {
     let mut p = Pair::new("writes").await;
-    p.corpus(WRITES).await;
+    p.file("writes").await;
     p.check(150);
 }
 
 #[tokio::test]
 async fn staged_writes_preserve_row_order() {
     let mut p = Pair::new("in_order").await;
-    p.corpus(include_str!("../../compare/ordered_dml.sql"))
-        .await;
+    p.file("ordered_dml").await;
     // For these statements the proxy cannot determine the row order, or which rows are returned.
     for sql in [
         "DELETE FROM tree ORDER BY -id LIMIT 3",
@@ -430,8 +415,7 @@ async fn staged_writes_preserve_row_order() {
 #[tokio::test]
 async fn select_columns_in_on_duplicate_key_update_agree() {
     let mut p = Pair::new("of_query").await;
-    p.corpus(include_str!("../../compare/upsert_source_columns.sql"))
-        .await;
+    p.file("upsert_source_columns").await;
     let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
     let (code, text) = crate::harness::cluster::error_of(&mut p.ours, sql).await;
     assert!(code == 1235 && text.contains("DEFAULT(a)"), "{text}");
@@ -441,7 +425,7 @@ async fn select_columns_in_on_duplicate_key_update_agree() {
 #[tokio::test]
 async fn upserts_that_change_the_sharding_key_move_rows() {
     let mut p = Pair::new("upsert").await;
-    p.corpus(include_str!("../../compare/upsert.sql")).await;
+    p.file("upsert").await;
     let sql = "INSERT INTO t (v, id) VALUES (?, ?), (?, ?) ON DUPLICATE KEY UPDATE id = id + ?";
     let values = || Params::from((1, 3, 2, 900, 1000));
     let ours = see(&mut p.ours, sql, true, values(), false).await;
@@ -476,15 +460,14 @@ async fn upserts_that_change_the_sharding_key_move_rows() {
 #[tokio::test]
 async fn shard_local_triggers_agree() {
     let mut p = Pair::new("with_triggers").await;
-    p.corpus(include_str!("../../compare/triggers.sql")).await;
+    p.file("triggers").await;
     p.check(30);
 }
 
 #[tokio::test]
 async fn ignored_and_adjusted_rows_agree() {
     let mut p = Pair::new("left_out").await;
-    p.corpus(include_str!("../../compare/ignore_and_coercion.sql"))
-        .await;
+    p.file("ignore_and_coercion").await;
     for id in 40..46 {
         let sql = "INSERT INTO t (id, n) VALUES (?, ?), (?, ?)";
         let values = || Params::from((id, None::<u32>, id + 17, None::<u32>));
@@ -497,52 +480,45 @@ async fn ignored_and_adjusted_rows_agree() {
 #[tokio::test]
 async fn statements_by_key_agree() {
     let mut p = Pair::new("by_key").await;
-    p.corpus(BY_KEY).await;
+    p.file("by_key").await;
     p.check(500);
 }
 
 #[tokio::test]
 async fn merged_reads_agree() {
     let mut p = Pair::new("merged").await;
-    p.corpus(MERGE).await;
+    p.file("merge").await;
     p.check(1000);
 }
 
 #[tokio::test]
 async fn gathered_reads_agree() {
     let mut p = Pair::new("several").await;
-    p.corpus(GATHER).await;
+    p.file("cross_shard").await;
     p.check(700);
 }
 
 #[tokio::test]
 async fn hard_cases_all_succeed_and_agree() {
-    let corpus = include_str!("../../compare/hard_cases.sql");
-    let statements = corpus.lines().skip_while(|l| !l.starts_with("-- Joins"));
-    assert!(statements.filter(|l| !l.starts_with("--")).count() >= 75);
-    let mut p = Pair::new("hard_cases").await.without_errors();
-    p.corpus(corpus).await;
+    let corpus = Corpus::file("hard_cases");
+    assert!(corpus.lines.len() >= 85);
+    let mut p = Pair::new("hard_cases").await;
+    p.run(&corpus).await;
     p.check(600);
 }
 
 #[tokio::test]
 async fn single_shard_corpus_agrees() {
     let mut p = Pair::new("corpus").await;
-    p.corpus(CORPUS).await;
+    p.file("single_shard").await;
     p.check(500);
 }
 
 #[tokio::test]
 async fn schema_changes_in_a_session_agree() {
-    for (name, corpus) in [
-        (
-            "structure",
-            include_str!("../../compare/schema_changes.sql"),
-        ),
-        ("temporary", include_str!("../../compare/temporary.sql")),
-    ] {
+    for name in ["schema_changes", "temporary"] {
         let mut p = Pair::new(name).await;
-        p.corpus(corpus).await;
+        p.file(name).await;
         p.check(15);
     }
 }
@@ -550,9 +526,8 @@ async fn schema_changes_in_a_session_agree() {
 #[tokio::test]
 async fn cross_shard_functions_expressions_and_table_locks_agree() {
     for name in ["stored_functions", "expressions", "locked_tables"] {
-        let file = format!("{}/tests/compare/{name}.sql", env!("CARGO_MANIFEST_DIR"));
         let mut p = Pair::new(name).await;
-        p.corpus(&std::fs::read_to_string(file).unwrap()).await;
+        p.file(name).await;
         p.check(30);
     }
 }

@@ -15,8 +15,7 @@ async fn run(c: &mut Conn, list: &[&str]) {
 #[tokio::test]
 async fn sequences_and_defaults_match_a_single_server() {
     let mut pair = Pair::new("computed_rows").await;
-    pair.corpus(include_str!("../../compare/computed_rows.sql"))
-        .await;
+    pair.file("computed_rows").await;
     pair.check(60);
 }
 

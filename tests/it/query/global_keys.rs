@@ -11,9 +11,6 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::collections::BTreeSet;
 
-/// Statements that must give the same results, counts and messages as on one server.
-pub const CORPUS: &str = include_str!("../../compare/global_keys.sql");
-
 const MEMBER: &str =
     "CREATE TABLE member (id INT PRIMARY KEY, email VARCHAR(60) UNIQUE, v INT) SHARD BY HASH (id)";
 
@@ -67,7 +64,7 @@ pub async fn check_emails(shards: &mut [Conn], database: &str, tables: &[&str]) 
 #[tokio::test]
 async fn statements_agree_with_a_single_server() {
     let mut pair = Pair::new("global_keys").await;
-    pair.corpus(CORPUS).await;
+    pair.file("global_keys").await;
     pair.check(100);
 }
 

@@ -20,8 +20,7 @@ async fn tables() -> (Conn, String) {
 async fn results_match_a_single_server() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "unseen").await;
-    pair.corpus(include_str!("../../compare/implicit_effects.sql"))
-        .await;
+    pair.file("implicit_effects").await;
     pair.check(100);
 }
 
@@ -29,8 +28,7 @@ async fn results_match_a_single_server() {
 async fn tokens_are_parsed_as_on_a_server() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "misread").await;
-    pair.corpus(include_str!("../../compare/ambiguous_syntax.sql"))
-        .await;
+    pair.file("ambiguous_syntax").await;
     pair.check(60);
 }
 

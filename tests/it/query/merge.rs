@@ -10,8 +10,6 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use tokio::net::{TcpListener, TcpStream};
 
-pub const REGROUPED: &str = include_str!("../../compare/rewritten_grouping.sql");
-
 /// Creates sharded table `t` with rows 1 to `n`, spread over both shards.
 async fn fill(c: &mut Conn, n: u32) {
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT, s VARCHAR(300)) SHARD BY HASH (id)")
@@ -37,7 +35,7 @@ async fn plan_of(c: &mut Conn, sql: &str) -> String {
 async fn queries_that_a_single_server_rejects_are_not_merged() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "regrouped").await;
-    pair.corpus(REGROUPED).await;
+    pair.file("rewritten_grouping").await;
     pair.check(200);
 }
 

@@ -4,8 +4,8 @@ use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of, plain, try_connect};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::operation::shardctl::{ctl_ok, refused};
-use crate::query::compare;
 use crate::query::compare::Pair;
+use crate::query::corpus::Corpus;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
@@ -16,17 +16,15 @@ use std::time::{Duration, Instant};
 const LOWER_CASE: [&str; 2] = ["--shard-option", "lower_case_table_names=1"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub const CORPUS: &str = include_str!("../../compare/name_case.sql");
-
 /// Returns the corpus with random letters of its names in upper case, chosen anew for each occurrence of a
 /// name.
-pub fn respelled(corpus: &str) -> String {
+pub fn respelled(corpus: Corpus) -> Corpus {
     let mut random = 1u32;
-    let mut respell = |line: &str| {
+    corpus.map(|line| {
         let mut text = line.as_bytes().to_vec();
         let lexed = Lexed::new(&text, LexMode::default(), Flavor::default()).unwrap_or_default();
         let is_name = |t: &&sql::Token| matches!(t.kind, TokenKind::Word | TokenKind::QuotedName);
-        // Skip the first word, which may be the directive `sorted`.
+        // The first word selects how the statement is compared.
         let names = lexed.tokens.iter().skip(1).filter(is_name);
         for at in names.flat_map(|t| t.range()) {
             random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -34,9 +32,8 @@ pub fn respelled(corpus: &str) -> String {
                 text[at].make_ascii_uppercase();
             }
         }
-        String::from_utf8(text).unwrap() + "\n"
-    };
-    corpus.lines().map(&mut respell).collect()
+        String::from_utf8(text).unwrap()
+    })
 }
 
 /// Checks that the proxy and the server fold every letter to the same lower-case letter.
@@ -257,16 +254,20 @@ async fn table_names_are_case_insensitive() {
     let plain = Cluster::start("name-case-plain", 1, &LOWER_CASE);
     check_case_folding(&mut connect(plain.shard_port).await).await;
     // The proxy refuses names that contain this letter.
-    let views = crate::schema_change::views::THROUGH_VIEWS.replace('İ', "I");
+    let views = Corpus::file("updatable_views").map(|sql| sql.replace('İ', "I"));
     for (name, corpus, at_least) in [
-        ("Shop", CORPUS.to_string(), 300),
-        ("Listed", "SHOW DATABASES LIKE 'LIST%'".to_string(), 2),
-        ("Writes", respelled(compare::WRITES), 150),
-        ("Views", respelled(&views), 150),
+        ("Shop", Corpus::file("name_case"), 300),
+        (
+            "Listed",
+            Corpus::parse("line", "SHOW DATABASES LIKE 'LIST%'"),
+            2,
+        ),
+        ("Writes", respelled(Corpus::file("writes")), 150),
+        ("Views", respelled(views), 150),
     ] {
         let (ours, theirs) = (connect(cluster.port).await, connect(plain.shard_port).await);
         let mut pair = Pair::between(ours, theirs, name).await;
-        pair.corpus(&corpus).await;
+        pair.run(&corpus).await;
         pair.check(at_least);
     }
     shards_must_agree(&plain).await;

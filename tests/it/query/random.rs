@@ -13,6 +13,7 @@ mod rare_syntax;
 mod schema;
 mod sessions;
 mod shrink;
+mod tally;
 mod warnings;
 
 use crate::harness::cluster::{connect, plain, shared};
@@ -23,6 +24,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Params};
 use schema::TABLES;
 use std::ops::Range;
+pub use tally::Tally;
 
 /// The seeds of a soak run.
 const SEEDS: Range<u64> = 1..7;
@@ -83,8 +85,7 @@ struct DiffTest {
     seed: u64,
     ours: Conn,
     theirs: Conn,
-    compared: usize,
-    refused: usize,
+    tally: Tally,
     /// Statements that may have affected session state, for the report of a difference.
     session_log: Vec<String>,
     /// The writes since the last comparison of all table contents.
@@ -124,10 +125,7 @@ impl Response {
     }
 
     fn error(&self) -> Option<u16> {
-        match self.seen {
-            Seen::Error(code, ..) => Some(code),
-            Seen::Success { .. } => None,
-        }
+        self.seen.error()
     }
 
     fn agrees_with(&self, theirs: &Response, sql: &Sql) -> bool {
@@ -165,8 +163,7 @@ impl DiffTest {
             seed,
             ours,
             theirs,
-            compared: 0,
-            refused: 0,
+            tally: Tally::default(),
             session_log: Vec::new(),
             writes: Vec::new(),
             database: format!("{name}{seed}"),
@@ -213,7 +210,7 @@ impl DiffTest {
     async fn try_run(&mut self, sql: &Sql, prepared: bool) -> Result<Response, String> {
         let ours = Response::of(&mut self.ours, sql, prepared).await;
         if ours.is_refusal() {
-            self.refused += 1;
+            self.tally.refused += 1;
             return Ok(ours);
         }
         let text = shown(sql, prepared);
@@ -221,7 +218,7 @@ impl DiffTest {
             self.session_log.push(format!("{text}: {}", ours.shown()));
         }
         let theirs = Response::of(&mut self.theirs, sql, prepared).await;
-        self.compared += 1;
+        self.tally.compared += 1;
         let agrees = ours.agrees_with(&theirs, sql)
             || self.is_on_postgres() && ours.agrees_on_other_rows(&theirs, sql);
         if !agrees {
@@ -391,9 +388,8 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
     }
 }
 
-/// Runs the random statements of one seed on a proxy and on a server. Returns the numbers of compared and of
-/// refused statements.
-pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> (usize, usize) {
+/// Runs the random statements of one seed on a proxy and on a server.
+pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> Tally {
     compare_placed(("random", seed), (ours, theirs), str::to_string).await
 }
 
@@ -403,7 +399,7 @@ pub async fn compare_placed(
     (name, seed): (&str, u64),
     conns: (Conn, Conn),
     place: fn(&str) -> String,
-) -> (usize, usize) {
+) -> Tally {
     let mut test = DiffTest::start((name, seed), conns, place).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
@@ -421,7 +417,7 @@ pub async fn compare_placed(
             test.compare_tables().await;
         }
     }
-    (test.compared, test.refused)
+    test.tally
 }
 
 /// Returns the seeds of this run.
@@ -443,14 +439,12 @@ pub fn seeds_or(usual: Range<u64>) -> Range<u64> {
 
 #[tokio::test]
 async fn random_statements_agree() {
-    let (mut compared, mut refused) = (0, 0);
+    let mut tally = Tally::default();
     for seed in seeds() {
         let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
-        let one = compare(seed, ours.await, theirs.await).await;
-        (compared, refused) = (compared + one.0, refused + one.1);
+        tally += compare(seed, ours.await, theirs.await).await;
     }
-    println!("{compared} statements compared, {refused} refused");
-    assert!(compared > refused, "{compared} compared, {refused} refused");
+    tally.check_refusals(49);
 }
 
 /// Creates and fills the tables on the shared proxy and on the plain server.

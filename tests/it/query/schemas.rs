@@ -1,6 +1,6 @@
 //! The comparison suite: whole schemas and their queries run on proxies with different shard counts and on a
-//! standalone server. Results must be identical in everything a client can observe, unless the proxy refuses
-//! the statement; refusals are counted.
+//! standalone server. Results must be identical in everything a client can observe, unless a statement is
+//! marked.
 //!
 //! A normal run uses two shards (and also four for TPC-H and TPC-C) and a sample of the statements that
 //! templates expand to; `make soak PARTS=compare` runs all of them. `SHARDWRIGHT_COMPARE=SHARDS[:SCHEMA]`,
@@ -11,11 +11,12 @@ mod benchmarks;
 pub mod script;
 
 use crate::harness::cluster::{Cluster, connect, plain};
-use crate::query::compare::{Seen, see};
+use crate::query::compare::Seen;
+use crate::query::corpus::checker::{Checker, Execution};
+use crate::query::corpus::{Condition, Line};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Row, Value};
 use script::Script;
-use std::collections::{BTreeMap, HashSet};
 
 /// How many statements to sample from each template, unless all are requested.
 fn samples_per_template() -> usize {
@@ -27,43 +28,6 @@ const ROWS_PER_INSERT: usize = 200;
 /// Lists the base tables of the current database.
 const TABLES: &str = "SELECT table_name FROM information_schema.tables \
                       WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE'";
-/// At most one in this many statements that succeed on the standalone server may be refused. Twice as many
-/// are allowed on MySQL, which cannot open a temporary table twice in one statement.
-const REFUSED_AT_MOST_ONE_IN: usize = 100;
-
-/// The results of a comparison run.
-#[derive(Default)]
-struct Tally {
-    statements: HashSet<String>,
-    compared: usize,
-    /// Refused statements, grouped by the reason.
-    refused: BTreeMap<String, Vec<String>>,
-    different: Vec<String>,
-}
-
-impl Tally {
-    fn refusals(&self) -> usize {
-        self.refused.values().map(Vec::len).sum()
-    }
-
-    fn check(&self, refused_at_most_one_in: usize) {
-        for (why, statements) in &self.refused {
-            println!("refused {}: {why}\n  {}", statements.len(), statements[0]);
-        }
-        let (all, refused) = (self.compared + self.refusals(), self.refusals());
-        println!(
-            "{} distinct statements, {all} executions, {refused} refused, {} differ",
-            self.statements.len(),
-            self.different.len()
-        );
-        let list = self.different.join("\n");
-        assert!(list.is_empty(), "{} differ:\n{list}", self.different.len());
-        assert!(
-            refused * refused_at_most_one_in <= all,
-            "{refused} of {all} are refused"
-        );
-    }
-}
 
 /// Connections to a proxy (`ours`) and a standalone server (`theirs`) with the same tables.
 struct ServerPair {
@@ -86,26 +50,17 @@ impl ServerPair {
         for sql in &script.definitions {
             self.run(sql).await;
         }
-        let numbers = if self.on_mysql {
-            script.numbers()
-        } else {
-            Vec::new()
-        };
-        let create = numbers.iter().map(|(name, first, last)| {
-            format!(
-                "CREATE TABLE {name} WITH RECURSIVE n AS (SELECT {first} AS seq UNION ALL \
-                 SELECT seq + 1 FROM n WHERE seq < {last}) SELECT seq FROM n"
-            )
-        });
-        let drop = numbers
+        let mut sequences = script::sequence_tables(script.rows.iter());
+        sequences.retain(|_| self.on_mysql);
+        let create = sequences
             .iter()
-            .map(|(name, ..)| format!("DROP TABLE {name}"));
-        let (create, drop): (Vec<String>, Vec<String>) = (create.collect(), drop.collect());
-        if self.on_mysql {
-            let deep = "SET cte_max_recursion_depth = 1000000";
-            self.theirs.query_drop(deep).await.unwrap();
-        }
-        for sql in create.iter().chain(&script.rows).chain(&drop) {
+            .flat_map(|table| [&table.create, &table.insert]);
+        let drop = Vec::from_iter(
+            sequences
+                .iter()
+                .map(|table| format!("DROP TABLE {}", table.name)),
+        );
+        for sql in create.chain(&script.rows).chain(&drop) {
             let done = self.theirs.query_drop(sql).await;
             done.unwrap_or_else(|e| panic!("{sql}: {e}"));
         }
@@ -144,35 +99,31 @@ impl ServerPair {
         }
     }
 
-    async fn compare(&mut self, sql: &str, prepared: bool, tally: &mut Tally) {
-        let is_sorted = !script::has_order(sql);
-        let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
-        let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
-        self.count(sql, prepared, (&ours, &theirs), tally);
+    async fn compare(&mut self, line: &Line, prepared: bool, checker: &mut Checker) {
+        let normalized = if self.on_mysql {
+            Seen::normalized_for_mysql
+        } else {
+            Seen::normalized
+        };
+        let execution = Execution {
+            ours: &mut self.ours,
+            theirs: &mut self.theirs,
+            params: prepared.then_some(Params::Empty),
+            in_any_order: !script::has_order(&line.sql),
+        };
+        let agree =
+            |ours: &Seen, theirs: &Seen| agree(&line.sql, &normalized(ours), &normalized(theirs));
+        checker.compare(line, execution, agree).await;
     }
+}
 
-    fn count(&self, sql: &str, prepared: bool, (ours, theirs): (&Seen, &Seen), tally: &mut Tally) {
-        tally.statements.insert(sql.to_string());
-        match (ours, theirs) {
-            (Seen::Error(1235, _, why), Seen::Success { .. }) => {
-                let list = tally.refused.entry(why.clone()).or_default();
-                list.push(sql.to_string());
-            }
-            (Seen::Error(..), Seen::Error(..)) => tally.compared += 1,
-            _ if self.agree(ours, theirs) => tally.compared += 1,
-            // MariaDB reports a CHAR column of a ROLLUP as VARCHAR only if it sorts in a temporary table.
-            _ if sql.contains("with rollup")
-                && self.agree(&ours.with_varchars(), &theirs.with_varchars()) =>
-            {
-                tally.compared += 1
-            }
-            _ => {
-                let how = if prepared { "prepared" } else { "text" };
-                let (ours, theirs) = (ours.shown(), theirs.shown());
-                let lines = format!("{sql} ({how})\n  ours:   {ours}\n  theirs: {theirs}");
-                tally.different.push(lines);
-            }
-        }
+/// Compares two normalized responses to `sql`.
+fn agree(sql: &str, ours: &Seen, theirs: &Seen) -> bool {
+    match theirs.error() {
+        Some(code) => ours.error() == Some(code),
+        // MariaDB reports a CHAR column of a ROLLUP as VARCHAR only if it sorts in a temporary table.
+        None if sql.contains("with rollup") => ours.with_varchars() == theirs.with_varchars(),
+        None => ours == theirs,
     }
 }
 
@@ -186,17 +137,9 @@ impl ServerPair {
         }
     }
 
-    fn agree(&self, ours: &Seen, theirs: &Seen) -> bool {
-        if self.on_mysql {
-            ours.normalized_for_mysql() == theirs.normalized_for_mysql()
-        } else {
-            ours.normalized() == theirs.normalized()
-        }
-    }
-
-    /// Runs the writes of a script, alternating between the text and binary protocols. None may fail, and all
-    /// tables must match afterwards.
-    async fn edit(&mut self, script: &Script, tally: &mut Tally) {
+    /// Runs the writes of a script, alternating between the text and binary protocols. All tables
+    /// must match afterwards.
+    async fn edit(&mut self, script: &Script, checker: &mut Checker) {
         if script.edits.is_empty() {
             return;
         }
@@ -208,22 +151,16 @@ impl ServerPair {
             .map(|t| format!("SELECT * FROM {t}"))
             .collect();
         for (n, sql) in script.edits.iter().chain(&rows).enumerate() {
-            let (prepared, is_sorted) = (n % 2 == 1 && !is_control(sql), !script::has_order(sql));
-            let theirs = see(&mut self.theirs, sql, prepared, Params::Empty, is_sorted).await;
-            let ours = see(&mut self.ours, sql, prepared, Params::Empty, is_sorted).await;
-            tally.statements.insert(sql.clone());
-            tally.compared += 1;
-            if matches!(theirs, Seen::Error(..)) || !self.agree(&ours, &theirs) {
-                tally
-                    .different
-                    .push(format!("{sql}\n  ours:   {ours:?}\n  theirs: {theirs:?}"));
-            }
+            let line = Line::parse(&script.name, sql);
+            let prepared = n % 2 == 1 && !is_control(&line.sql);
+            self.compare(&line, prepared, checker).await;
         }
     }
 
     /// Compares the reads and writes of the scripts named in `only`, or of all scripts if it is empty.
     async fn compare_scripts(mut self, shards: usize, samples: usize, only: &[&str]) {
-        let mut tally = Tally::default();
+        let mut checker = Checker::new(&self.theirs);
+        checker.add(Condition::Shards(shards));
         for script in Script::all(shards) {
             if !only.is_empty() && !only.contains(&script.name.as_str()) {
                 continue;
@@ -231,18 +168,16 @@ impl ServerPair {
             self.fill(&script, shards).await;
             for template in &script.reads {
                 for sql in script::sample(script::expand(template), samples) {
+                    let line = Line::parse(&script.name, &sql);
                     for prepared in [false, true] {
-                        self.compare(&sql, prepared, &mut tally).await;
+                        self.compare(&line, prepared, &mut checker).await;
                     }
                 }
             }
-            self.edit(&script, &mut tally).await;
+            self.edit(&script, &mut checker).await;
         }
-        tally.check(if self.on_mysql {
-            REFUSED_AT_MOST_ONE_IN / 2
-        } else {
-            REFUSED_AT_MOST_ONE_IN
-        });
+        println!("{} executions compared", checker.compared);
+        checker.check(20);
     }
 }
 

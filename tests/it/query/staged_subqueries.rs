@@ -4,53 +4,54 @@
 use crate::harness::cluster::{connect, database, error_of, plain, shared};
 use crate::harness::wait::DEADLINE;
 use crate::operation::shardctl::{ctl_cluster, ctl_ok};
-use crate::query::compare::{Seen, see};
+use crate::query::compare::Seen;
+use crate::query::corpus::checker::{Checker, Execution, assert_none};
+use crate::query::corpus::{Condition, Corpus, Line};
 use crate::security::users::{add, databases, log_in};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Params};
 
-/// Each entry: a name, a corpus, and a statement with two numeric parameters whose effect shows in table `t`.
-const CORPORA: [(&str, &str, &str); 8] = [
-    (
-        "reading_views",
-        include_str!("../../compare/dml_reading_views.sql"),
-        "UPDATE t JOIN totals ON total > id SET v = ? WHERE t_id = 1 AND id < ?",
-    ),
-    (
-        "duplicate_subqueries",
-        include_str!("../../compare/duplicate_subqueries.sql"),
-        "INSERT INTO t (id) VALUES (?) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o WHERE id < ?)",
-    ),
-    (
-        "updates_with_triggers",
-        include_str!("../../compare/updates_with_triggers.sql"),
-        "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
-    ),
-    (
-        "view_values",
-        include_str!("../../compare/view_values.sql"),
-        "UPDATE t JOIN parts USING (id) SET g = parts.d + ? WHERE id < ?",
-    ),
-    (
-        "side_effects",
-        include_str!("../../compare/side_effects.sql"),
-        "UPDATE t SET v = v + ? ORDER BY id LIMIT ?",
-    ),
-    (
-        "insert_ids",
-        include_str!("../../compare/insert_ids.sql"),
-        "UPDATE t SET v = v + ? WHERE id < ?",
-    ),
-    (
-        "prepared_texts",
-        include_str!("../../compare/sql_prepare.sql"),
-        "UPDATE t SET v = v + ? WHERE id < ?",
-    ),
-    (
-        "tables_from_queries",
-        include_str!("../../compare/create_table_select.sql"),
-        "UPDATE t SET v = v + ? WHERE id < ?",
-    ),
+/// A corpus that runs twice: over the text protocol, and with its queries and DML prepared.
+pub struct StagedCorpus {
+    pub name: &'static str,
+    /// A statement with two numeric parameters whose effect shows in table `t`.
+    with_values: &'static str,
+}
+
+/// The corpora of staged writes.
+pub const CORPORA: [StagedCorpus; 8] = [
+    StagedCorpus {
+        name: "dml_reading_views",
+        with_values: "UPDATE t JOIN totals ON total > id SET v = ? WHERE t_id = 1 AND id < ?",
+    },
+    StagedCorpus {
+        name: "duplicate_subqueries",
+        with_values: "INSERT INTO t (id) VALUES (?) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o WHERE id < ?)",
+    },
+    StagedCorpus {
+        name: "updates_with_triggers",
+        with_values: "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
+    },
+    StagedCorpus {
+        name: "view_values",
+        with_values: "UPDATE t JOIN parts USING (id) SET g = parts.d + ? WHERE id < ?",
+    },
+    StagedCorpus {
+        name: "side_effects",
+        with_values: "UPDATE t SET v = v + ? ORDER BY id LIMIT ?",
+    },
+    StagedCorpus {
+        name: "insert_ids",
+        with_values: "UPDATE t SET v = v + ? WHERE id < ?",
+    },
+    StagedCorpus {
+        name: "sql_prepare",
+        with_values: "UPDATE t SET v = v + ? WHERE id < ?",
+    },
+    StagedCorpus {
+        name: "create_table_select",
+        with_values: "UPDATE t SET v = v + ? WHERE id < ?",
+    },
 ];
 
 async fn run(c: &mut Conn, list: &[&str]) {
@@ -60,59 +61,45 @@ async fn run(c: &mut Conn, list: &[&str]) {
     }
 }
 
-/// Runs the corpora over the text protocol and then as prepared statements. Lines prefixed `refused: ` must
-/// be refused, and no others may be. Lines prefixed `MariaDB: ` are errors on MySQL. Lines prefixed `same
-/// code: ` are errors whose messages may differ.
-pub async fn corpora_agree(ours: &mut Conn, theirs: &mut Conn, mariadb: bool) {
-    let mut different = Vec::new();
-    for (prepared, (name, corpus, with_values)) in [false, true]
-        .into_iter()
-        .flat_map(|p| CORPORA.map(|c| (p, c)))
-    {
-        let start = format!("CREATE DATABASE {name}_{prepared}; USE {name}_{prepared}");
-        run(ours, &[&start]).await;
-        run(theirs, &[&start]).await;
-        let lines = corpus.lines().filter(|l| !l.starts_with("--"));
-        for line in lines.chain([with_values, "SELECT * FROM t ORDER BY 1, 2"]) {
-            let (sql, is_refused) = match line.split_once(": ") {
-                Some(("refused", sql)) => (sql, true),
-                Some(("MariaDB", sql)) => (sql, !mariadb),
-                Some(("same code", sql)) => {
-                    let code = error_of(theirs, sql).await.0;
-                    assert_eq!(error_of(ours, sql).await.0, code, "{sql}");
-                    continue;
-                }
-                _ => (line, false),
-            };
-            let (prepared, params) = if line == with_values {
-                (true, Params::from((3, 4)))
-            } else {
-                (prepared && is_query_or_dml(sql), Params::Empty)
-            };
-            let got = see(ours, sql, prepared, params.clone(), false).await;
-            let wanted = match (&got, is_refused) {
-                // A shard that prepares the statement may return a single server's error before the proxy
-                // refuses it.
-                (Seen::Error(1235 | 1443 | 1093, ..), true) => continue,
-                (_, true) => None,
-                (_, false) => Some(see(theirs, sql, prepared, params, false).await),
-            };
-            let is_same = |wanted: &Seen| {
-                if sql.starts_with("SELECT") || !mariadb && !is_query_or_dml(sql) {
-                    got.normalized_for_mysql() == wanted.normalized_for_mysql()
+impl StagedCorpus {
+    /// Runs the corpus on the proxy and on the reference server, and returns the violations.
+    pub async fn compare(&self, ours: &mut Conn, theirs: &mut Conn) -> Vec<String> {
+        let mut checker = Checker::new(theirs);
+        let is_mysql = checker.has(Condition::MySql);
+        let mut lines = Corpus::file(self.name).lines;
+        for sql in [self.with_values, "SELECT * FROM t ORDER BY 1, 2"] {
+            lines.push(Line::parse(self.name, sql));
+        }
+        for prepared in [false, true] {
+            let database = format!("{}_{prepared}", self.name);
+            let start = format!("CREATE DATABASE {database}; USE {database}");
+            run(ours, &[&start]).await;
+            run(theirs, &[&start]).await;
+            for line in &lines {
+                let sql = &line.sql;
+                let params = if sql == self.with_values {
+                    Some(Params::from((3, 4)))
                 } else {
-                    got == *wanted
-                }
-            };
-            if !wanted.as_ref().is_some_and(is_same) {
-                let (got, wanted) = (got.shown(), wanted.map(|w| w.shown()));
-                different.push(format!(
-                    "{sql} (prepared: {prepared})\n  ours:   {got}\n  theirs: {wanted:?}"
-                ));
+                    (prepared && is_query_or_dml(sql)).then_some(Params::Empty)
+                };
+                let agree = |ours: &Seen, theirs: &Seen| {
+                    if line.is_read() || is_mysql && !is_query_or_dml(sql) {
+                        ours.normalized_for_mysql() == theirs.normalized_for_mysql()
+                    } else {
+                        ours == theirs
+                    }
+                };
+                let execution = Execution {
+                    ours,
+                    theirs,
+                    params,
+                    in_any_order: false,
+                };
+                checker.compare(line, execution, agree).await;
             }
         }
+        checker.violations
     }
-    assert!(different.is_empty(), "{}", different.join("\n"));
 }
 
 fn is_query_or_dml(sql: &str) -> bool {
@@ -123,7 +110,12 @@ fn is_query_or_dml(sql: &str) -> bool {
 #[tokio::test]
 async fn views_subqueries_and_triggers_agree() {
     let mut ours = connect(shared().port).await;
-    corpora_agree(&mut ours, &mut connect(plain().shard_port).await, true).await;
+    let mut theirs = connect(plain().shard_port).await;
+    let mut violations = Vec::new();
+    for corpus in CORPORA {
+        violations.extend(corpus.compare(&mut ours, &mut theirs).await);
+    }
+    assert_none(&violations);
 }
 
 #[tokio::test]

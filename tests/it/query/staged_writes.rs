@@ -444,8 +444,7 @@ async fn upsert_from_select_columns_is_refused_as_unsupported_not_as_unknown_col
 
 #[tokio::test]
 async fn temporary_tables_for_long_table_names_do_not_collide() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compare/long_names.sql");
     let mut pair = crate::query::compare::Pair::new("long_names").await;
-    pair.corpus(&std::fs::read_to_string(file).unwrap()).await;
+    pair.file("long_names").await;
     pair.check(100);
 }

@@ -112,7 +112,7 @@ async fn assert_balances(c: &mut Conn, expected: i32) {
 
 #[tokio::test]
 async fn routed_calls_match_a_single_server() {
-    let mut pair = Pair::new("routed_routines").await.without_errors();
+    let mut pair = Pair::new("routed_routines").await;
     pair.corpus(CORPUS).await;
     pair.check(60);
 }

@@ -91,13 +91,10 @@ async fn view_query_is_routed_by_the_sharding_key() {
     );
 }
 
-/// Writes through views, none of which may be refused.
-pub const THROUGH_VIEWS: &str = include_str!("../../compare/updatable_views.sql");
-
 #[tokio::test]
 async fn writes_through_single_table_views_match_a_single_server() {
     let mut pair = crate::query::compare::Pair::new("through_views").await;
-    pair.corpus(THROUGH_VIEWS).await;
+    pair.file("updatable_views").await;
     pair.check(150);
 }
 

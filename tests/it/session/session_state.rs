@@ -2,55 +2,10 @@
 //! leaks to the next session on the same server connection.
 
 use crate::harness::cluster::{Cluster, connect, database, error_of, plain, shared};
-use crate::query::compare::see;
+use crate::query::corpus::Corpus;
+use crate::query::corpus::checker::{Checker, Execution};
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Params};
-
-/// Runs the scripts of a corpus on the proxy and on a standalone server, and compares the results.
-async fn compare_scripts(corpus: &str, ours: u16, theirs: u16, name: &str) {
-    let lines = corpus
-        .lines()
-        .map(str::trim)
-        .filter(|l| !l.starts_with("--"));
-    let lines: Vec<&str> = lines.collect();
-    let (mut different, mut compared) = (Vec::new(), 0);
-    let scripts = lines.split(|l| l.is_empty()).filter(|s| !s.is_empty());
-    for (i, script) in scripts.enumerate() {
-        let database = format!("{name}{i}");
-        let create = format!("CREATE DATABASE {database}");
-        connect(ours).await.query_drop(&create).await.unwrap();
-        connect(theirs).await.query_drop(&create).await.unwrap();
-        let mut pair = [
-            connect_to(ours, &database).await,
-            connect_to(theirs, &database).await,
-        ];
-        for sql in script {
-            if *sql == "again" {
-                let [a, b] = pair;
-                a.disconnect().await.unwrap();
-                b.disconnect().await.unwrap();
-                pair = [
-                    connect_to(ours, &database).await,
-                    connect_to(theirs, &database).await,
-                ];
-                continue;
-            }
-            let actual = see(&mut pair[0], sql, false, Params::Empty, false).await;
-            let expected = see(&mut pair[1], sql, false, Params::Empty, false).await;
-            if actual != expected {
-                different.push(format!(
-                    "{database}: {sql}\n  ours:   {}\n  theirs: {}",
-                    actual.shown(),
-                    expected.shown()
-                ));
-            }
-            compared += 1;
-        }
-    }
-    let list = different.join("\n");
-    assert!(list.is_empty(), "{} differ:\n{list}", different.len());
-    assert!(compared > 20, "{compared}");
-}
 
 async fn connect_to(port: u16, database: &str) -> Conn {
     let mut c = connect(port).await;
@@ -60,8 +15,34 @@ async fn connect_to(port: u16, database: &str) -> Conn {
 
 #[tokio::test]
 async fn session_state_matches_a_single_server() {
-    let corpus = include_str!("../../compare/session_state.sql");
-    compare_scripts(corpus, shared().port, plain().shard_port, "state").await;
+    let ports = [shared().port, plain().shard_port];
+    let mut checker = Checker::new(&connect(ports[1]).await);
+    let lines = Corpus::file("session_state").lines;
+    for script in lines.chunk_by(|a, b| a.paragraph == b.paragraph) {
+        let database = format!("state{}", script[0].paragraph);
+        for port in ports {
+            let create = format!("CREATE DATABASE {database}");
+            connect(port).await.query_drop(create).await.unwrap();
+        }
+        for session in script.split(|line| line.sql == "again") {
+            let mut ours = connect_to(ports[0], &database).await;
+            let mut theirs = connect_to(ports[1], &database).await;
+            for line in session {
+                let execution = Execution {
+                    ours: &mut ours,
+                    theirs: &mut theirs,
+                    params: None,
+                    in_any_order: false,
+                };
+                checker
+                    .compare(line, execution, |ours, theirs| ours == theirs)
+                    .await;
+            }
+            ours.disconnect().await.unwrap();
+            theirs.disconnect().await.unwrap();
+        }
+    }
+    checker.check(300);
 }
 
 /// However ANSI_QUOTES is enabled, double-quoted names are parsed as identifiers, so routing and privilege

@@ -1,6 +1,7 @@
 //! Every column type is read and written as on one server.
 
 use super::Pair;
+use crate::query::corpus::Line;
 
 /// Column types, each with sample values for column `v`.
 const TYPES: [(&str, &[&str]); 30] = [
@@ -70,16 +71,20 @@ async fn every_column_type_reads_and_writes_the_same() {
             .await;
         p.same(&format!("INSERT IGNORE INTO {t} VALUES (0, {})", values[0]))
             .await;
-        p.same(&format!("INSERT INTO {t} VALUES (0, {})", values[0]))
-            .await;
-        p.compare(&format!("SELECT * FROM {t}"), false, true).await;
+        p.same(&format!(
+            "error 1062: INSERT INTO {t} VALUES (0, {})",
+            values[0]
+        ))
+        .await;
+        p.same(&format!("sorted: SELECT * FROM {t}")).await;
         for sql in [
             "SELECT v, id FROM @ ORDER BY v, id",
             "SELECT v, COUNT(*), MIN(id) FROM @ GROUP BY v ORDER BY v",
             "SELECT COUNT(DISTINCT v), MIN(v), MAX(v) FROM @",
         ] {
             for prepared in [false, true] {
-                p.compare(&sql.replace('@', &t), prepared, false).await;
+                p.compare(&Line::parse(kind, &sql.replace('@', &t)), prepared)
+                    .await;
             }
         }
         p.same(&format!("DELETE FROM {t} WHERE id IN (0)")).await;

@@ -1,7 +1,7 @@
 //! Random writes to tables with global keys. Few distinct values make most statements meet duplicates.
 
 use crate::query::compare::{Seen, see};
-use crate::query::random::Rng;
+use crate::query::random::{Rng, Tally};
 use crate::schema_change::stored_objects::run;
 use mysql_async::{Conn, Params, Value};
 
@@ -256,8 +256,6 @@ pub async fn compare(
     }
     run(&mut ours, &["COMMIT"]).await;
     run(&mut theirs, &["COMMIT"]).await;
-    assert!(
-        refused * 10 < count,
-        "{refused} of {count} statements were refused"
-    );
+    let compared = count - refused;
+    Tally { compared, refused }.check_refusals(49);
 }

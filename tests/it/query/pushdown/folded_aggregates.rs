@@ -8,7 +8,6 @@ use crate::query::random::Rng;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
-pub const LOOKALIKES: &str = include_str!("../../../compare/folded_lookalikes.sql");
 /// A gather limit far below the size of the tables.
 pub const LIMITS: &str = "[pool]\ngather_rows_max = 10\n";
 const ROWS: usize = 400;
@@ -50,7 +49,8 @@ fn row(rng: &mut Rng, id: usize) -> String {
     format!("({id}, {}, NULL)", values.join(", "))
 }
 
-fn corpus(is_mariadb: bool) -> String {
+/// Returns the generated rows of a table of the corpus.
+pub fn rows(table: &str) -> Vec<String> {
     let mut rng = Rng::new(39);
     let t: Vec<_> = (1..=ROWS).map(|id| row(&mut rng, id)).collect();
     let two = |n| {
@@ -61,18 +61,7 @@ fn corpus(is_mariadb: bool) -> String {
         )
     };
     let two: Vec<_> = (1..=ROWS).map(two).collect();
-    let (t, two) = (t.join(", "), two.join(", "));
-    let rows = format!("INSERT INTO t VALUES {t}\nINSERT INTO two VALUES {two}");
-    let all = include_str!("../../../compare/folded_aggregates.sql")
-        .replace("-- rows of t and two", &rows);
-    let (both, rest) = all.split_once("-- MariaDB alone").unwrap();
-    let (own, rest) = rest.split_once("-- both again").unwrap();
-    let text = [both, if is_mariadb { own } else { "" }, rest].concat();
-    // MySQL raises a warning for `SQL_CALC_FOUND_ROWS`, so such a query falls back to a gather.
-    let lines = text
-        .lines()
-        .filter(|l| is_mariadb || !l.contains("SQL_CALC"));
-    lines.collect::<Vec<_>>().join("\n")
+    if table == "t" { t } else { two }
 }
 
 fn random_statement(rng: &mut Rng) -> String {
@@ -95,9 +84,8 @@ fn random_statement(rng: &mut Rng) -> String {
 }
 
 /// Compares a proxy that has [`LIMITS`] with a single server.
-pub async fn agrees(pair: Pair, is_mariadb: bool) {
-    let mut pair = pair.without_errors();
-    pair.corpus(&corpus(is_mariadb)).await;
+pub async fn agrees(mut pair: Pair) {
+    pair.file("folded_aggregates").await;
     let mut rng = Rng::new(1);
     for _ in 0..40 {
         pair.read(&random_statement(&mut rng)).await;
@@ -147,11 +135,7 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
     let proxy = ProxyProcess::start("folded-proxy", &servers_of(&cluster, 3), &(users + LIMITS));
     let ours = || connect_as(proxy.port, "app", "pw");
     let theirs = || connect(plain().shard_port);
-    agrees(
-        Pair::between(ours().await, theirs().await, "aggregates_folded").await,
-        true,
-    )
-    .await;
+    agrees(Pair::between(ours().await, theirs().await, "aggregates_folded").await).await;
     let (mut ours, mut theirs) = (ours().await, theirs().await);
     for c in [&mut ours, &mut theirs] {
         c.query_drop("USE aggregates_folded").await.unwrap();
@@ -182,7 +166,7 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
 async fn aggregates_that_only_look_foldable_agree() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "unfolded").await;
-    pair.corpus(LOOKALIKES).await;
+    pair.file("folded_lookalikes").await;
     // On MySQL, setting `max_error_count` needs a privilege.
     let few_warnings = "SET sql_select_limit = DEFAULT, max_error_count = 1\n\
         SELECT GROUP_CONCAT(id), GROUP_CONCAT(g) FROM t\n\

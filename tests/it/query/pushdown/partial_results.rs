@@ -8,15 +8,8 @@ use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params, Value};
 
-const CORPUS: &str = include_str!("../../../compare/partial_results.sql");
-
-/// Returns the corpus with the INSERT statements for its rows filled in.
-pub fn corpus() -> String {
-    CORPUS.replace("-- rows of t and o", &rows())
-}
-
-/// Returns INSERTs of 1,000 rows for each large table. INSERT ... SELECT would exceed the gather limit.
-fn rows() -> String {
+/// Returns 1,000 rows for a large table of the corpus. INSERT ... SELECT would exceed the gather limit.
+pub fn rows(table: &str) -> Vec<String> {
     let text = |i: u32| ["'a'", "'A'", "'b '", "'é'", "NULL", "'b'", "'E'"][i as usize % 7];
     let or_null = |is_null: bool, v: u32| {
         if is_null {
@@ -52,12 +45,7 @@ fn rows() -> String {
             text(i + 1)
         )
     };
-    let all = |row: &dyn Fn(u32) -> String| Vec::from_iter((1..=1000).map(row)).join(", ");
-    format!(
-        "INSERT INTO t VALUES {}\nINSERT INTO o VALUES {}",
-        all(&t),
-        all(&o)
-    )
+    Vec::from_iter((1..=1000).map(|i| if table == "t" { t(i) } else { o(i) }))
 }
 
 async fn parameters_agree(ours: &mut Conn) {
@@ -90,10 +78,8 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
         connect_as(proxy.port, "app", "pw"),
         connect(plain().shard_port),
     );
-    let mut pair = Pair::between(ours.await, theirs.await, "partial_results")
-        .await
-        .without_errors();
-    pair.corpus(&corpus()).await;
+    let mut pair = Pair::between(ours.await, theirs.await, "partial_results").await;
+    pair.file("partial_results").await;
     pair.check(700);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE partial_results").await.unwrap();
@@ -129,8 +115,7 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
 async fn queries_that_only_look_partially_aggregable_agree() {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
     let mut pair = Pair::between(ours.await, theirs.await, "lookalikes").await;
-    pair.corpus(include_str!("../../../compare/partial_lookalikes.sql"))
-        .await;
+    pair.file("partial_lookalikes").await;
     pair.check(300);
 }
 

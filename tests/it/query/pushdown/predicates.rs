@@ -5,11 +5,9 @@ use crate::query::compare::Pair;
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
-/// Returns the corpus with rows in place of `ROWS`: more than the first pass of a join with LIMIT fetches.
-pub fn corpus() -> String {
-    let rows = Vec::from_iter((1..=300).map(|n| format!("({n}, {}, {})", 301 - n, n % 7)));
-    include_str!("../../../compare/predicate_pushdown.sql")
-        .replace("VALUES ROWS", &format!("VALUES {}", rows.join(", ")))
+/// Returns the generated rows of the corpus: more than the first pass of a join with LIMIT fetches.
+pub fn rows() -> Vec<String> {
+    Vec::from_iter((1..=300).map(|n| format!("({n}, {}, {})", 301 - n, n % 7)))
 }
 
 async fn pair(database: &str) -> Pair {
@@ -20,23 +18,21 @@ async fn pair(database: &str) -> Pair {
 #[tokio::test]
 async fn pushed_down_predicates_agree() {
     let mut p = pair("pushdown").await;
-    p.corpus(&corpus()).await;
+    p.file("predicate_pushdown").await;
     p.check(500);
 }
 
 #[tokio::test]
 async fn repeated_dst_hour_compares_as_on_a_single_server() {
     let mut p = pair("repeated_hour").await;
-    p.corpus(include_str!("../../../compare/repeated_hour.sql"))
-        .await;
+    p.file("repeated_hour").await;
     p.check(50);
 }
 
 #[tokio::test]
 async fn binary_and_not_operators_bind_to_one_operand() {
     let mut p = pair("prefix_operators").await;
-    p.corpus(include_str!("../../../compare/prefix_operators.sql"))
-        .await;
+    p.file("prefix_operators").await;
     p.check(300);
 }
 

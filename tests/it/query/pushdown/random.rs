@@ -4,7 +4,7 @@
 use crate::harness::cluster::{connect, plain, shared};
 use crate::harness::tier::by_tier;
 use crate::query::compare::{Seen, see};
-use crate::query::random::{Rng, seeds, seeds_or, statements};
+use crate::query::random::{Rng, Tally, seeds, seeds_or, statements};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Params};
 
@@ -298,17 +298,22 @@ pub async fn compare(seed: u64, mut ours: Conn, mut theirs: Conn) {
         theirs.query_drop(&sql).await.unwrap();
     }
     let mut succeeded = 0;
+    let mut tally = Tally::default();
     for _ in 0..statements() {
         let is_change = rng.chance(15);
         let form = *rng.pick(if is_change { &CHANGES[..] } else { &READS });
         let sql = filled(&mut rng, form);
         let seen = effect(&mut ours, &sql, is_change).await;
-        if seen != Err(1235) {
+        if seen == Err(1235) {
+            tally.refused += 1;
+        } else {
+            tally.compared += 1;
             let expected = effect(&mut theirs, &sql, is_change).await;
             assert_eq!(seen, expected, "seed {seed}: {sql}");
             succeeded += usize::from(seen.is_ok());
         }
     }
+    tally.check_refusals(49);
     assert!(succeeded > statements() * 8 / 10, "{succeeded}");
 }
 
@@ -323,6 +328,7 @@ async fn random_joins_agree() {
 /// Compares the reads of one seed under every plan with a single server. Returns the kinds of plans used.
 pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<String> {
     let (mut rng, mut kinds) = (Rng::new(seed), Vec::new());
+    let mut tally = Tally::default();
     for sql in schema(&mut rng, &format!("composed{seed}")) {
         ours.query_drop(&sql).await.unwrap();
         theirs.query_drop(&sql).await.unwrap();
@@ -350,7 +356,10 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
                 .await
                 .unwrap();
             let (kind, seen) = (plan.unwrap().1, observed(&mut ours).await);
-            if seen != Err(1235) {
+            if seen == Err(1235) {
+                tally.refused += 1;
+            } else {
+                tally.compared += 1;
                 assert_eq!(
                     seen, expected,
                     "seed {seed}, {begin}, {kind}, prepared {prepared}: {sql}"
@@ -362,6 +371,7 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
             }
         }
     }
+    tally.check_refusals(49);
     kinds
 }
 

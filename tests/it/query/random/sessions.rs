@@ -4,7 +4,7 @@
 //!
 //! A soak run has 20,000 statements. The environment variables of the other random tests select more.
 
-use super::{Rng, seeds_or, statements};
+use super::{Rng, Tally, seeds_or, statements};
 use crate::harness::cluster::{Cluster, connect, plain};
 use crate::query::compare::{Seen, see};
 use mysql_async::prelude::Queryable;
@@ -187,8 +187,8 @@ fn agree(ours: &Seen, theirs: &Seen) -> bool {
     }
 }
 
-/// Runs one seed. Returns the numbers of compared and of refused statements.
-async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
+/// Runs one seed.
+async fn compare(seed: u64, ours: u16, theirs: u16) -> Tally {
     let database = format!("sessions{seed}");
     for port in [ours, theirs] {
         let mut c = connect(port).await;
@@ -204,7 +204,8 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
     }
     let mut next = Statements(Rng::new(seed));
     let (mut proxy, mut server) = (fresh(ours, &database).await, fresh(theirs, &database).await);
-    let (mut compared, mut refused, mut left) = (0, 0, SESSION_MAX);
+    let mut tally = Tally::default();
+    let mut left = SESSION_MAX;
     let mut session_log: Vec<String> = Vec::new();
     for _ in 0..statements() {
         if left == 0 {
@@ -223,7 +224,7 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
         let seen = see(&mut proxy, &sql, prepared, Params::Empty, false).await;
         // Error 1399: a procedure may not end a transaction that has branches on other shards.
         if matches!(seen, Seen::Error(1235 | 1399, ..)) {
-            refused += 1;
+            tally.refused += 1;
             session_log.push(format!("{sql}; -- {}", seen.shown()));
             // Only the proxy session has recorded the error, so reset both sessions.
             for c in [&mut proxy, &mut server] {
@@ -232,7 +233,7 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
             continue;
         }
         let expected = see(&mut server, &sql, prepared, Params::Empty, false).await;
-        compared += 1;
+        tally.compared += 1;
         session_log.push(format!("{sql}; -- {}", seen.shown()));
         assert!(
             agree(&seen, &expected),
@@ -251,7 +252,7 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> (usize, usize) {
             .await
             .unwrap();
     }
-    (compared, refused)
+    tally
 }
 
 /// Waits until the named locks of the previous sessions are free on both sides.
@@ -270,15 +271,10 @@ async fn consecutive_sessions_agree() {
     // One worker, so that consecutive sessions reuse its few connections.
     let config = ["--workers", "1", "--connections", "16"];
     let cluster = Cluster::start("sessions", 2, &config);
-    let (mut compared, mut refused) = (0, 0);
+    let mut tally = Tally::default();
     for seed in seeds_or(1..81) {
-        let one = compare(seed, cluster.port, plain().shard_port).await;
-        (compared, refused) = (compared + one.0, refused + one.1);
+        tally += compare(seed, cluster.port, plain().shard_port).await;
     }
-    println!("{compared} statements compared, {refused} refused");
-    assert!(
-        compared > 2 * refused,
-        "{compared} compared, {refused} refused"
-    );
+    tally.check_refusals(49);
     cluster.stop();
 }

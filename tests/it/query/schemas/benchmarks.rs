@@ -9,9 +9,10 @@ mod rows;
 mod tables;
 
 use super::script::{Script, has_order};
-use super::{ServerPair, Tally};
+use super::{ServerPair, agree};
 use crate::harness::cluster::{Cluster, connect, plain};
 use crate::query::compare::{Seen, see};
+use crate::query::corpus::checker::assert_none;
 use mysql_async::{Params, Value};
 use tables::Layout;
 
@@ -74,13 +75,27 @@ struct Counts {
     tied: usize,
 }
 
+/// Describes how the responses differ. The queries are downloaded and have no marks: a query that the
+/// standalone server rejects does not count as accepted.
+fn difference(sql: &str, ours: &Seen, theirs: &Seen) -> Option<String> {
+    let both_fail = ours.error().is_some() && theirs.error().is_some();
+    let agrees = both_fail || agree(sql, &ours.normalized(), &theirs.normalized());
+    (!agrees).then(|| {
+        format!(
+            "{sql}\n  ours:   {}\n  theirs: {}",
+            ours.shown(),
+            theirs.shown()
+        )
+    })
+}
+
 impl ServerPair {
     /// Compares `sql` in the text and binary protocols, ignoring the order of ties. Returns the standalone
     /// server's text result.
     async fn compare_ignoring_ties(
         &mut self,
         sql: &str,
-        tally: &mut Tally,
+        different: &mut Vec<String>,
         counts: &mut Counts,
     ) -> Seen {
         let is_sorted = !has_order(&sql.to_uppercase());
@@ -97,21 +112,23 @@ impl ServerPair {
                     let theirs = see(&mut self.theirs, &sql, prepared, Params::Empty, false).await;
                     let ours = see(&mut self.ours, &sql, prepared, Params::Empty, false).await;
                     assert!(matches!(theirs, Seen::Success { .. }), "{sql}: {theirs:?}");
-                    self.count(&sql, prepared, (&ours, &theirs), tally);
+                    different.extend(difference(&sql, &ours, &theirs));
                 }
-                _ => self.count(sql, prepared, (&ours, &theirs), tally),
+                _ => different.extend(difference(sql, &ours, &theirs)),
             }
             results.push(theirs);
         }
         results.swap_remove(0)
     }
 
-    async fn compare_queries(&mut self, queries: &[String], tally: &mut Tally) -> Counts {
+    async fn compare_queries(&mut self, queries: &[String], different: &mut Vec<String>) -> Counts {
         let mut counts = Counts::default();
         for (n, query) in queries.iter().enumerate() {
             let (mut is_accepted, mut finds_rows) = (true, false);
             for sql in query.split(';').map(str::trim).filter(|s| !s.is_empty()) {
-                let theirs = self.compare_ignoring_ties(sql, tally, &mut counts).await;
+                let theirs = self
+                    .compare_ignoring_ties(sql, different, &mut counts)
+                    .await;
                 finds_rows |= has_rows(&theirs);
                 if let Seen::Error(code, ..) = theirs {
                     println!(
@@ -143,7 +160,8 @@ async fn compare(benchmark: &Benchmark) {
         on_mysql: false,
     };
     let tables = tables::read(&mut pair.theirs, name, &schema).await;
-    let (mut tally, mut all) = (Tally::default(), Vec::new());
+    let mut different = Vec::new();
+    let mut all = Vec::new();
     for layout in [Layout::Hashed, Layout::Star] {
         let script = Script {
             name: format!("{name}_{layout:?}").to_lowercase(),
@@ -153,14 +171,13 @@ async fn compare(benchmark: &Benchmark) {
             edits: Vec::new(),
         };
         pair.fill(&script, shards.into()).await;
-        let counts = pair.compare_queries(&queries, &mut tally).await;
+        let counts = pair.compare_queries(&queries, &mut different).await;
         let of = queries.len();
         println!("{name}, {layout:?}, {shards} shards, {of} queries: {counts:?}");
         all.push(counts);
     }
     cluster.stop();
-    tally.check(1);
-    assert_eq!(tally.refusals(), 0);
+    assert_none(&different);
     for counts in all {
         assert!(counts.accepted >= benchmark.accepted_at_least, "{counts:?}");
         assert!(

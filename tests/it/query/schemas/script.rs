@@ -1,5 +1,6 @@
 //! Parses the files in `tests/compare/schemas`: DDL, rows, query templates and writes (edits).
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The line that starts the edits section of a file.
@@ -15,7 +16,7 @@ pub struct Script {
     pub definitions: Vec<String>,
     /// Statements that load the standalone server, from which the rows are copied.
     pub rows: Vec<String>,
-    /// Query templates: `{{a // b}}` expands to two statements.
+    /// Query templates: `{{a // b}}` expands to two statements, each of which may begin with marks.
     pub reads: Vec<String>,
     /// Statements that both sides run once each, in order, after the reads.
     pub edits: Vec<String>,
@@ -57,31 +58,28 @@ impl Script {
     }
 }
 
-impl Script {
-    /// The sequence tables that the script uses, as (name, first, last). MariaDB has them built in; MySQL
-    /// does not.
-    pub fn numbers(&self) -> Vec<(String, u32, u32)> {
-        let mut out = Vec::new();
-        let of_sql = |sql: &String| sql.split("seq_").skip(1).map(str::to_string).collect();
-        let after: Vec<String> = self
-            .rows
-            .iter()
-            .flat_map::<Vec<String>, _>(of_sql)
-            .collect();
-        for text in after {
-            let is_name = |c: char| c.is_ascii_digit() || "_to".contains(c);
-            let range = text.split(|c| !is_name(c)).next().unwrap_or_default();
-            let Some((first, last)) = range.split_once("_to_") else {
-                continue;
-            };
-            let (first, last) = (first.parse().unwrap(), last.parse().unwrap());
-            let one = (format!("seq_{range}"), first, last);
-            if !out.contains(&one) {
-                out.push(one);
-            }
-        }
-        out
-    }
+/// A replacement for one of the sequence tables that MariaDB has built in and MySQL does not.
+pub struct SequenceTable {
+    pub name: String,
+    pub create: String,
+    pub insert: String,
+}
+
+/// Returns the tables named `seq_FIRST_to_LAST` that `statements` use.
+pub fn sequence_tables<'s>(statements: impl Iterator<Item = &'s String>) -> Vec<SequenceTable> {
+    let words = statements.flat_map(|sql| sql.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let names = BTreeSet::from_iter(words.filter(|word| word.starts_with("seq_")));
+    let table = |name: &str| {
+        let (first, last) = name.strip_prefix("seq_")?.split_once("_to_")?;
+        let numbers = first.parse::<u32>().ok()?..=last.parse().ok()?;
+        let rows = Vec::from_iter(numbers.map(|number| format!("({number})")));
+        Some(SequenceTable {
+            name: name.to_string(),
+            create: format!("CREATE TABLE {name} (seq BIGINT PRIMARY KEY)"),
+            insert: format!("INSERT INTO {name} VALUES {}", rows.join(", ")),
+        })
+    };
+    names.into_iter().filter_map(table).collect()
 }
 
 fn statements(text: &str) -> Vec<String> {
