@@ -3,9 +3,9 @@ CREATE TABLE t (id INT PRIMARY KEY, a INT, `returning` INT DEFAULT 0) COMMENT 's
 CREATE TABLE o (id INT PRIMARY KEY)
 INSERT INTO t (id, a) VALUES (0, 8), (1, 7), (2, 6), (3, 5), (4, 4), (5, 3), (6, 2), (7, 1), (8, 0)
 INSERT INTO o VALUES (1), (2), (3)
-SET STATEMENT max_statement_time = LENGTH(SUBSTRING('999999999' FROM 1 FOR (9))) FOR SELECT COUNT(*) FROM t
+skipped on mysql: SET STATEMENT max_statement_time = LENGTH(SUBSTRING('999999999' FROM 1 FOR (9))) FOR SELECT COUNT(*) FROM t
 SET @n = 1000
-SET STATEMENT timestamp = @n FOR SELECT UNIX_TIMESTAMP() FROM o LIMIT 1
+skipped on mysql: SET STATEMENT timestamp = @n FOR SELECT UNIX_TIMESTAMP() FROM o LIMIT 1
 INSERT INTO t (id, a) VALUES (1, 0), (2, 0), (3, 0) ON DUPLICATE KEY UPDATE a = t.returning, `returning` = 5
 SELECT * FROM t ORDER BY id
 SELECT id FROM t ORDER BY -(-1) DESC LIMIT 3
@@ -18,7 +18,8 @@ BEGIN
 UPDATE t SET a = 1
 SAVEPOINT savepoint
 UPDATE t SET a = 2
-ROLLBACK TO savepoint
+skipped on mysql: ROLLBACK TO savepoint
+skipped on mariadb: ROLLBACK TO SAVEPOINT savepoint
 SELECT SUM(a) FROM t
 COMMIT
 PREPARE s FROM 'SELECT SQL_CALC_FOUND_ROWS * FROM o LIMIT 1'
@@ -36,7 +37,7 @@ SELECT /*!40001 SQL_NO_CACHE */ id, id /*! + 1 */ FROM t /*! ORDER BY id DESC */
 SELECT id, 1 /*!50000 + id*/ + 2 FROM t ORDER BY id LIMIT 2
 SET @u = CURRENT_USER
 SELECT @u = CURRENT_USER
-SET NAMES utf8mb4 COLLATE DEFAULT
+skipped on mysql: SET NAMES utf8mb4 COLLATE DEFAULT
 CREATE TABLE c (id INT PRIMARY KEY, city VARCHAR(9) CHARSET utf8mb4) COMMENT 'shard by hash(id)'
 INSERT INTO c VALUES (1, 'Köln'), (2, 'Köln'), (3, 'Bonn'), (4, 'Köln')
 CREATE VIEW vk AS SELECT COUNT(*) n, HEX(MAX('é')) h FROM c WHERE city = 'Köln'

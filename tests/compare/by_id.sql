@@ -13,7 +13,7 @@ UPDATE o SET v = 5 WHERE id IN (2, 3, 4, 5)
 UPDATE o SET v = 6 WHERE id IN (1, 99)
 UPDATE o SET v = 7 WHERE id = 6 OR id = 5
 UPDATE o SET v = 8 WHERE id IN (1, 7, 8) ORDER BY id DESC LIMIT 2
-UPDATE o SET u = NULL WHERE id = 2
+error 1048: UPDATE o SET u = NULL WHERE id = 2
 UPDATE o SET u = 2, v = 9 WHERE id = 2
 UPDATE o SET u = '2', v = 10 WHERE id = 2 AND u = 2
 UPDATE o SET u = 3, u = u + 1 WHERE id = 3
@@ -32,12 +32,12 @@ INSERT INTO o (u) VALUES (9)
 UPDATE o SET u = 9, v = 11 WHERE id = 9
 SELECT u, v FROM o WHERE id = 9 FOR UPDATE
 SELECT COUNT(*), MAX(v) FROM o WHERE id IN (1, 7) FOR UPDATE
-UPDATE o SET missing = 1 WHERE id = 1
+error 1054: UPDATE o SET missing = 1 WHERE id = 1
 DELETE FROM o WHERE id IN (8)
 DELETE FROM o WHERE id IN (8)
 COMMIT
 START TRANSACTION READ ONLY
-UPDATE o SET v = 12 WHERE id = 1
+error 1792: UPDATE o SET v = 12 WHERE id = 1
 COMMIT
 SET sql_select_limit = 0
 UPDATE o SET v = 13 WHERE id = 7
@@ -63,7 +63,7 @@ SET character_set_results = latin1
 INSERT INTO n VALUES (3, 'Ä', '2026-01-02', 7) ON DUPLICATE KEY UPDATE name = VALUES(name), v = 8
 SET character_set_results = utf8mb4
 SELECT * FROM n ORDER BY id
-UPDATE o SET s = 'too long' WHERE id = 1
+error 1406: UPDATE o SET s = 'too long' WHERE id = 1
 REPLACE INTO o VALUES (5, 6, 27, 'r')
 INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
 SELECT * FROM o ORDER BY id

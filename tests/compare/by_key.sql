@@ -25,7 +25,7 @@ SELECT * FROM u WHERE n IN (SELECT uid FROM o) ORDER BY id
 SELECT * FROM u WHERE n IN (SELECT v FROM o WHERE uid = u.id) ORDER BY id
 SELECT * FROM u WHERE n NOT IN (SELECT v FROM o WHERE uid = u.id) ORDER BY id
 SELECT * FROM u WHERE n > ALL (SELECT v FROM o WHERE uid = u.id AND v IS NOT NULL) ORDER BY id
-SELECT * FROM u WHERE id IN (SELECT uid FROM o LIMIT 100) ORDER BY id
+error 1235: SELECT * FROM u WHERE id IN (SELECT uid FROM o LIMIT 100) ORDER BY id
 SELECT * FROM u WHERE id IN (SELECT MAX(uid) FROM o) ORDER BY id
 SELECT * FROM u WHERE id IN (SELECT uid FROM o GROUP BY uid HAVING COUNT(*) > 1) ORDER BY id
 SELECT * FROM u WHERE id IN (SELECT uid FROM o GROUP BY v, uid) ORDER BY id
@@ -52,7 +52,7 @@ SELECT g, COUNT(*) FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id) GROU
 SELECT DISTINCT g FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id) ORDER BY g
 SELECT (SELECT SUM(u.n) FROM o WHERE o.uid = 1 LIMIT 1) FROM u
 SELECT EXISTS (SELECT 1 FROM o WHERE uid = 1), EXISTS (SELECT 1 FROM o WHERE uid = 77)
-SELECT * FROM u WHERE id = (SELECT uid FROM o WHERE o.uid = u.id) ORDER BY id
+error 1242: SELECT * FROM u WHERE id = (SELECT uid FROM o WHERE o.uid = u.id) ORDER BY id
 SELECT * FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id UNION ALL SELECT 1 FROM nil WHERE nil.uid = u.id) ORDER BY id
 SELECT * FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id UNION ALL SELECT 1 FROM nil) ORDER BY id
 SELECT * FROM two WHERE EXISTS (SELECT 1 FROM two2 WHERE two2.a = two.a AND two2.b = two.b) ORDER BY c
@@ -104,7 +104,7 @@ SELECT o.uid AS k, GROUP_CONCAT(u.id ORDER BY u.id) AS c FROM u LEFT JOIN o ON o
 SELECT o.uid AS k, COUNT(DISTINCT u.id), COUNT(DISTINCT u.g) FROM u LEFT JOIN o ON o.uid = u.id AND o.v = 3 GROUP BY o.uid ORDER BY k
 SELECT a, b, GROUP_CONCAT(c ORDER BY c) AS n FROM two GROUP BY a, b ORDER BY a, b, n
 SELECT a, GROUP_CONCAT(c ORDER BY c) AS n FROM two GROUP BY a ORDER BY a
-SELECT v AS uid, GROUP_CONCAT(id ORDER BY uid, id) AS c FROM o GROUP BY uid ORDER BY c
+error 1055 on mysql: SELECT v AS uid, GROUP_CONCAT(id ORDER BY uid, id) AS c FROM o GROUP BY uid ORDER BY c
 SELECT DISTINCT uid, v FROM o ORDER BY uid, v
 SELECT DISTINCT uid, (SELECT COUNT(*) FROM u WHERE u.id = o.uid) AS c FROM o ORDER BY uid
 -- Derived tables and CTEs
@@ -122,7 +122,7 @@ SELECT COUNT(*) FROM (SELECT COUNT(*) FROM o) d
 SELECT x FROM (SELECT uid AS x, v AS uid FROM o) d WHERE uid = 3 ORDER BY x
 SELECT d.x, u.g FROM (SELECT uid AS x, v AS uid FROM o) d JOIN u ON u.id = d.uid ORDER BY d.x, u.g
 SELECT d.x, u.g FROM (SELECT uid AS x, v AS uid FROM o) d JOIN u ON u.id = d.x ORDER BY d.x, u.g, d.uid
-SELECT d.a, u.g FROM (SELECT uid, v FROM o) d (a, b) JOIN u ON u.id = d.a ORDER BY d.a, u.g, d.b
+skipped on mariadb: SELECT d.a, u.g FROM (SELECT uid, v FROM o) d (a, b) JOIN u ON u.id = d.a ORDER BY d.a, u.g, d.b
 WITH d AS (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid) SELECT u.g, d.c FROM u JOIN d ON d.uid = u.id ORDER BY d.c, u.id
 WITH d AS (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid) SELECT x.uid, y.uid FROM d x JOIN d y ON x.uid = y.uid ORDER BY x.uid
 WITH d AS (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid), e AS (SELECT uid, c FROM d WHERE c > 1) SELECT * FROM e ORDER BY uid
@@ -146,14 +146,14 @@ WITH o AS (SELECT uid FROM o WHERE v = 3) SELECT g, COUNT(*) FROM u WHERE id IN 
 WITH c AS (SELECT uid FROM o WHERE v = 3) SELECT COALESCE(SUM(n), 0) FROM u WHERE id IN (SELECT uid FROM c)
 SELECT o.uid, o.id, (SELECT COUNT(*) FROM nil, u x JOIN u y ON y.id = x.id AND y.id = uid WHERE x.id = o.uid) AS c FROM o ORDER BY 1, 2
 SELECT o.uid, o.id, (SELECT COUNT(*) FROM nil, u JOIN u y ON y.id = u.id AND uid = 3) AS c FROM o ORDER BY 1, 2
-SELECT u.id, (SELECT SUM((SELECT u.n)) FROM o WHERE o.uid = u.id) AS s FROM u
+error 1140 on mysql: SELECT u.id, (SELECT SUM((SELECT u.n)) FROM o WHERE o.uid = u.id) AS s FROM u
 SELECT COUNT(DISTINCT d.b) FROM u JOIN (SELECT UUID() AS b) d
 SELECT COUNT(DISTINCT b) FROM (SELECT u.id, d.b FROM u JOIN (SELECT RAND() AS b) d) e
 WITH a AS (SELECT v / 11 AS s FROM o), d AS (SELECT s FROM a) SELECT SUM(s) FROM d
 SELECT SUM(s) FROM (SELECT s FROM (SELECT uid, v / 7 AS s FROM o) a) d
 SELECT u.id AS id, o.v FROM u JOIN o ON o.uid = u.id ORDER BY id, o.id /* any plan */
 SELECT uid AS v, COUNT(*) AS c FROM o GROUP BY o.v, o.uid ORDER BY c, v, o.v
-SELECT v AS uid, MAX(id) FROM o GROUP BY o.uid HAVING uid > 3 ORDER BY o.uid
+error 1055 on mysql: SELECT v AS uid, MAX(id) FROM o GROUP BY o.uid HAVING uid > 3 ORDER BY o.uid
 SELECT n AS id, COUNT(*) OVER (PARTITION BY id) AS c FROM u ORDER BY c, u.id
 -- DML
 UPDATE u SET n = (SELECT COUNT(*) FROM o WHERE o.uid = u.id) WHERE id < 5

@@ -39,7 +39,7 @@ CREATE VIEW presets AS SELECT * FROM preset
 CREATE VIEW first_presets AS SELECT * FROM preset ORDER BY id LIMIT 2
 CREATE TABLE of_view SELECT * FROM presets
 CREATE TABLE of_first SELECT * FROM first_presets
-INSERT INTO of_view (id) VALUES (9)
+error 1364: INSERT INTO of_view (id) VALUES (9)
 INSERT INTO of_first (id) VALUES (9)
 SELECT * FROM of_view ORDER BY id
 SELECT * FROM of_first ORDER BY id

@@ -5,7 +5,7 @@ CREATE TABLE o (id INT NOT NULL, u_id INT NOT NULL, total DECIMAL(10,2), at DATE
 CREATE TABLE i (o_id INT NOT NULL, n INT NOT NULL, what VARCHAR(30) COLLATE utf8mb4_bin, price DOUBLE, f FLOAT, PRIMARY KEY (o_id, n)) COMMENT 'shard by hash(o_id)'
 CREATE TABLE city (id INT NOT NULL PRIMARY KEY, name VARCHAR(20)) COMMENT 'shard by reference'
 CREATE TABLE lone (id INT NOT NULL PRIMARY KEY, v INT, u_id INT)
-CREATE TABLE empty (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
+CREATE TABLE `empty` (id INT NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 INSERT INTO u VALUES (1, 'Anna', 1, '1990-01-01'), (2, 'bob', 2, '1985-06-15'), (3, 'Carl', 1, NULL), (4, 'anna', NULL, '2001-12-31'), (5, 'Änne', 2, '1990-01-01'), (6, NULL, 3, '1970-01-01'), (7, 'dora', 9, '1999-09-09')
 INSERT INTO o VALUES (1, 1, 10.50, '2026-01-01 10:00:00.123', 'a'), (2, 1, 20.00, '2026-01-02', 'b'), (3, 2, 5.25, '2026-01-01', NULL), (4, 3, 99.99, '2026-02-01', 'c'), (5, 5, 0.01, '2026-01-15', 'd'), (6, 5, 0.02, NULL, 'a'), (7, 8, 7.00, '2025-12-31', 'lost')
 INSERT INTO i VALUES (1, 1, 'pen', 1.5, 0.1), (1, 2, 'Pen', 2.25, 1e10), (2, 1, 'ink', 1e-5, -3.25), (3, 1, 'cup', 1.0, 0), (4, 1, 'pen', 1.1, 7.7), (5, 1, 'cup ', 3, 1.17549e-38), (9, 1, 'ghost', 0, 0)
@@ -22,13 +22,13 @@ SELECT id, total AS t FROM o ORDER BY t DESC LIMIT 2 OFFSET 1
 SELECT * FROM i ORDER BY f, price, o_id, n
 SELECT what FROM i ORDER BY what, o_id, n
 SELECT id FROM u ORDER BY id LIMIT 0
-SELECT id FROM empty ORDER BY id
+SELECT id FROM `empty` ORDER BY id
 -- Aggregates and GROUP BY
 SELECT COUNT(*) FROM u
 SELECT COUNT(*), COUNT(name), COUNT(DISTINCT city) FROM u
 SELECT SUM(total), AVG(total), MIN(total), MAX(total) FROM o
 SELECT SUM(price), AVG(price), SUM(f), STDDEV(price), VARIANCE(f) FROM i
-SELECT COUNT(*), SUM(v), MAX(v), GROUP_CONCAT(v) FROM empty
+SELECT COUNT(*), SUM(v), MAX(v), GROUP_CONCAT(v) FROM `empty`
 SELECT city, COUNT(*) FROM u GROUP BY city ORDER BY city
 SELECT city, COUNT(*) AS n FROM u GROUP BY city HAVING n > 1 ORDER BY n DESC, city
 SELECT name, COUNT(*) FROM u GROUP BY name ORDER BY name
@@ -37,7 +37,7 @@ SELECT city, GROUP_CONCAT(name ORDER BY name, id SEPARATOR '|') FROM u GROUP BY 
 SELECT YEAR(born) AS y, COUNT(*) FROM u GROUP BY y ORDER BY y
 SELECT /* any plan */ city, COUNT(*) FROM u GROUP BY city WITH ROLLUP
 SELECT BIT_OR(city), BIT_AND(city), BIT_XOR(city) FROM u
-SELECT JSON_ARRAYAGG(id ORDER BY id) FROM u
+skipped on mysql: SELECT JSON_ARRAYAGG(id ORDER BY id) FROM u
 SELECT ROUND(AVG(total), 1) + COUNT(*) FROM o
 SELECT COUNT(*) FROM o WHERE total > (SELECT AVG(total) FROM o)
 -- DISTINCT
@@ -80,13 +80,13 @@ WITH RECURSIVE n (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 5) SEL
 SELECT id, ROW_NUMBER() OVER (PARTITION BY city ORDER BY id) AS rn FROM u ORDER BY id
 SELECT id, SUM(total) OVER (ORDER BY id) AS running FROM o ORDER BY id
 SELECT id, LAG(id) OVER (ORDER BY id DESC) FROM u ORDER BY id
-SELECT id, PERCENTILE_CONT(0.5) WITHIN GROUP (ORDER BY total) OVER () FROM o ORDER BY id
+skipped on mysql: SELECT id, PERCENTILE_CONT(0.5) WITHIN GROUP (ORDER BY total) OVER () FROM o ORDER BY id
 -- Session state and edge cases
 SELECT SQL_CALC_FOUND_ROWS id FROM u ORDER BY id LIMIT 2
 SELECT FOUND_ROWS()
 SELECT COUNT(*), DATABASE() FROM u
-SELECT nope FROM u ORDER BY id
-SELECT id FROM u ORDER BY nope
+error 1054: SELECT nope FROM u ORDER BY id
+error 1054: SELECT id FROM u ORDER BY nope
 SELECT COUNT(*) FROM u WHERE name = 'ANNA'
 SELECT COUNT(*) FROM u WHERE name LIKE 'an%'
 SELECT 1 / 0, COUNT(*) FROM u
@@ -118,9 +118,9 @@ SELECT COUNT(*) FROM u
 SELECT !(id = 2), id MOD 2, INTERVAL(id, 1, 3, 5) FROM u WHERE id = 1
 SELECT id FROM u WHERE !(id = 2) AND id MOD 2 = 1 ORDER BY id
 SELECT u.id, o.id FROM (u, o) WHERE u.id = o.u_id ORDER BY o.id
-CREATE TABLE hidden (a INT, id INT PRIMARY KEY INVISIBLE, h INT INVISIBLE DEFAULT 7) COMMENT 'shard by hash(id)'
+CREATE TABLE hidden (a INT, id INT PRIMARY KEY INVISIBLE DEFAULT 0, h INT INVISIBLE DEFAULT 7) COMMENT 'shard by hash(id)'
 INSERT INTO hidden (a, id) VALUES (1, 1), (2, 2), (3, 3)
-SELECT (SELECT MAX(h) FROM lone) FROM hidden ORDER BY a
+SELECT (SELECT MAX(h) FROM lone WHERE id = 1) FROM hidden
 -- user variables
 SELECT MAX(id) INTO @m FROM u
 SELECT @m, @m + 1, FOUND_ROWS()
@@ -128,7 +128,7 @@ SET @m = (SELECT COUNT(*) FROM u), @n = 1 + (SELECT MIN(total) FROM o), @t = (SE
 SELECT @m, @n, @t
 SELECT id, name INTO @a, @b FROM u WHERE city = 2 ORDER BY id LIMIT 1
 SELECT @a, @b
-SELECT id INTO @several FROM u
+error 1172: SELECT id INTO @several FROM u
 SELECT id INTO @nothing FROM u WHERE city = 99
 SHOW WARNINGS
 SELECT @nothing
@@ -136,8 +136,8 @@ SET @k = 0
 SELECT id, @k := @k + 1 FROM u ORDER BY id
 SELECT @k
 SELECT id FROM u WHERE id = @m - @k + 1
-SET @x = (SELECT id FROM u)
-SET @x = (SELECT nothing FROM u)
+error 1242: SET @x = (SELECT id FROM u)
+error 1054: SET @x = (SELECT nothing FROM u)
 -- Locking reads and session row counts
 SELECT id FROM u ORDER BY id LIMIT 3 FOR UPDATE
 SELECT id FROM u WHERE city = 1 ORDER BY born DESC, id LIMIT 1 FOR UPDATE
@@ -164,12 +164,12 @@ SET @a = 1
 SET @a = (SELECT COUNT(*) FROM u), @b = @a
 SELECT @a, @b
 -- UUIDs use a server-specific sort order
-CREATE TABLE uu (id UUID NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
-INSERT INTO uu VALUES ('ffffffff-0000-4000-8000-000000000001', 1), ('00000000-0000-4000-8000-000000000009', 2), ('80000000-0000-4000-8000-000000000005', 3), ('6a1f9d1c-8f53-11ee-b9d1-0242ac120002', 4)
-SELECT v FROM uu WHERE id BETWEEN 'ffffffff-0000-4000-8000-000000000001' AND '00000000-0000-4000-8000-000000000009' ORDER BY v
-SELECT v FROM uu WHERE id = '6A1F9D1C8F5311EEB9D10242AC120002'
-SELECT v FROM uu WHERE id IN ('ffffffff-0000-4000-8000-000000000001', '80000000-0000-4000-8000-000000000005') ORDER BY v
-SELECT id, v FROM uu ORDER BY id
+skipped on mysql: CREATE TABLE uu (id UUID NOT NULL PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
+skipped on mysql: INSERT INTO uu VALUES ('ffffffff-0000-4000-8000-000000000001', 1), ('00000000-0000-4000-8000-000000000009', 2), ('80000000-0000-4000-8000-000000000005', 3), ('6a1f9d1c-8f53-11ee-b9d1-0242ac120002', 4)
+skipped on mysql: SELECT v FROM uu WHERE id BETWEEN 'ffffffff-0000-4000-8000-000000000001' AND '00000000-0000-4000-8000-000000000009' ORDER BY v
+skipped on mysql: SELECT v FROM uu WHERE id = '6A1F9D1C8F5311EEB9D10242AC120002'
+skipped on mysql: SELECT v FROM uu WHERE id IN ('ffffffff-0000-4000-8000-000000000001', '80000000-0000-4000-8000-000000000005') ORDER BY v
+skipped on mysql: SELECT id, v FROM uu ORDER BY id
 -- Temporary tables combined with rows from other shards
 CREATE TEMPORARY TABLE tmp1 (id INT NOT NULL PRIMARY KEY, n VARCHAR(10))
 INSERT INTO tmp1 VALUES (1, 'x'), (3, 'it''s'), (99, 'z')
@@ -189,18 +189,18 @@ DELETE FROM u WHERE id IN (SELECT id FROM tmp1)
 SELECT id, name FROM u ORDER BY id
 ROLLBACK
 SELECT id, name FROM u ORDER BY id
-SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
-SELECT COUNT(*) FROM u WHERE id IN (SELECT id FROM tmp1 WHERE id IN (SELECT id + 1 FROM tmp1))
+error 1137 on mysql: SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
+error 1137 on mysql: SELECT COUNT(*) FROM u WHERE id IN (SELECT id FROM tmp1 WHERE id IN (SELECT id + 1 FROM tmp1))
 SELECT COUNT(*) FROM u WHERE '2024-1-1' IN (SELECT CAST('2024-01-01' AS DATE) FROM tmp1)
 SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE tmp1.id = u.id) ORDER BY id
 SET sql_select_limit = 1
 SELECT COUNT(*) FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE id < 3)
 SET sql_select_limit = DEFAULT
-SELECT u.id FROM u JOIN nothing ON nothing.id = u.id
+error 1146: SELECT u.id FROM u JOIN nothing ON nothing.id = u.id
 -- MySQL cannot reopen a temporary table in one statement, so nothing may depend on this.
-INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
+error 1137 on mysql: INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
 DROP TEMPORARY TABLE tmp1
-SELECT u.id FROM u JOIN tmp1 ON tmp1.id = u.id
+error 1146: SELECT u.id FROM u JOIN tmp1 ON tmp1.id = u.id
 -- JSON_TABLE in single-shard and cross-shard queries.
 CREATE TABLE doc (id INT PRIMARY KEY, body JSON, n BIGINT) COMMENT 'shard by hash(id)'
 INSERT INTO doc VALUES (1, '[1, 4]', 0), (2, '[]', 0), (4, '[2, 5, 9]', 0), (5, NULL, 0)
@@ -239,8 +239,10 @@ UPDATE tied SET g = @@warning_count
 SELECT SUM(g) FROM tied
 -- Filtering rows out of temporary tables neither hides errors nor duplicates rows.
 CREATE TABLE dated (id INT PRIMARY KEY, x INT, d DATE NOT NULL) COMMENT 'shard by hash(id)'
+skipped on mariadb: SET sql_mode = ''
 INSERT INTO dated VALUES (1, 2, '0000-00-00'), (2, 1, '0000-00-00'), (4, 70, '2026-01-01'), (5, 70, '2026-01-01')
-SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
+skipped on mariadb: SET sql_mode = DEFAULT
+error 1242: SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
 SELECT COUNT(*) FROM dated p JOIN dated q ON p.x = q.id WHERE p.d IS NULL
 UPDATE IGNORE dated SET id = id + 3 ORDER BY id LIMIT 1
 SELECT id, x FROM dated ORDER BY id

@@ -1,4 +1,5 @@
 -- UPDATE and DELETE with a leading WITH clause, which MySQL supports.
+-- mark: skipped on mariadb
 CREATE TABLE t (id INT PRIMARY KEY, g INT, v INT, up INT, UNIQUE KEY (id, v)) COMMENT 'shard by hash(id)'
 CREATE TABLE u (id INT PRIMARY KEY, t_id INT, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE r (id INT PRIMARY KEY, n INT) COMMENT 'shard by reference'
@@ -45,7 +46,7 @@ WITH c AS (SELECT 1 AS i) UPDATE r SET n = n + 1 WHERE id IN (SELECT i FROM c)
 SELECT * FROM r ORDER BY id
 WITH c AS (SELECT g, COUNT(*) AS n FROM t GROUP BY g) UPDATE one JOIN c ON c.g = one.id SET one.n = c.n
 SELECT * FROM one ORDER BY id
-WITH c AS (SELECT * FROM t) UPDATE c SET v = 1
+error 1288: WITH c AS (SELECT * FROM t) UPDATE c SET v = 1
 SELECT * FROM t ORDER BY id
 WITH c AS (SELECT t_id FROM u WHERE n < 3) DELETE FROM t WHERE id IN (SELECT t_id FROM c)
 SELECT * FROM t ORDER BY id

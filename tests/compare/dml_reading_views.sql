@@ -41,8 +41,8 @@ SELECT * FROM r ORDER BY id
 UPDATE t JOIN of_g ON of_g.g = t.g SET t.v = most - t.v
 UPDATE t SET v = v + 5 WHERE v = (SELECT MAX(most) FROM of_g)
 UPDATE t JOIN own ON own.id = t.id + 1 SET t.v = own.v
-MariaDB: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
-MariaDB: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
+refused on mysql: error 1443 on mysql: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
+refused on mysql: error 1443 on mysql: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
 refused: DELETE t FROM t JOIN r ON r.id = t.g WHERE t.id IN (SELECT g FROM own)
 UPDATE t SET id = id + 100 WHERE id IN (SELECT many + 2 FROM by_n)
 SELECT * FROM t ORDER BY id
@@ -56,8 +56,8 @@ ROLLBACK
 DELETE FROM t USING t JOIN large ON large.w = t.id
 DELETE FROM t WHERE NOT EXISTS (SELECT 1 FROM totals WHERE t_id = t.id) ORDER BY id LIMIT 1
 DELETE FROM s WHERE id IN (SELECT t_id FROM nested)
-UPDATE t SET v = (SELECT w FROM large)
-UPDATE t SET v = (SELECT nothing FROM large)
+error 1242: UPDATE t SET v = (SELECT w FROM large)
+error 1054: UPDATE t SET v = (SELECT nothing FROM large)
 refused: UPDATE t SET v = (SELECT MAX(third) * 30000 FROM thirds)
 refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
 refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)

@@ -72,7 +72,7 @@ SELECT id FROM e ORDER BY CASE WHEN id > 9 THEN d ELSE a END, id LIMIT 12
 SELECT id FROM e ORDER BY s = 'old' DESC, id LIMIT 4
 SELECT DATE_FORMAT(d, '%Y-%m') AS m, COUNT(*), SUM(a) FROM e GROUP BY m
 SELECT DATE_FORMAT(d, '%Y-%m'), COUNT(*) FROM e GROUP BY DATE_FORMAT(d, '%Y-%m') ORDER BY DATE_FORMAT(d, '%Y-%m') DESC LIMIT 3
-SELECT DATE_FORMAT(d, '%Y'), COUNT(*) FROM e GROUP BY DATE_FORMAT(d, '%Y-%m') ORDER BY DATE_FORMAT(d, '%Y-%m') DESC LIMIT 3
+error 1055 on mysql: SELECT DATE_FORMAT(d, '%Y'), COUNT(*) FROM e GROUP BY DATE_FORMAT(d, '%Y-%m') ORDER BY DATE_FORMAT(d, '%Y-%m') DESC LIMIT 3
 SELECT DATE_FORMAT(d, '%M') AS m, COUNT(*), SUM(a) FROM e GROUP BY m
 SELECT DATE_FORMAT(d, '%c/%Y') AS m, COUNT(*), SUM(a) FROM e GROUP BY m
 SELECT COUNT(*) FROM e GROUP BY DATE_FORMAT(ts, '%d.%m.')
@@ -124,4 +124,4 @@ SELECT id, p, area, ST_SRID(area) FROM places ORDER BY id
 SELECT id FROM places ORDER BY ST_Distance(p, POINT(1, 1)), id LIMIT 5
 SELECT ST_AsText(p) AS x, COUNT(*) FROM places GROUP BY x ORDER BY x
 SELECT COUNT(DISTINCT p), COUNT(area) FROM places
-SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any plan */
+error 3033 on mysql: SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any plan */

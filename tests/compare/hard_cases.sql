@@ -54,14 +54,14 @@ SELECT COUNT(DISTINCT buyer, qty) FROM orders
 SELECT state, COUNT(DISTINCT qty), AVG(DISTINCT qty), COUNT(*) FROM orders GROUP BY state
 SELECT GROUP_CONCAT(DISTINCT qty ORDER BY qty DESC SEPARATOR '-') FROM orders
 SELECT state, GROUP_CONCAT(id, ':', qty ORDER BY id) FROM orders GROUP BY state
-SELECT JSON_ARRAYAGG(id ORDER BY id) FROM customer
+skipped on mysql: SELECT JSON_ARRAYAGG(id ORDER BY id) FROM customer
 SELECT STDDEV_POP(total), VAR_SAMP(qty) FROM orders
 SELECT BIT_AND(qty), BIT_OR(qty), BIT_XOR(id) FROM orders
 SELECT DATE_FORMAT(MAX(day), '%Y/%m'), ROUND(MAX(total)) FROM orders
 SELECT IFNULL(SUM(total), 0) FROM orders WHERE buyer = 99
 SELECT SUM(total) / COUNT(*), MAX(total) - MIN(total) FROM orders
-SELECT id, COUNT(*) FROM orders
-SELECT buyer, day, SUM(total) FROM orders GROUP BY buyer
+error 1140 on mysql: SELECT id, COUNT(*) FROM orders
+error 1055 on mysql: SELECT buyer, day, SUM(total) FROM orders GROUP BY buyer
 SELECT state, qty, SUM(total) FROM orders GROUP BY state, qty WITH ROLLUP
 SELECT buyer FROM orders GROUP BY buyer HAVING COUNT(*) > 2 AND AVG(total) > 12
 SELECT MONTH(day), COUNT(*) FROM orders GROUP BY 1 ORDER BY 2 DESC, 1

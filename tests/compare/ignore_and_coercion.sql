@@ -20,9 +20,9 @@ INSERT INTO t SELECT id, m, w FROM s ON DUPLICATE KEY UPDATE n = n + m, v = CONC
 INSERT INTO t (v, id, n) SELECT q.w, q.id, 0 FROM s q ON DUPLICATE KEY UPDATE n = q.id*2,v=w
 SELECT * FROM t ORDER BY id
 -- NULL in a NOT NULL column
-INSERT INTO t VALUES (20, NULL, 'a'), (21, 1, 'a'), (22, 1, 'a')
+error 1048: INSERT INTO t VALUES (20, NULL, 'a'), (21, 1, 'a'), (22, 1, 'a')
 SET sql_mode = ''
-INSERT INTO t VALUES (20, NULL, 'a')
+error 1048: INSERT INTO t VALUES (20, NULL, 'a')
 INSERT INTO t VALUES (20, NULL, 'a'), (21, NULL, NULL)
 SHOW WARNINGS
 INSERT INTO t VALUES (22, NULL, 'a'), (23, NULLIF(1, 1), 'a')

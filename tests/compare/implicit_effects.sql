@@ -8,10 +8,10 @@ SELECT (SELECT SUM(a)) FROM t
 SELECT (SELECT MAX(a) FROM r LIMIT 1) FROM t
 SELECT (SELECT COUNT(t.id) FROM r) FROM t ORDER BY 1
 -- Synonyms for DISTINCT
-sorted: SELECT UNIQUE a FROM t
-sorted: SELECT SQL_NO_CACHE UNIQUE a FROM t
+skipped on mysql: sorted: SELECT UNIQUE a FROM t
+skipped on mysql: sorted: SELECT SQL_NO_CACHE UNIQUE a FROM t
 sorted: SELECT DISTINCTROW a FROM t
-SELECT COUNT(*) FROM (SELECT UNIQUE a FROM t) x
+skipped on mysql: SELECT COUNT(*) FROM (SELECT UNIQUE a FROM t) x
 -- Ambiguous names
 SELECT -id AS ` a` FROM t ORDER BY a, id LIMIT 3
 SELECT -id ' a' FROM t ORDER BY a, id LIMIT 3
@@ -25,8 +25,10 @@ CREATE TABLE ev (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL)
 CREATE TABLE sv (id INT PRIMARY KEY, n INT, ts TIMESTAMP NULL, h INT AS (HOUR(ts)) VIRTUAL) COMMENT 'shard by hash(id)'
 CREATE TABLE got (id INT PRIMARY KEY, h INT) COMMENT 'shard by hash(id)'
 SET time_zone = '+00:00'
+skipped on mariadb: SET sql_mode = ''
 INSERT INTO ev VALUES (1, '2020-01-01 23:00:00.125'), (2, '2020-10-25 00:30:00'), (3, '2020-10-25 01:30:00'), (4, 0), (5, NULL)
 INSERT INTO sv (id, n, ts) SELECT id, 6 - id, ts FROM ev
+skipped on mariadb: SET sql_mode = DEFAULT
 CREATE VIEW ve AS SELECT id, ts, HOUR(ts) h, DAYNAME(ts) d, id / 3 q, NOW() at FROM ev
 SET time_zone = 'Europe/Berlin', lc_time_names = 'de_DE', div_precision_increment = 8
 sorted: SELECT /* any plan */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
@@ -45,9 +47,9 @@ SET sql_mode = DEFAULT
 -- Variables assigned during execution
 CREATE FUNCTION assigns(x TEXT) RETURNS INT DETERMINISTIC BEGIN SELECT x INTO @assigned; RETURN 1; END
 SET @assigned = 'before'
-SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
+error 1298: SET @a = (@assigned := 'by a value'), time_zone = 'nowhere'
 SELECT @assigned
-SET @a = assigns('by a function'), time_zone = 'nowhere'
+error 1298: SET @a = assigns('by a function'), time_zone = 'nowhere'
 SELECT @assigned
 CREATE TABLE filled SELECT assigns('by a query') AS a
 SELECT @assigned
@@ -57,15 +59,15 @@ SELECT @old
 INSERT INTO t VALUES (3, 0) ON DUPLICATE KEY UPDATE a = (@old := 13)
 SET @old = 0
 SELECT @old
-INSERT INTO t VALUES (3, @old := 14)
+error 1062: INSERT INTO t VALUES (3, @old := 14)
 SELECT @old
-INSERT INTO t VALUES (1, @old := 15)
+error 1062: INSERT INTO t VALUES (1, @old := 15)
 SELECT @old
 -- View properties that SHOW COLUMNS does not report
 CREATE TABLE doc (id INT PRIMARY KEY, j JSON, s TEXT) COMMENT 'shard by hash(id)'
 INSERT INTO doc VALUES (1, '{"a": 1}', '[1]'), (2, '[1]', 'x'), (3, '2', NULL)
 CREATE VIEW vd AS SELECT id, j, s, JSON_OBJECT('id', id) o FROM doc
-SELECT JSON_ARRAYAGG(j ORDER BY id), JSON_ARRAYAGG(s ORDER BY id), JSON_ARRAYAGG(o ORDER BY id) FROM vd
+skipped on mysql: SELECT JSON_ARRAYAGG(j ORDER BY id), JSON_ARRAYAGG(s ORDER BY id), JSON_ARRAYAGG(o ORDER BY id) FROM vd
 CREATE VIEW vt AS SELECT id, a FROM t
 SET sql_select_limit = 1
 SELECT /* any plan */ vt.a, sv.n FROM vt JOIN sv ON sv.n = vt.id WHERE sv.id = 1
@@ -79,7 +81,8 @@ SELECT LAST_INSERT_ID()
 UPDATE t SET a = LAST_INSERT_ID(0) WHERE id = 7
 SELECT LAST_INSERT_ID()
 -- The trailing spaces of a CHAR affect sorting, even under a NO PAD collation
-CREATE TABLE nn (k CHAR(5) COLLATE utf8mb4_nopad_bin, g INT, PRIMARY KEY (k, g)) COMMENT 'shard by hash(g)'
+skipped on mysql: CREATE TABLE nn (k CHAR(5) COLLATE utf8mb4_nopad_bin, g INT, PRIMARY KEY (k, g)) COMMENT 'shard by hash(g)'
+skipped on mariadb: CREATE TABLE nn (k CHAR(5) COLLATE utf8mb4_0900_bin, g INT, PRIMARY KEY (k, g)) COMMENT 'shard by hash(g)'
 INSERT INTO nn VALUES ('a', 1), ('a\t', 2), ('a', 3), ('a\t', 4), ('a', 5), ('a\t', 6)
 SELECT g FROM nn ORDER BY k, g LIMIT 3
 DELETE FROM nn ORDER BY k, g LIMIT 3

@@ -17,11 +17,11 @@ SELECT g FROM t UNION SELECT w FROM u ORDER BY 1
 UPDATE t SET v = v + 100 ORDER BY v, id LIMIT 3
 UPDATE t SET id = id + 40 WHERE g = 1
 INSERT INTO t SELECT id + 200, t_id, w FROM u
-INSERT INTO t SELECT id + 211, t_id, w FROM u ORDER BY id DESC
+error 1062: INSERT INTO t SELECT id + 211, t_id, w FROM u ORDER BY id DESC
 INSERT INTO lone SELECT id + 10, w FROM u
 DELETE t FROM t JOIN u ON u.t_id = t.id
-UPDATE u SET w = 0 ORDER BY w LIMIT 2
-INSERT INTO u SELECT id + 300, g, v FROM t
+error 1099: UPDATE u SET w = 0 ORDER BY w LIMIT 2
+error 1099: INSERT INTO u SELECT id + 300, g, v FROM t
 SELECT @@autocommit
 UNLOCK TABLES
 SELECT * FROM t ORDER BY id
@@ -36,13 +36,13 @@ SET autocommit = 1
 SELECT * FROM t ORDER BY id
 -- Tables that are not locked cannot be read.
 LOCK TABLES t READ
-SELECT COUNT(*) FROM t JOIN u ON u.t_id = t.id
+error 1100: SELECT COUNT(*) FROM t JOIN u ON u.t_id = t.id
 SELECT id, RANK() OVER (ORDER BY v) FROM t ORDER BY id
 UNLOCK TABLES
 -- A duplicate table name causes no implicit commit.
 BEGIN
 UPDATE t SET v = v + 1000
-LOCK TABLES t READ, u AS t WRITE
-LOCK TABLES t READ, t READ
+error 1066: LOCK TABLES t READ, u AS t WRITE
+error 1066: LOCK TABLES t READ, t READ
 ROLLBACK
 SELECT * FROM t ORDER BY id

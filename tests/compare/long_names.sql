@@ -8,7 +8,7 @@ UPDATE ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN t
 SELECT x.id, y.id FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb
 DELETE x, y FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta x JOIN tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
-DELETE FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
+skipped on mysql: DELETE FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
 SELECT * FROM ttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttta ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id
 SELECT * FROM tttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttttb ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id
 CREATE TABLE éééééééééééééééééééééééééééééééééééééééa (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
@@ -19,7 +19,7 @@ UPDATE éééééééééééééééééééééééééééééééééééé�
 SELECT x.id, y.id FROM éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM éééééééééééééééééééééééééééééééééééééééa UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM éééééééééééééééééééééééééééééééééééééééb
 DELETE x, y FROM éééééééééééééééééééééééééééééééééééééééa x JOIN éééééééééééééééééééééééééééééééééééééééb y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
-DELETE FROM éééééééééééééééééééééééééééééééééééééééa ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
+skipped on mysql: DELETE FROM éééééééééééééééééééééééééééééééééééééééa ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
 SELECT * FROM éééééééééééééééééééééééééééééééééééééééa ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id
 SELECT * FROM éééééééééééééééééééééééééééééééééééééééb ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id
 CREATE TABLE same (id INT PRIMARY KEY, cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc INT) COMMENT 'shard by hash(id)'
@@ -30,6 +30,6 @@ UPDATE same x JOIN long_names_too.same y ON y.id = x.ccccccccccccccccccccccccccc
 SELECT x.id, y.id FROM same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc ORDER BY 1, 2 /* any plan */
 SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM same UNION ALL SELECT COALESCE(SUM(cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc), 0) FROM long_names_too.same
 DELETE x, y FROM same x JOIN long_names_too.same y ON y.id = x.cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc WHERE x.id = 1
-DELETE FROM same ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
+skipped on mysql: DELETE FROM same ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id LIMIT 1 RETURNING id
 SELECT * FROM same ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id
 SELECT * FROM long_names_too.same ORDER BY cccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc, id

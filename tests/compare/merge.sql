@@ -1,6 +1,7 @@
 -- Queries that each shard sorts, groups and limits and the proxy merges; results must match a single server.
 -- reads: cross-shard
-CREATE TABLE m (id INT NOT NULL PRIMARY KEY, g VARCHAR(10) COLLATE utf8mb4_general_ci, b VARCHAR(10) COLLATE utf8mb4_bin, l VARCHAR(12) CHARACTER SET latin1, u CHAR(8) COLLATE utf8mb4_unicode_ci, lv VARCHAR(8) COLLATE utf8mb4_uca1400_as_cs, np VARCHAR(8) COLLATE utf8mb4_nopad_bin, vb VARBINARY(6), tx TEXT, n INT, un BIGINT UNSIGNED, d DECIMAL(12,3), dd DECIMAL(60,5), f FLOAT, db DOUBLE, dt DATE, dtt DATETIME(3), ts TIMESTAMP NULL, ti TIME(2), y YEAR, e ENUM('z','a','m'), s SET('q','b'), bi BIT(9), z INT UNSIGNED ZEROFILL) COMMENT 'shard by hash(id)'
+skipped on mysql: CREATE TABLE m (id INT NOT NULL PRIMARY KEY, g VARCHAR(10) COLLATE utf8mb4_general_ci, b VARCHAR(10) COLLATE utf8mb4_bin, l VARCHAR(12) CHARACTER SET latin1, u CHAR(8) COLLATE utf8mb4_unicode_ci, lv VARCHAR(8) COLLATE utf8mb4_uca1400_as_cs, np VARCHAR(8) COLLATE utf8mb4_nopad_bin, vb VARBINARY(6), tx TEXT, n INT, un BIGINT UNSIGNED, d DECIMAL(12,3), dd DECIMAL(60,5), f FLOAT, db DOUBLE, dt DATE, dtt DATETIME(3), ts TIMESTAMP NULL, ti TIME(2), y YEAR, e ENUM('z','a','m'), s SET('q','b'), bi BIT(9), z INT UNSIGNED ZEROFILL) COMMENT 'shard by hash(id)'
+skipped on mariadb: CREATE TABLE m (id INT NOT NULL PRIMARY KEY, g VARCHAR(10) COLLATE utf8mb4_general_ci, b VARCHAR(10) COLLATE utf8mb4_bin, l VARCHAR(12) CHARACTER SET latin1, u CHAR(8) COLLATE utf8mb4_unicode_ci, lv VARCHAR(8) COLLATE utf8mb4_0900_as_cs, np VARCHAR(8) COLLATE utf8mb4_0900_bin, vb VARBINARY(6), tx TEXT, n INT, un BIGINT UNSIGNED, d DECIMAL(12,3), dd DECIMAL(60,5), f FLOAT, db DOUBLE, dt DATE, dtt DATETIME(3), ts TIMESTAMP NULL, ti TIME(2), y YEAR, e ENUM('z','a','m'), s SET('q','b'), bi BIT(9), z INT UNSIGNED ZEROFILL) COMMENT 'shard by hash(id)'
 CREATE TABLE k (m_id INT NOT NULL, id INT NOT NULL, v INT, w DECIMAL(10,2), PRIMARY KEY (m_id, id)) COMMENT 'shard by hash(m_id)'
 CREATE TABLE nil (id INT NOT NULL PRIMARY KEY, a INT, c VARCHAR(5)) COMMENT 'shard by hash(id)'
 CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, name VARCHAR(10)) COMMENT 'shard by reference'
@@ -10,7 +11,9 @@ INSERT INTO m VALUES (3, 'c ', 'c ', 'c ', 'c ', 'c ', 'c ', x'00', 'c ', NULL, 
 INSERT INTO m VALUES (4, 'c\t', 'c\t', 'c\t', 'c\t', 'c\t', 'c\t', '', 'c\t', 10, 10, 10.125, 1, 1.1, 1.1, '2026-01-02', '2026-01-01 10:00:00.499', '2026-01-01 00:00:00', '10:00:00.49', 2025, 'm', 'q,b', b'10', 0)
 INSERT INTO m VALUES (5, '', '', '', '', '', '', x'ff', '', 9, 9, 9.999, 9, 9.5, 9.25, '2025-12-31', '2025-12-31 23:59:59.999', '2025-12-31 23:59:59', '00:00:00', 2000, 'a', '', b'11', 9)
 INSERT INTO m VALUES (6, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 5, 5, -9999.5, -12345, -1e-5, 5e-324, '2026-02-28', '2026-02-28', '2026-02-28 00:00:00', '00:00:01', 1999, 'z', 'b', b'101', 5)
+skipped on mariadb: SET sql_mode = ''
 INSERT INTO m VALUES (7, 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 0, 77, 0.001, 0.5, 0, -0.0, '0000-00-00', '2026-02-28 00:00:00.001', '1999-01-01 00:00:00', '-00:00:01', 1970, 'm', 'q', b'0', 1)
+skipped on mariadb: SET sql_mode = DEFAULT
 INSERT INTO m VALUES (8, 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 2147483647, 8, 8, 8, 8, 8, '2026-01-03', '2026-01-03', '2026-03-29 01:30:00', '12:00:00', 2155, 'a', 'q,b', b'111111111', 8)
 INSERT INTO m VALUES (9, 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', -2147483648, 9223372036854775808, -8, -8, -8, -8, '2026-01-04', '2026-01-04', '2026-01-05 00:00:00', '-12:00:00', 1980, 'z', 'b', b'1000', 88)
 INSERT INTO k VALUES (1, 1, 3, 1.10), (1, 2, NULL, 2.25), (2, 1, 5, -3.50), (3, 1, 3, 100.00), (3, 2, 5, 0.01), (4, 1, NULL, NULL), (5, 1, 7, 2.25), (6, 1, 3, 3.33), (7, 1, 5, 4.44), (8, 9, 1, 5.55), (99, 1, 8, 6.66), (100, 1, 3, 7.77)
@@ -56,8 +59,8 @@ SELECT id, g FROM m WHERE id > 2 AND n IS NOT NULL ORDER BY dt, id
 SELECT m.id, k.v FROM m JOIN k ON k.m_id = m.id ORDER BY k.w, m.id, k.id
 SELECT m.id, k.id, k.w FROM m LEFT JOIN k ON k.m_id = m.id AND k.v > 2 ORDER BY m.g, k.w, m.id
 SELECT k.m_id, ref.name FROM k JOIN ref ON ref.id = k.v ORDER BY ref.name, k.m_id, k.id
-SELECT id FROM m ORDER BY nope
-SELECT id, id FROM m ORDER BY 3
+error 1054: SELECT id FROM m ORDER BY nope
+error 1054: SELECT id, id FROM m ORDER BY 3
 SELECT a FROM nil ORDER BY a
 -- LIMIT
 SELECT id FROM m ORDER BY id LIMIT 3
@@ -108,7 +111,7 @@ SELECT g, MAX(n) FROM m GROUP BY g ORDER BY g
 SELECT e, COUNT(*), MIN(dt) FROM m GROUP BY e ORDER BY e
 SELECT s, COUNT(*) FROM m GROUP BY s
 SELECT f, COUNT(*) FROM m GROUP BY f ORDER BY f
-SELECT YEAR(dtt) AS y, COUNT(*) AS n FROM m GROUP BY y ORDER BY n DESC, y
+error 1055 on mysql: SELECT YEAR(dtt) AS y, COUNT(*) AS n FROM m GROUP BY y ORDER BY n DESC, y
 SELECT YEAR(dtt), MONTH(dtt), SUM(n) FROM m GROUP BY YEAR(dtt), MONTH(dtt) ORDER BY 1, 2
 SELECT ts, MAX(ts) FROM m GROUP BY ts ORDER BY ts
 SELECT n, n * 2, COUNT(*) FROM m GROUP BY n ORDER BY n
@@ -130,7 +133,7 @@ SELECT v, MAX(w) FROM k GROUP BY v HAVING MAX(w) > 5 ORDER BY v
 SELECT n FROM m GROUP BY n HAVING SUM(f) > 1 ORDER BY n
 SELECT COUNT(*) FROM m HAVING COUNT(*) > 3
 SELECT c, SUM(a) FROM nil GROUP BY c ORDER BY c
-SELECT g AS n, COUNT(*) FROM m GROUP BY n ORDER BY n
+error 1055 on mysql: SELECT g AS n, COUNT(*) FROM m GROUP BY n ORDER BY n
 -- DISTINCT
 SELECT DISTINCT v FROM k ORDER BY v
 sorted: SELECT DISTINCT v FROM k
@@ -177,7 +180,7 @@ SELECT v, COUNT(DISTINCT w) AS n FROM k GROUP BY v ORDER BY n, v LIMIT 1, 2
 SELECT COUNT(DISTINCT w) AS w FROM k
 SELECT v, COUNT(DISTINCT w) AS w FROM k GROUP BY v ORDER BY w, v
 SELECT v, COUNT(DISTINCT v) FROM k GROUP BY v ORDER BY v
-SELECT COUNT(DISTINCT w), v FROM k
+error 1140 on mysql: SELECT COUNT(DISTINCT w), v FROM k
 SELECT COUNT(DISTINCT w) FROM k WHERE v = 3
 SELECT COUNT(DISTINCT w), SUM(w), MAX(w) FROM k WHERE v = 333
 SELECT v, COUNT(DISTINCT w) FROM k WHERE v = 333 GROUP BY v
@@ -221,7 +224,7 @@ SELECT ref.name, COALESCE(SUM(w), 0) FROM k JOIN ref ON ref.id = k.v GROUP BY re
 SELECT DISTINCT COUNT(*) > 1 FROM k GROUP BY v ORDER BY 1
 SELECT COALESCE(SUM(w / 7), 0) FROM k
 SELECT TIMESTAMPDIFF(YEAR, MIN(dtt), MAX(dtt)) FROM m WHERE id > 4
-SELECT v, w, COUNT(*) + 0 FROM k GROUP BY v ORDER BY v
+error 1055 on mysql: SELECT v, w, COUNT(*) + 0 FROM k GROUP BY v ORDER BY v
 SELECT COUNT(*) FROM k WHERE v = 12345 GROUP BY NULL
 SELECT COALESCE(MAX(IF(id = 1, 'a', 'A')), 'none'), COUNT(*) + 0 FROM k
 SELECT 'all' AS label, COALESCE(SUM(w), 0) FROM k WHERE v = 12345 GROUP BY label
@@ -232,7 +235,7 @@ SELECT COALESCE(SUM(w), 0) FROM k WHERE v = LAST_INSERT_ID()
 SELECT NOW(6) > '2020-01-01', COUNT(*) + 0 FROM k WHERE NOW() > '2020-01-01'
 START TRANSACTION
 INSERT INTO k VALUES (50, 1, 3, 1000.00)
-SELECT COALESCE(SUM(CAST(v AS UNSIGNED) - CAST(1000 AS UNSIGNED)), 0) FROM k
+error 1690: SELECT COALESCE(SUM(CAST(v AS UNSIGNED) - CAST(1000 AS UNSIGNED)), 0) FROM k
 SELECT COALESCE(SUM(w), 0) FROM k
 ROLLBACK
 CREATE TABLE long_texts (id INT NOT NULL PRIMARY KEY, body TEXT) COMMENT 'shard by hash(id)'
@@ -249,7 +252,7 @@ SELECT id FROM m WHERE n IN (SELECT v FROM k WHERE w >= 2.25 AND v < 100) AND dt
 SELECT COUNT(*), COUNT(*) OVER () FROM m WHERE g = 5
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE g LIKE 'c%' OR b IN ('b', 'ss')
 SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE ts > '2026-01-01' AND dt BETWEEN '2026-01-01' AND '2026-12-31'
-SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE dt > 'nonsense'
+error 1525 on mysql: SELECT COUNT(DISTINCT n), COUNT(DISTINCT id) FROM m WHERE dt > 'nonsense'
 -- Empty results
 SELECT id FROM m WHERE 1 = 0 ORDER BY id
 SELECT COUNT(*), SUM(n) FROM m WHERE 1 = 0
@@ -297,11 +300,11 @@ INSERT INTO longs VALUES (1, CONCAT(REPEAT('a', 1100), '9')), (2, CONCAT(REPEAT(
 SELECT id FROM longs ORDER BY x, id
 SELECT id FROM longs ORDER BY x DESC, id LIMIT 3
 DROP TABLE longs
-SELECT COUNT(*) FROM m ORDER BY nosuch
-SELECT COUNT(*) FROM m ORDER BY 2
+error 1054: SELECT COUNT(*) FROM m ORDER BY nosuch
+error 1054: SELECT COUNT(*) FROM m ORDER BY 2
 SELECT COUNT(*) FROM m ORDER BY id
 SELECT MAX(id) AS x FROM m ORDER BY x
-SELECT MAX(id) AS x FROM m ORDER BY x + 0
+error 1247 on mariadb: SELECT MAX(id) AS x FROM m ORDER BY x + 0
 SET sql_select_limit = 0
 SELECT @@sql_select_limit
 SET sql_select_limit = DEFAULT
@@ -314,8 +317,8 @@ SELECT m.y 'x', id i FROM m ORDER BY n, id LIMIT 4
 -- Select items next to *, and nested aggregates
 SELECT COUNT(*) c, nil.* FROM nil GROUP BY id ORDER BY id
 SELECT AVG(a) c, nil.* FROM nil WHERE id = 1 GROUP BY id
-SELECT MAX(COUNT(*)) FROM nil GROUP BY a
-SELECT COALESCE(MAX(COUNT(*)), 0) FROM nil GROUP BY a
+error 1111: SELECT MAX(COUNT(*)) FROM nil GROUP BY a
+error 1111: SELECT COALESCE(MAX(COUNT(*)), 0) FROM nil GROUP BY a
 -- An average has more precision than it displays
 SELECT SQRT(AVG(v)), AVG(v) * 1e0, AVG(w) / '1', CAST(AVG(v) AS DOUBLE), POW(AVG(w), 2) FROM k
 SELECT COALESCE(AVG(v), 0), ROUND(AVG(w), 3), AVG(v) + 1 FROM k

@@ -1,4 +1,5 @@
 -- Cross-shard statements that MySQL supports and MariaDB does not.
+-- mark: skipped on mariadb
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, h INT INVISIBLE, v VARCHAR(10), CHECK (g < 50) NOT ENFORCED) COMMENT 'shard by hash(id)'
 CREATE TABLE names (name CHAR(6) NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(name)'
 CREATE TABLE short (name VARCHAR(3) NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(name)'
@@ -20,17 +21,17 @@ SELECT * FROM spread ORDER BY id
 SELECT COUNT(*) FROM copied
 -- Trailing spaces in keys
 INSERT INTO names VALUES ('zz ', 1), ('a', 2)
-INSERT INTO names VALUES ('zz', 3)
+error 1062: INSERT INTO names VALUES ('zz', 3)
 SELECT * FROM names WHERE name = 'zz'
 SELECT * FROM names WHERE name = 'zz '
 INSERT INTO names VALUES ('Zoë ', 4)
 SELECT * FROM names WHERE name = 'Zoë'
-INSERT INTO names VALUES ('Zoë', 5)
+error 1062: INSERT INTO names VALUES ('Zoë', 5)
 INSERT INTO short VALUES ('abc  ', 1), ('d ', 2)
 SELECT * FROM short WHERE name = 'abc'
 SELECT * FROM short WHERE name = 'd'
 SELECT * FROM short WHERE name = 'd '
-INSERT INTO short VALUES ('abc', 3)
+error 1062: INSERT INTO short VALUES ('abc', 3)
 
 -- A CTE referenced several times.
 WITH c AS (SELECT id FROM t) SELECT COUNT(*) FROM c JOIN c b ON b.id > c.id

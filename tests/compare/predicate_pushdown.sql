@@ -55,22 +55,22 @@ SHOW WARNINGS
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n / z > 2 ORDER BY a.id LIMIT 2
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n DIV z < 3 ORDER BY a.id LIMIT 2
 SHOW WARNINGS
-SELECT a.id FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id
+error 1690: SELECT a.id FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id
 -- A shard fails on a row that the statement never reaches.
-SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 /* MariaDB */
+skipped on mysql: SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1
 BEGIN
 UPDATE b SET v = 0 WHERE id IN (7, 8)
-SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 FOR UPDATE /* MariaDB */
+skipped on mysql: SELECT a.id, b.v FROM a LEFT JOIN b ON b.id = a.n WHERE big - 1 > 3 ORDER BY a.id LIMIT 1 FOR UPDATE
 COMMIT
 SET sql_mode = 'NO_UNSIGNED_SUBTRACTION'
 SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE big - 1 < 0 ORDER BY a.id /* any plan */
 SET sql_mode = 'STRICT_ALL_TABLES,ERROR_FOR_DIVISION_BY_ZERO'
 BEGIN
-UPDATE a SET n = n + 10 WHERE n / z < 3 ORDER BY id LIMIT 1
+error 1365 on mysql: UPDATE a SET n = n + 10 WHERE n / z < 3 ORDER BY id LIMIT 1
 SHOW WARNINGS
-UPDATE a SET n = n + 10 WHERE s + 0 > 4 ORDER BY id LIMIT 1
+error 1292 on mysql: UPDATE a SET n = n + 10 WHERE s + 0 > 4 ORDER BY id LIMIT 1
 SHOW WARNINGS
-DELETE FROM a WHERE n % z = 0 ORDER BY id DESC LIMIT 9
+error 1365 on mysql: DELETE FROM a WHERE n % z = 0 ORDER BY id DESC LIMIT 9
 SHOW WARNINGS
 UPDATE a JOIN b ON b.id = a.n SET z = 9 WHERE at > NOW() - INTERVAL 1 DAY
 SELECT id, n, z FROM a ORDER BY id

@@ -6,39 +6,39 @@ SET sql_mode = ''
 SELECT COUNT(*) FROM t ORDER BY id
 SELECT STD(d) FROM t ORDER BY id
 SELECT DISTINCT g FROM t ORDER BY v /* prepared once, under this mode */
-SELECT g AS x, v AS x, COUNT(*) FROM t GROUP BY g, v ORDER BY x
+error 1052: SELECT g AS x, v AS x, COUNT(*) FROM t GROUP BY g, v ORDER BY x
 SELECT COUNT(*) AS x, MAX(v) AS x FROM t ORDER BY x
 -- The same plans under a different sql_mode
 SET sql_mode = 'ONLY_FULL_GROUP_BY'
-SELECT COUNT(*) FROM t ORDER BY id
-SELECT STD(d) FROM t ORDER BY id
-SELECT DISTINCT g FROM t ORDER BY v
+error 1140 on mariadb: SELECT COUNT(*) FROM t ORDER BY id
+error 1140 on mariadb: SELECT STD(d) FROM t ORDER BY id
+error 3065 on mysql: SELECT DISTINCT g FROM t ORDER BY v
 SELECT COUNT(*) AS n FROM t ORDER BY n
-SELECT SUM(v), AVG(v) FROM t ORDER BY g DESC LIMIT 1
-SELECT COUNT(DISTINCT v) FROM t ORDER BY v
-SELECT GROUP_CONCAT(id ORDER BY id) FROM t ORDER BY id
-SELECT g, COUNT(DISTINCT v) FROM t GROUP BY g ORDER BY v
-SELECT g, SUM(d) FROM t GROUP BY g ORDER BY v
-SELECT DISTINCT g FROM t ORDER BY v LIMIT 2
+error 1140 on mariadb: SELECT SUM(v), AVG(v) FROM t ORDER BY g DESC LIMIT 1
+error 1140 on mariadb: SELECT COUNT(DISTINCT v) FROM t ORDER BY v
+error 1140 on mariadb: SELECT GROUP_CONCAT(id ORDER BY id) FROM t ORDER BY id
+error 1055 on mysql: SELECT g, COUNT(DISTINCT v) FROM t GROUP BY g ORDER BY v
+error 1055 on mysql: SELECT g, SUM(d) FROM t GROUP BY g ORDER BY v
+error 3065 on mysql: SELECT DISTINCT g FROM t ORDER BY v LIMIT 2
 -- The same plans with different literals
-SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
+error 3065 on mysql: SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
 SELECT DISTINCT g + 2 FROM t ORDER BY g + 2
-SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
+error 3065 on mysql: SELECT DISTINCT g + 1 FROM t ORDER BY g + 2
 -- Valid, with a table that may not exist on the subquery's first shard
 CREATE TABLE one (id INT NOT NULL PRIMARY KEY) COMMENT 'shard by single on s2'
 INSERT INTO one VALUES (5), (15)
 SELECT id FROM one WHERE id > (SELECT MIN(v) FROM t) ORDER BY id
 -- Syntax that the proxy's parser accepts and servers reject
-SELECT id FROM t ORDER BY id LIMIT ALL
-SELECT id FROM t ORDER BY id LIMIT (2)
-SELECT id FROM t ORDER BY id LIMIT 2 OFFSET 1 ROWS
-SELECT g, COUNT(*) FROM t GROUP BY g ORDER BY T.g
-SELECT id FROM t WHERE v > (SELECT HIGH_PRIORITY MIN(v) FROM t) ORDER BY id
-SELECT id FROM t WHERE v > (SELECT MIN(v) FROM t LIMIT ALL) ORDER BY id
+error 1064: SELECT id FROM t ORDER BY id LIMIT ALL
+error 1064: SELECT id FROM t ORDER BY id LIMIT (2)
+error 1064: SELECT id FROM t ORDER BY id LIMIT 2 OFFSET 1 ROWS
+error 1054: SELECT g, COUNT(*) FROM t GROUP BY g ORDER BY T.g
+error 1234: SELECT id FROM t WHERE v > (SELECT HIGH_PRIORITY MIN(v) FROM t) ORDER BY id
+error 1064: SELECT id FROM t WHERE v > (SELECT MIN(v) FROM t LIMIT ALL) ORDER BY id
 -- The error does not affect an open transaction
 BEGIN
 UPDATE t SET v = v + 1
-SELECT MIN(v) FROM t ORDER BY id FOR UPDATE
+error 1140 on mariadb: SELECT MIN(v) FROM t ORDER BY id FOR UPDATE
 SHOW WARNINGS
 COMMIT
 SELECT g, SUM(v) FROM t GROUP BY g ORDER BY g DESC

@@ -13,10 +13,10 @@ INSERT INTO same VALUES (1, 2)
 CREATE VIEW seen AS SELECT id FROM many
 CHECKSUM TABLE one, many, same
 CHECKSUM TABLE many /*!50000 , one */
-CHECKSUM TABLE many, nowhere, structure.one, seen, `other` EXTENDED;
+CHECKSUM TABLE many, nowhere, schema_changes.one, seen, `other` EXTENDED;
 SHOW WARNINGS
 CHECKSUM TABLE nowhere, many QUICK
-CHECKSUM TABLE many, one, many
+error 1066: CHECKSUM TABLE many, one, many
 CHECK TABLE many, nowhere, one, seen, same FAST QUICK
 ANALYZE LOCAL TABLE nowhere, many, one
 OPTIMIZE TABLES one, many, nowhere
@@ -26,7 +26,7 @@ DROP VIEW seen
 LOCK TABLES one WRITE, many WRITE, same WRITE
 ALTER TABLE one ADD m INT NOT NULL DEFAULT 3, MODIFY n BIGINT
 ALTER TABLE many ADD m INT DEFAULT 7
-ALTER TABLE other ADD m INT
+error 1100: ALTER TABLE other ADD m INT
 CREATE INDEX by_m ON many (m)
 INSERT INTO many VALUES (5, 5, 5), (6, 6, 6), (7, 7, 7)
 SELECT * FROM many ORDER BY id
@@ -42,28 +42,28 @@ SELECT * FROM many ORDER BY id
 SHOW CREATE TABLE one
 DROP TEMPORARY TABLE mine
 
-SET STATEMENT max_statement_time = 60 FOR CREATE PROCEDURE two() BEGIN DO 1; SELECT @@lock_wait_timeout = 7; END
-SET STATEMENT lock_wait_timeout = 7 FOR CALL two()
-CALL two()
-SET STATEMENT foreign_key_checks = 0 FOR CREATE TABLE child (id INT PRIMARY KEY REFERENCES later (id))
-SET STATEMENT max_statement_time = 60 FOR SHOW TABLES
-SET STATEMENT max_statement_time = 60 FOR BEGIN
-SET STATEMENT max_statement_time = 60 FOR COMMIT
+skipped on mysql: SET STATEMENT max_statement_time = 60 FOR CREATE PROCEDURE two() BEGIN DO 1; SELECT @@lock_wait_timeout = 7; END
+skipped on mysql: SET STATEMENT lock_wait_timeout = 7 FOR CALL two()
+skipped on mysql: CALL two()
+skipped on mysql: SET STATEMENT foreign_key_checks = 0 FOR CREATE TABLE child (id INT PRIMARY KEY REFERENCES later (id))
+skipped on mysql: SET STATEMENT max_statement_time = 60 FOR SHOW TABLES
+skipped on mysql: SET STATEMENT max_statement_time = 60 FOR BEGIN
+skipped on mysql: SET STATEMENT max_statement_time = 60 FOR COMMIT
 
-CREATE SEQUENCE numbers
-RENAME TABLE numbers TO figures
-DO NEXTVAL(figures)
-DROP TABLE figures
+skipped on mysql: CREATE SEQUENCE numbers
+skipped on mysql: RENAME TABLE numbers TO figures
+skipped on mysql: DO NEXTVAL(figures)
+skipped on mysql: DROP TABLE figures
 
 -- Per-row counters and generators continue across all shards.
-SELECT id, ROWNUM() FROM many
+skipped on mysql: SELECT id, ROWNUM() FROM many
 SELECT id, RAND(7) FROM many
-UPDATE many SET n = ROWNUM()
-DELETE FROM many WHERE ROWNUM() <= 1
+skipped on mysql: UPDATE many SET n = ROWNUM()
+skipped on mysql: DELETE FROM many WHERE ROWNUM() <= 1
 SELECT * FROM many ORDER BY id
 
 SELECT SQL_CALC_FOUND_ROWS id INTO @first FROM many ORDER BY id LIMIT 1
 SET @counted = FOUND_ROWS()
-SELECT id FROM many ORDER BY id OFFSET 1 ROWS FETCH FIRST 1 ROWS ONLY
+skipped on mysql: SELECT id FROM many ORDER BY id OFFSET 1 ROWS FETCH FIRST 1 ROWS ONLY
 SET @skipped = FOUND_ROWS()
 SELECT @counted, @skipped

@@ -17,7 +17,7 @@ SET sql_mode = "ANSI_QUOTES"
 SELECT @@sql_mode
 SET sql_mode = ansi_quotes
 SELECT @@sql_mode
-SET sql_mode = 'no_such_mode'
+error 1231: SET sql_mode = 'no_such_mode'
 SELECT @@sql_mode
 SET sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')
 SELECT @@sql_mode
@@ -26,7 +26,7 @@ SELECT @@sql_mode
 SET @@session.sql_mode = 'TRADITIONAL', @@foreign_key_checks = OFF
 SELECT @@sql_mode, @@foreign_key_checks
 
-CREATE TABLE t (a INT PRIMARY KEY, "x" INT)
+error 1064: CREATE TABLE t (a INT PRIMARY KEY, "x" INT)
 SET sql_mode = 4
 CREATE TABLE "t" ("a" INT PRIMARY KEY, "x" INT)
 INSERT INTO "t" VALUES (1, 2)
@@ -36,7 +36,7 @@ SELECT "a" FROM t
 
 SET time_zone = CONCAT('+0', 5, ':00')
 SELECT @@time_zone
-SET time_zone = 'nowhere'
+error 1298: SET time_zone = 'nowhere'
 SELECT @@time_zone
 SET group_concat_max_len = 2 * 8
 SELECT @@group_concat_max_len
@@ -48,17 +48,17 @@ SET optimizer_switch = 'index_merge=off'
 SELECT @@optimizer_switch LIKE '%mrr=on%', @@optimizer_switch LIKE '%index_merge=off%'
 SET max_statement_time = 1.5, lock_wait_timeout = 7
 SELECT @@max_statement_time, @@lock_wait_timeout
-SET max_statement_time = 'x', lock_wait_timeout = 8
+error 1232: SET max_statement_time = 'x', lock_wait_timeout = 8
 SELECT @@max_statement_time, @@lock_wait_timeout
 SET lock_wait_timeout = DEFAULT
-SET no_such_variable = 1
+error 1193: SET no_such_variable = 1
 SET character_set_results = NULL
 SELECT @@character_set_results
 SET NAMES latin1 COLLATE latin1_bin
 SELECT @@character_set_client, @@character_set_results, @@collation_connection
 SET CHARACTER SET utf8mb4
 SELECT @@character_set_client, @@character_set_results
-SET NAMES utf8mb4 COLLATE no_such_collation
+error 1273: SET NAMES utf8mb4 COLLATE no_such_collation
 SET collation_connection = 8
 SELECT @@collation_connection, @@character_set_connection
 
@@ -69,13 +69,13 @@ SET autocommit = -0
 SELECT @@autocommit
 SET autocommit = TRUE
 SELECT @@autocommit
-SET autocommit = 2
-SET autocommit = NULL
-SET autocommit = '1'
-SET autocommit = 'true'
-SET autocommit = 1.0
-SET autocommit = yes
-SET autocommit = x'31'
+error 1231: SET autocommit = 2
+error 1231: SET autocommit = NULL
+error 1231: SET autocommit = '1'
+error 1231: SET autocommit = 'true'
+error 1232: SET autocommit = 1.0
+error 1231: SET autocommit = yes
+error 1231: SET autocommit = x'31'
 SELECT @@autocommit, @@sql_warnings
 SET autocommit = 1 - 1, sql_warnings = 1
 SELECT @@autocommit, @@sql_warnings
@@ -185,7 +185,7 @@ SELECT @@tx_read_only
 again
 SELECT @@autocommit, @@time_zone, @@foreign_key_checks, @@tx_isolation, @@group_concat_max_len, @@tx_read_only
 SELECT NOW() > '2020-01-01'
-SELECT COUNT(*) FROM tmp
+error 1146: SELECT COUNT(*) FROM tmp
 
 CREATE TABLE t (a INT PRIMARY KEY)
 CREATE FUNCTION f1 () RETURNS INT DETERMINISTIC BEGIN SET time_zone = '+03:00'; RETURN 1; END
@@ -199,7 +199,7 @@ SELECT @@time_zone, @@group_concat_max_len
 
 CREATE TABLE t (a INT PRIMARY KEY)
 CREATE PROCEDURE p1 () BEGIN SET autocommit = 0; SET @v = 3; INSERT INTO t VALUES (1); INSERT INTO t VALUES (1); END
-CALL p1()
+error 1062: CALL p1()
 SELECT @@autocommit, @v
 SET @v = 4
 SELECT @v
@@ -224,7 +224,7 @@ SHOW CREATE TABLE copied
 DROP TABLE base
 SELECT * FROM base
 DROP TABLE base
-SELECT * FROM base
+error 1146: SELECT * FROM base
 DROP TABLE IF EXISTS base
 SHOW WARNINGS
 
@@ -236,14 +236,14 @@ SELECT * FROM only_here
 SELECT COUNT(*) FROM only_here
 CREATE TABLE permanent (a INT)
 DROP TABLE permanent, only_here
-SELECT COUNT(*) FROM only_here
-SELECT COUNT(*) FROM permanent
+error 1146: SELECT COUNT(*) FROM only_here
+error 1146: SELECT COUNT(*) FROM permanent
 DROP TABLE IF EXISTS only_here
 CREATE TEMPORARY TABLE again_here (a INT)
 DROP TEMPORARY TABLE again_here
-DROP TEMPORARY TABLE again_here
+error 1051: DROP TEMPORARY TABLE again_here
 DROP TABLE IF EXISTS again_here
-DROP TABLE again_here
+error 1051: DROP TABLE again_here
 
 SELECT CAST('x' AS INT)
 SELECT @@warning_count
@@ -282,7 +282,7 @@ CREATE DATABASE session_state_gone
 USE session_state_gone
 DROP DATABASE session_state_gone
 SELECT DATABASE()
-SELECT 1 FROM t
+error 1046: SELECT 1 FROM t
 
 CREATE TABLE t (a INT PRIMARY KEY, b VARCHAR(9)) COMMENT 'shard by hash(a)'
 INSERT INTO t VALUES (1, 'one'), (2, 'two'), (3, 'three'), (4, 'four')
@@ -309,11 +309,11 @@ GET DIAGNOSTICS CONDITION 1 @m1 = MESSAGE_TEXT
 GET DIAGNOSTICS CONDITION 3 @m1 = MESSAGE_TEXT
 SHOW WARNINGS
 SELECT @s, @m, @c, @m1, COLLATION(@s), COLLATION(@m)
-SELECT * FROM not_there
+error 1146: SELECT * FROM not_there
 GET DIAGNOSTICS @n = NUMBER, @r = ROW_COUNT
 GET DIAGNOSTICS CONDITION @n @s = RETURNED_SQLSTATE, @c = MYSQL_ERRNO
 SELECT @n, @r, @s, @c
-INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (1, 1)
+error 1062: INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (1, 1)
 GET DIAGNOSTICS CONDITION 1 @s = RETURNED_SQLSTATE, @c = MYSQL_ERRNO
 SELECT @s, @c
 INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)
@@ -384,7 +384,7 @@ CREATE PROCEDURE makes () BEGIN CREATE TEMPORARY TABLE inner_one AS SELECT 1 AS 
 SELECT other()
 CALL makes()
 DROP TEMPORARY TABLE inner_one
-SELECT COUNT(*) FROM inner_one
+error 1146: SELECT COUNT(*) FROM inner_one
 -- Names of user variables
 SET @É = 5, @e = 6
 SELECT @È, @e, @E, @`é`

@@ -8,18 +8,18 @@ CHECKSUM TABLE t
 ROLLBACK
 SELECT * FROM t ORDER BY id
 -- Each server flavor supports one of these names.
-SET @@tx_read_only = 1
-SET @@transaction_read_only = 1
+error 1193 on mysql: SET @@tx_read_only = 1
+error 1193 on mariadb: SET @@transaction_read_only = 1
 BEGIN
-INSERT INTO t VALUES (5, 5)
-SET @@tx_read_only = 0
-SET @@transaction_read_only = 0
+error 1792: INSERT INTO t VALUES (5, 5)
+error 1568 on mariadb: error 1193 on mysql: SET @@tx_read_only = 0
+error 1193 on mariadb: error 1568 on mysql: SET @@transaction_read_only = 0
 COMMIT
 INSERT INTO t VALUES (6, 6)
 SET TRANSACTION READ ONLY
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED
 BEGIN
-INSERT INTO t VALUES (7, 7)
+error 1792: INSERT INTO t VALUES (7, 7)
 COMMIT
 SET TRANSACTION READ ONLY
 SET SESSION TRANSACTION READ WRITE
@@ -55,24 +55,24 @@ UPDATE numbered SET n = 2 WHERE k = 2
 ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 CREATE TABLE pairs (k INT NOT NULL, a INT, UNIQUE KEY k (k, a)) COMMENT 'shard by hash(k)'
 INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
-ALTER TABLE pairs DROP a
+error 1072 on mariadb: error 1062 on mysql: ALTER TABLE pairs DROP a
 SELECT * FROM pairs ORDER BY 1, 2
 DELETE FROM pairs WHERE k = 3
 INSERT INTO pairs VALUES (1, 2)
-ALTER TABLE pairs DROP a
+error 1072 on mariadb: error 1062 on mysql: ALTER TABLE pairs DROP a
 SELECT * FROM pairs ORDER BY 1, 2
-DROP TABLE pairs, nowhere
+error 1051: DROP TABLE pairs, nowhere
 SHOW TABLES LIKE 'pairs'
-DROP TABLE numbered, tree
+error 1451 on mariadb: error 3730 on mysql: DROP TABLE numbered, tree
 SHOW TABLES LIKE 'numbered'
-DROP TABLE tree, leaf
+error 1451 on mariadb: DROP TABLE tree, leaf
 SHOW TABLES LIKE 'tree'
 CREATE VIEW shown AS SELECT id FROM t
-DROP TABLE ids, ids
-DROP VIEW shown, shown
+error 1066: DROP TABLE ids, ids
+error 1066: DROP VIEW shown, shown
 DROP TABLE IF EXISTS docs, shown
 SHOW TABLES LIKE 'docs'
-DROP VIEW shown, nowhere
+error 4092 on mariadb: error 1051 on mysql: DROP VIEW shown, nowhere
 SHOW TABLES LIKE 'shown'
 refused: ALTER TABLE ids ENGINE = InnoDB COMMENT = 'shard by hash(id)'
 SET sql_mode = ''
@@ -80,14 +80,14 @@ refused: ALTER TABLE ids MODIFY id TINYINT NOT NULL AUTO_INCREMENT
 SET sql_mode = DEFAULT
 BEGIN
 DELETE FROM ids
-CREATE TABLE unread (a CHAR(1) CHARSET nope)
+error 1115: CREATE TABLE unread (a CHAR(1) CHARSET nope)
 ROLLBACK
 SELECT k FROM ids
 CREATE TABLE codes (id INT NOT NULL PRIMARY KEY) COMMENT 'shard by reference'
 CREATE TABLE coded (a INT, CONSTRAINT coded_a FOREIGN KEY (a) REFERENCES codes (id)) COMMENT 'shard by single on s2'
 INSERT INTO codes VALUES (1)
-TRUNCATE codes
-DROP TABLE codes
+error 1701: TRUNCATE codes
+error 1451 on mariadb: error 3730 on mysql: DROP TABLE codes
 SELECT id FROM codes
 CREATE TABLE parted (id INT NOT NULL PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100))
 refused: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE t
@@ -96,9 +96,9 @@ ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE whole
 -- The result is the same whichever shard holds the violating row.
 CREATE TABLE texts (k INT NOT NULL PRIMARY KEY, a INT, s VARCHAR(9), FULLTEXT (s)) COMMENT 'shard by hash(k)'
 INSERT INTO texts VALUES (1, NULL, 'a'), (3, 1, 'b')
-same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
 UPDATE texts SET a = IF(k = 1, 1, NULL)
-same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
 SELECT * FROM texts ORDER BY k
 -- A temporary table needs at least one visible column.
 CREATE TABLE hidden (id INT NOT NULL DEFAULT 1 INVISIBLE PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'

@@ -49,12 +49,13 @@ SELECT * FROM ref ORDER BY id
 SELECT COUNT(*) FROM ref
 SELECT * FROM s ORDER BY id
 SELECT s.t, ref.r FROM s JOIN ref USING (id) ORDER BY 1
-SELECT nope FROM h WHERE id = 1
-SELECT * FROM h WHERE id = 1 AND nope = 2
+error 1054: SELECT nope FROM h WHERE id = 1
+error 1054: SELECT * FROM h WHERE id = 1 AND nope = 2
 SELECT 1
 SELECT 1 AS a, 'x' AS b, NULL AS c, 1.5 AS d, NOW() IS NULL AS e
 SELECT 'it''s', "dq", 'a\nb', x'4142', 0x43, b'1', N'n', _utf8mb4'é'
-SELECT @@autocommit, @@sql_mode, @@time_zone, @@tx_isolation
+skipped on mysql: SELECT @@autocommit, @@sql_mode, @@time_zone, @@tx_isolation
+skipped on mariadb: SELECT @@autocommit, @@sql_mode, @@time_zone, @@transaction_isolation
 SELECT @@max_allowed_packet > 0, @@version_comment IS NULL
 SELECT DATABASE() IS NULL, SCHEMA()
 SELECT 1 + 1, 7 DIV 2, 7 MOD 4, 1 / 0
@@ -65,7 +66,7 @@ SELECT DATE_ADD('2026-01-31', INTERVAL 1 MONTH), DATEDIFF('2026-01-02', '2026-01
 SELECT 'a' LIKE 'A', 'a' REGEXP '^a$', 'abc' BETWEEN 'a' AND 'b'
 UPDATE h SET a = a + 1 WHERE id = 1
 UPDATE h SET a = a WHERE id = 1
-UPDATE h SET b = 'far too long for its column, which holds 20' WHERE id = 1
+error 1406: UPDATE h SET b = 'far too long for its column, which holds 20' WHERE id = 1
 UPDATE h SET c = c * 2, b = UPPER(b) WHERE id = 2 AND a = 20
 UPDATE h SET a = 5 WHERE id = 99
 UPDATE s SET t = CONCAT(t, '?') ORDER BY id LIMIT 2
@@ -75,17 +76,17 @@ DELETE FROM d WHERE id = 3 AND n > 1
 DELETE FROM d WHERE id = 3 ORDER BY n LIMIT 1
 DELETE FROM h WHERE id = 99
 DELETE FROM ref WHERE id = 10
-INSERT INTO h VALUES (1, 1, 'dup', 1)
+error 1062: INSERT INTO h VALUES (1, 1, 'dup', 1)
 INSERT INTO h (id, a) VALUES (1, 5) ON DUPLICATE KEY UPDATE a = VALUES(a), b = 'upd'
 INSERT INTO h (id, a) VALUES (1, 5) ON DUPLICATE KEY UPDATE a = VALUES(a), b = 'upd'
 INSERT INTO h (id) VALUES (7) ON DUPLICATE KEY UPDATE a = 1
 REPLACE INTO h VALUES (7, 70, 'seven', 7)
 REPLACE INTO h VALUES (7, 71, 'seven', 7)
 INSERT IGNORE INTO h VALUES (7, 1, 'x', 1), (8, 8, 'eight', 8)
-INSERT INTO h (id, a) VALUES (9)
-INSERT INTO h (id, zzz) VALUES (9, 1)
-INSERT INTO h VALUES (9, 'abc', 'x', 1)
-INSERT INTO ref VALUES (1, 'dup')
+error 1136: INSERT INTO h (id, a) VALUES (9)
+error 1054: INSERT INTO h (id, zzz) VALUES (9, 1)
+error 1366: INSERT INTO h VALUES (9, 'abc', 'x', 1)
+error 1062: INSERT INTO ref VALUES (1, 'dup')
 INSERT INTO s (w, t) VALUES (1, 'a'), (2, 'b')
 INSERT INTO s VALUES (100, 'explicit', 1)
 INSERT INTO s (t) VALUES ('after')
@@ -107,7 +108,7 @@ sorted: SELECT h.id, d.x FROM h JOIN d ON d.id = h.id
 sorted: SELECT h.id, d.x FROM h LEFT JOIN d ON h.id = d.id
 sorted: SELECT names.*, ref.r FROM names JOIN ref ON ref.id = names.v
 sorted: SELECT * FROM two WHERE b > '2026-01-01'
-sorted: SELECT id FROM h WHERE nope = 1
+error 1054: sorted: SELECT id FROM h WHERE nope = 1
 UPDATE h SET b = 'all'
 sorted: SELECT * FROM h
 DELETE FROM h WHERE id IN (1, 2, 3)
@@ -126,8 +127,8 @@ BEGIN
 INSERT INTO h VALUES (60, 1, 'tx', 1), (61, 1, 'tx', 1)
 COMMIT
 SELECT b FROM h WHERE id = 61
-ROLLBACK TO SAVEPOINT nowhere
-RELEASE SAVEPOINT nowhere
+error 1305: ROLLBACK TO SAVEPOINT nowhere
+error 1305: RELEASE SAVEPOINT nowhere
 SET autocommit = 0
 INSERT INTO h VALUES (70, 1, 'ac', 1)
 ROLLBACK
@@ -149,37 +150,39 @@ SET NAMES latin1
 SELECT 'x', @@character_set_client, @@collation_connection
 SET NAMES utf8mb4 COLLATE utf8mb4_bin
 SELECT @@collation_connection
-SET NAMES nonsense
+error 1115: SET NAMES nonsense
 SET sql_mode = 'ANSI_QUOTES'
 SELECT "id" FROM h WHERE "id" = 60
-SET sql_mode = 'NONSENSE'
+error 1231: SET sql_mode = 'NONSENSE'
 SET sql_mode = DEFAULT
 SET time_zone = '+05:00'
 SELECT @@time_zone, FROM_UNIXTIME(0)
 SET time_zone = DEFAULT
-SET nonsense = 1
+error 1193: SET nonsense = 1
 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED
-SELECT @@tx_isolation
-SET tx_isolation = DEFAULT
-USE nowhere
-SELECT * FROM missing
-SELECT * FROM nowhere.missing
-DROP TABLE missing
+skipped on mysql: SELECT @@tx_isolation
+skipped on mariadb: SELECT @@transaction_isolation
+skipped on mysql: SET tx_isolation = DEFAULT
+skipped on mariadb: SET transaction_isolation = DEFAULT
+error 1049: USE nowhere
+error 1146: SELECT * FROM missing
+error 1146 on mariadb: error 1049 on mysql: SELECT * FROM nowhere.missing
+error 1051: DROP TABLE missing
 DROP TABLE IF EXISTS missing
-CREATE TABLE h (id INT)
+error 1050: CREATE TABLE h (id INT)
 CREATE TABLE IF NOT EXISTS h (id INT)
-CREATE DATABASE corpus
-CREATE DATABASE IF NOT EXISTS corpus
+skipped on postgres: error 1007: CREATE DATABASE single_shard
+CREATE DATABASE IF NOT EXISTS single_shard
 SHOW TABLES
 SHOW COLUMNS FROM h
 DESCRIBE two
 SHOW COLLATION LIKE 'utf8mb4_general_ci'
 SHOW VARIABLES LIKE 'sql_mode'
 SHOW ENGINES
-SELEC 1
-SELECT * FROM
-INSERT INTO h
-SELECT 'unterminated
+error 1064: SELEC 1
+error 1064: SELECT * FROM
+error 1064: INSERT INTO h
+error 1064: SELECT 'unterminated
 ALTER TABLE h ADD COLUMN extra INT DEFAULT 3
 SELECT * FROM h WHERE id = 60
 INSERT INTO h VALUES (80, 1, 'new', 1, 9)
@@ -206,7 +209,7 @@ CREATE TABLE `user` (id INT PRIMARY KEY, `count` INT) COMMENT 'shard by hash(id)
 CREATE TABLE `uuid` (id INT PRIMARY KEY, `rand` INT) COMMENT 'shard by reference'
 INSERT INTO user (id, count) VALUES (1, 2), (2, 3), (3, 4)
 REPLACE INTO user(id, count) VALUES (1, 5)
-INSERT INTO user () VALUES ()
+error 1364: INSERT INTO user () VALUES ()
 INSERT user (id) VALUES (9)
 INSERT INTO uuid (id, rand) VALUES (1, 2)
 UPDATE uuid SET rand = 3
@@ -219,9 +222,9 @@ SELECT id FROM user WHERE id = 1 INTO @found
 SELECT @found
 SELECT count FROM user WHERE id = 1 INTO @found FOR UPDATE
 SELECT @found
-SELECT id FROM user ORDER BY id LIMIT 1 ROWS EXAMINED 100000
+skipped on mysql: SELECT id FROM user ORDER BY id LIMIT 1 ROWS EXAMINED 100000
 SELECT user.id, seq FROM user JOIN seq_1_to_5 ON seq = user.id ORDER BY 1
-SELECT seq FROM seq_1_to_9_step_3 WHERE seq IN (SELECT id FROM user)
+skipped on mysql: SELECT seq FROM seq_1_to_9_step_3 WHERE seq IN (SELECT id FROM user)
 CREATE TABLE defaults (id INT, k INT DEFAULT 5, w VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'n', PRIMARY KEY (id, k)) COMMENT 'shard by hash(k)'
 INSERT INTO defaults (id) VALUES (1), (2)
 INSERT INTO defaults (id, k) VALUES (3, DEFAULT), (4, 7)
@@ -235,7 +238,7 @@ INSERT INTO days VALUES ('1970-12-1', 1), ('1970-1-02', 2)
 SELECT v FROM days WHERE d = '1970-12-01'
 SELECT v FROM days WHERE d = '1970-1-2'
 SELECT v FROM days WHERE d = '1970-12-1 0:0:0'
-CREATE TABLE hidden (a INT, id INT PRIMARY KEY INVISIBLE, h INT INVISIBLE DEFAULT 7) COMMENT 'shard by hash(id)'
+CREATE TABLE hidden (a INT, id INT PRIMARY KEY INVISIBLE DEFAULT 0, h INT INVISIBLE DEFAULT 7) COMMENT 'shard by hash(id)'
 INSERT INTO hidden (a, id) VALUES (1, 1), (2, 2), (3, 3)
 SELECT a, h FROM hidden ORDER BY a
 SELECT h.a FROM hidden h JOIN user u USING (id) ORDER BY h.a
@@ -243,6 +246,8 @@ SELECT a FROM hidden WHERE _rowid = 2
 -- hints that look like joins
 SELECT STRAIGHT_JOIN h.id, b FROM h WHERE id = 1
 SELECT DISTINCT STRAIGHT_JOIN h.id, h.b FROM h WHERE id = 1
+CREATE TABLE s (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, t TEXT)
+INSERT INTO s (t) VALUES ('one'), ('two')
 SELECT STRAIGHT_JOIN SQL_NO_CACHE s.id, s.t FROM s ORDER BY id
 SELECT STRAIGHT_JOIN s.id, x.t FROM s STRAIGHT_JOIN s x ON x.id = s.id ORDER BY s.id
 SELECT id, (SELECT STRAIGHT_JOIN x.b FROM h x WHERE x.id = h.id) AS q FROM h WHERE id = 1

@@ -5,20 +5,20 @@ SET @id = 1, @v = -5, @name = 'it''s \\ é', @raw = x'ff275c00', @other = CAST(2
 EXECUTE fill USING @id, @v, @name, @raw, @other
 SET @id = 3, @v = 2.5e0, @name = CONVERT('Ärger' USING latin1), @other = 4
 EXECUTE FILL USING @id, @v, @name, @never, @other;
-same code: EXECUTE fill USING @id
-same code: EXECUTE fill USING @id, @v, @name, @never, @other
+error 1210: same code: EXECUTE fill USING @id
+error 1062: same code: EXECUTE fill USING @id, @v, @name, @never, @other
 SELECT * FROM t ORDER BY id
 PREPARE page FROM 'SELECT id, name FROM t WHERE name = ? OR v BETWEEN ? AND ? ORDER BY id LIMIT ?, ?'
 SET @name = 'ARGER', @low = -5.5, @high = '0', @skip = 1, @take = 3
-MariaDB: EXECUTE page USING @name, @low, @high, @skip, @take
+refused on mysql: EXECUTE page USING @name, @low, @high, @skip, @take
 SET @high = 0, @text = '1', @decimal = 2.0
 EXECUTE page USING @name, @low, @high, @skip, @take
-MariaDB: EXECUTE page USING @name, @low, @high, @text, @decimal
+refused on mysql: EXECUTE page USING @name, @low, @high, @text, @decimal
 DEALLOCATE PREPARE page
-same code: EXECUTE page USING @name, @low, @high, @skip, @take
+error 1243: same code: EXECUTE page USING @name, @low, @high, @skip, @take
 -- Errors are reported by PREPARE, which leaves the statement name unallocated.
-same code: PREPARE fill FROM 'SELECT nothing FROM t'
-same code: EXECUTE fill
+error 1054: same code: PREPARE fill FROM 'SELECT nothing FROM t'
+error 1243: same code: EXECUTE fill
 -- The migration script idiom for adding a column if it does not exist.
 SET @ddl = IF((SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = 't' AND column_name = 'w') = 0, 'ALTER TABLE t ADD w INT DEFAULT 7', 'DO 0')
 PREPARE step FROM @ddl

@@ -7,8 +7,8 @@ INSERT INTO own VALUES (1, 'a'), (2, 'b'), (3, 'b')
 CREATE TABLE kept (n INT AUTO_INCREMENT PRIMARY KEY, twice INT AS (id * 2)) SELECT * FROM own
 SELECT LAST_INSERT_ID()
 SELECT * FROM kept
-CREATE TABLE failed (UNIQUE (w)) SELECT * FROM own
-SELECT * FROM failed
+error 1062: CREATE TABLE failed (UNIQUE (w)) SELECT * FROM own
+error 1146: SELECT * FROM failed
 SET autocommit = 0
 CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
 SHOW WARNINGS

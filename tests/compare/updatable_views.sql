@@ -1,4 +1,5 @@
 -- DML through views of one sharded table.
+-- mark: skipped on postgres
 CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL DEFAULT 7, w VARCHAR(5), hidden INT DEFAULT 3) COMMENT 'shard by hash(id)'
 CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL DEFAULT 2, v INT) COMMENT 'shard by hash(tenant)'
 CREATE TABLE k (id INT AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
@@ -16,15 +17,15 @@ INSERT INTO plain VALUES (1, 1, 'a'), (2, 2, 'b'), (3, 3, 'c'), (4, 4, 'd')
 INSERT INTO plain (id) VALUES (5)
 INSERT INTO plain SET w = 'f', id = 6
 INSERT INTO swapped VALUES (70, 7), (80, 8), (90, 9), (100, 10)
-INSERT INTO plain VALUES (11, 1, 'a'), (12, 1, 'a'), (13, 1, 'a'), (1, 1, 'a')
-INSERT INTO plain VALUES (11, 1, 'a'), (12, 1, 'a'), (13, 1, 'too long')
+error 1062: INSERT INTO plain VALUES (11, 1, 'a'), (12, 1, 'a'), (13, 1, 'a'), (1, 1, 'a')
+error 1406: INSERT INTO plain VALUES (11, 1, 'a'), (12, 1, 'a'), (13, 1, 'too long')
 INSERT IGNORE INTO plain VALUES (11, 1, 'a'), (1, 1, 'a'), (2, 1, 'a'), (14, 1, 'a')
 INSERT INTO swapped VALUES (5, 1), (5, 2), (5, 15) ON DUPLICATE KEY UPDATE id = id + VALUES(id)
 REPLACE INTO plain VALUES (3, 33, 'r'), (4, 44, 'r'), (16, 1, 'r')
-INSERT INTO small VALUES (20, 1), (21, 1), (22, 1), (23, 99)
+error 1369: INSERT INTO small VALUES (20, 1), (21, 1), (22, 1), (23, 99)
 INSERT IGNORE INTO small VALUES (20, 1), (21, 99), (22, 1), (23, 1)
-INSERT INTO plain (id, hidden) VALUES (30, 1)
-INSERT INTO plain VALUES (31, 1, 'x'), (32, 2, 'y'), (33, 3, 'z') RETURNING id, w
+error 1054: INSERT INTO plain (id, hidden) VALUES (30, 1)
+skipped on mysql: INSERT INTO plain VALUES (31, 1, 'x'), (32, 2, 'y'), (33, 3, 'z') RETURNING id, w
 SELECT * FROM t ORDER BY id
 SELECT v FROM t WHERE id = 7
 SELECT v FROM t WHERE id = 8
@@ -34,12 +35,12 @@ UPDATE plain SET v = v + 1
 UPDATE plain SET id = id, w = 'one' WHERE id = 2
 UPDATE plain p SET p.v = 0 WHERE p.id = 3 ORDER BY v LIMIT 1
 UPDATE swapped SET id = id + 1 WHERE v IN (7, 8, 9)
-UPDATE small SET v = v + 5
+error 1369: UPDATE small SET v = v + 5
 UPDATE small SET v = v + 1 WHERE v < 10
 UPDATE keyless SET v = v + 1 WHERE twice > 100
-UPDATE plain SET hidden = 1
-UPDATE grouped SET nothing = 1
-DELETE FROM grouped
+error 1054: UPDATE plain SET hidden = 1
+error 1288: UPDATE grouped SET nothing = 1
+error 1288: DELETE FROM grouped
 SELECT * FROM t ORDER BY id
 BEGIN
 DELETE FROM small
@@ -47,7 +48,7 @@ SELECT * FROM t ORDER BY id
 ROLLBACK
 DELETE FROM keyless WHERE twice > 150
 DELETE FROM swapped WHERE v = 1
-DELETE FROM plain WHERE id = 2 RETURNING w
+skipped on mysql: DELETE FROM plain WHERE id = 2 RETURNING w
 SELECT * FROM t ORDER BY id
 
 -- Ids come from the base table.

@@ -27,8 +27,8 @@ UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
 UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
 -- Other keys are updated in place
 UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
-UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
-UPDATE t SET v = NULL ORDER BY k, id LIMIT 1
+error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
+error 1048: UPDATE t SET v = NULL ORDER BY k, id LIMIT 1
 SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
 CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW BEGIN IF NEW.v > 1000 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = NEW.name; END IF; IF NEW.v = 77 THEN SET NEW.v = OLD.v; ELSE SET NEW.runs = OLD.runs + 1, NEW.v = COALESCE(NEW.v, 0); END IF; END
@@ -37,12 +37,12 @@ UPDATE t SET v = v ORDER BY v, k, id LIMIT 3
 UPDATE t SET v = 77 ORDER BY k DESC, id LIMIT 3
 UPDATE t SET runs = 50, name = CONCAT(name, 'x') WHERE k IN (SELECT w FROM o)
 UPDATE t SET v = '12.6' ORDER BY k, id LIMIT 2
-UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
+error 1406: UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
 -- The first rejected row aborts and rolls back the statement
 BEGIN
 UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
-UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
-UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
+error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
+error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
 COMMIT
 SET sql_select_limit = 1
 UPDATE t SET v = v + 1 ORDER BY k, id LIMIT 5

@@ -5,15 +5,15 @@ INSERT INTO t (id, v) SELECT seq, seq FROM seq_1_to_8
 INSERT INTO s VALUES (2, 200), (4, 400), (70, 700)
 INSERT INTO t (id, v) VALUES (1, 0) ON DUPLICATE KEY UPDATE id = id + 100
 INSERT INTO t (id, v) VALUES (1, 0) ON DUPLICATE KEY UPDATE id = id + 100
-INSERT INTO t (id, v) VALUES (1, 0) ON DUPLICATE KEY UPDATE id = id + 100
+error 1062: INSERT INTO t (id, v) VALUES (1, 0) ON DUPLICATE KEY UPDATE id = id + 100
 SELECT LAST_INSERT_ID()
 INSERT INTO t SET id = 3, v = 9 ON DUPLICATE KEY UPDATE id = 3, v = VALUES(v)
 INSERT INTO t SET id = 3, v = 9 ON DUPLICATE KEY UPDATE id = 3, v = VALUES(v)
 SELECT * FROM t ORDER BY id
 -- Inserted rows conflict with each other and with moved rows
 INSERT INTO t (id, v) VALUES (5, 1), (5, 2), (25, 3), (-30, 4), (-30, 5), (6, 6) ON DUPLICATE KEY UPDATE id = id + 20, n = n + 1
-INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = id + 1
-INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = 61, n = 999
+error 1062: INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = id + 1
+error 1264: INSERT INTO t (id, v) VALUES (60, 1), (7, 2) ON DUPLICATE KEY UPDATE id = 61, n = 999
 SELECT * FROM t ORDER BY id
 -- Values that are converted when stored
 INSERT INTO t (id, v) VALUES (6.6, 1), ('8', 2), (1 + 0, 3) ON DUPLICATE KEY UPDATE id = id + 300

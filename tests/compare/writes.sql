@@ -8,7 +8,7 @@ CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, r VARCHAR(10), x INT) COMMENT 'sh
 CREATE TABLE lone (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, v VARCHAR(20), n INT)
 CREATE TABLE ids (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, v VARCHAR(20)) COMMENT 'shard by hash(id)'
 CREATE TABLE named (id BIGINT NOT NULL AUTO_INCREMENT, name VARCHAR(20) NOT NULL, n INT DEFAULT 0, PRIMARY KEY (id, name), UNIQUE KEY (name)) COMMENT 'shard by hash(name)'
-CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, d DECIMAL(40,10), f FLOAT, db DOUBLE, b BIT(12), dt DATE, dtt DATETIME(6), ts TIMESTAMP(2) NULL, ti TIME(3), y YEAR, c CHAR(5) CHARACTER SET latin1, vb VARBINARY(10), tx TEXT, e ENUM('x','y',''), s SET('p','q'), j JSON, ge GEOMETRY, bn BINARY(3), g INT AS (i + 1), gs VARCHAR(20) AS (CONCAT(c, '!')) PERSISTENT) COMMENT 'shard by hash(id)'
+CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, d DECIMAL(40,10), f FLOAT, db DOUBLE, b BIT(12), dt DATE, dtt DATETIME(6), ts TIMESTAMP(2) NULL, ti TIME(3), y YEAR, c CHAR(5) CHARACTER SET latin1, vb VARBINARY(10), tx TEXT, e ENUM('x','y',''), s SET('p','q'), j JSON, ge GEOMETRY, bn BINARY(3), g INT AS (i + 1), gs VARCHAR(20) AS (CONCAT(RTRIM(c), '!')) STORED) COMMENT 'shard by hash(id)'
 INSERT INTO a VALUES (1, 1, 'one', 10), (2, 1, 'two', 20), (3, 2, 'three', 30), (4, 2, 'four', NULL), (5, 3, NULL, 50), (6, NULL, 'six', 60), (7, 9, 'Seven', 70)
 INSERT INTO ref VALUES (1, 'x', 1), (2, 'y', 2), (3, 'z', NULL)
 INSERT INTO types VALUES (1, -5, 18446744073709551615, 123456789012345678901234567890.0123456789, 0.1, 1.1, b'101', '2026-01-01', '2026-01-01 10:00:00.123456', '2026-03-29 01:30:00.25', '-838:59:59', 2026, 'äb', x'00ff27', 'it''s\n\\', 'y', 'p,q', '{"a": [1, 2.50]}', POINT(1, 2), 'a', DEFAULT, DEFAULT), (2, NULL, 0, -0.5, -3.25e10, 1e300, b'0', '1000-01-01', '1000-01-01', NULL, '00:00:00.001', 1901, '', '', '', 'x', '', 'null', NULL, x'000000', DEFAULT, DEFAULT), (3, 127, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULT, DEFAULT)
@@ -39,11 +39,11 @@ sorted: SELECT * FROM near
 CREATE TABLE more (id INT NOT NULL PRIMARY KEY, extra INT DEFAULT 5) COMMENT 'shard by hash(id)' AS (SELECT id, n * 2 AS twice FROM a WHERE n IS NOT NULL)
 SHOW FULL COLUMNS FROM more
 sorted: SELECT * FROM more
-CREATE TABLE made SELECT id FROM a
+error 1050: CREATE TABLE made SELECT id FROM a
 CREATE TABLE IF NOT EXISTS made SELECT id FROM a
-CREATE TABLE twice (PRIMARY KEY (g)) COMMENT 'shard by hash(g)' SELECT g FROM a WHERE g = 1
-SELECT * FROM twice
-CREATE TABLE nothing SELECT nothing FROM a
+error 1062: CREATE TABLE twice (PRIMARY KEY (g)) COMMENT 'shard by hash(g)' SELECT g FROM a WHERE g = 1
+error 1146: SELECT * FROM twice
+error 1054: CREATE TABLE nothing SELECT nothing FROM a
 -- INSERT ... SELECT
 INSERT INTO b (id, g, v) SELECT id, g, v FROM a
 sorted: SELECT * FROM b
@@ -53,8 +53,8 @@ INSERT INTO b SELECT id + 300, g, v, NULL FROM a WHERE id = 3
 INSERT INTO b SELECT id + 400, g, v, NULL FROM a WHERE id = 333
 INSERT INTO b (id, g) SELECT id + 500, (SELECT MAX(x) FROM ref) FROM ref
 INSERT INTO b (id, v) SELECT a.id + 600, c.v FROM a JOIN a c ON c.g = a.g AND c.id > a.id
-INSERT INTO b (id) SELECT id FROM a WHERE id = 3
-INSERT INTO b (id) VALUES (700), (1)
+error 1062: INSERT INTO b (id) SELECT id FROM a WHERE id = 3
+error 1062: INSERT INTO b (id) VALUES (700), (1)
 INSERT IGNORE INTO b (id, g) SELECT id, 77 FROM a
 sorted: SHOW WARNINGS
 INSERT IGNORE INTO b (id, g) SELECT id + 3, 78 FROM a
@@ -67,14 +67,14 @@ INSERT INTO a SELECT id + 10, g, v, n FROM a
 INSERT INTO a (id, g) SELECT id + 100, g FROM a UNION ALL SELECT id + 200, x FROM ref
 sorted: SELECT * FROM a
 INSERT INTO two (k, n, d) SELECT LEFT(v, 3), id, '2026-01-01' FROM a WHERE v IS NOT NULL
-INSERT INTO two (k, n) SELECT 'x', NULL FROM a
-INSERT INTO two (k, n) SELECT 'a text that is too long', 1 FROM a
-INSERT INTO two (n) SELECT 1 FROM a
-INSERT INTO two (k, n, nothing) SELECT 1, 2, 3 FROM a
-INSERT INTO two (k, n) SELECT 1, 2, 3 FROM a
+error 1048: INSERT INTO two (k, n) SELECT 'x', NULL FROM a
+error 1406: INSERT INTO two (k, n) SELECT 'a text that is too long', 1 FROM a
+error 1364: INSERT INTO two (n) SELECT 1 FROM a
+error 1054: INSERT INTO two (k, n, nothing) SELECT 1, 2, 3 FROM a
+error 1136: INSERT INTO two (k, n) SELECT 1, 2, 3 FROM a
 INSERT INTO two SELECT 'q', g, SUM(n), MIN('2026-03-01') FROM a WHERE g IS NOT NULL GROUP BY g
 INSERT INTO two WITH q AS (SELECT id FROM ref) SELECT 'w', id, id, NULL FROM q
-INSERT INTO two (k, n) TABLE ref
+skipped on mariadb: INSERT INTO two (n, k, v) TABLE ref
 sorted: SELECT * FROM two
 INSERT INTO lone (v, n) SELECT v, n FROM a WHERE id < 8 ORDER BY id
 SELECT * FROM lone ORDER BY id
@@ -83,7 +83,7 @@ INSERT INTO lone SELECT id + 50, v, 1 FROM a WHERE id < 4
 INSERT INTO ref SELECT id + 10, LEFT(v, 5), n FROM a WHERE id < 5
 SELECT * FROM ref ORDER BY id
 INSERT INTO ref (id, r) SELECT 40, UUID() FROM ref LIMIT 0
-INSERT INTO ids (v) SELECT v FROM ref ORDER BY id
+INSERT INTO ids (v) SELECT r FROM ref ORDER BY id
 INSERT INTO ids (v) SELECT r FROM ref WHERE id < 3 ORDER BY id
 SELECT * FROM ids ORDER BY id
 SELECT LAST_INSERT_ID()
@@ -92,53 +92,53 @@ SELECT LAST_INSERT_ID()
 INSERT INTO types (id, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn) SELECT id + 10, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn FROM types
 sorted: SELECT * FROM types
 INSERT INTO types (id, i, c, tx) SELECT id + 20, b, e, b FROM types WHERE id < 3
-INSERT INTO types (id, i) SELECT id + 30, dt FROM types WHERE id = 1
-INSERT INTO types (id, e) SELECT id + 40, 'no such' FROM types
+error 1264: INSERT INTO types (id, i) SELECT id + 30, dt FROM types WHERE id = 1
+error 1265: INSERT INTO types (id, e) SELECT id + 40, 'no such' FROM types
 INSERT IGNORE INTO types (id, e, i) SELECT id + 40, 'no such', 1000 FROM types WHERE id < 3
 sorted: SHOW WARNINGS
 sorted: SELECT * FROM types
 -- RETURNING of inserted rows
-INSERT INTO a (id, g, v) VALUES (2003, 1, 'c'), (2001, 1, 'a'), (2002, 2, 'b'), (2004, 3, NULL) RETURNING id, UPPER(v) AS up, g + 1
+skipped on mysql: INSERT INTO a (id, g, v) VALUES (2003, 1, 'c'), (2001, 1, 'a'), (2002, 2, 'b'), (2004, 3, NULL) RETURNING id, UPPER(v) AS up, g + 1
 SELECT FOUND_ROWS(), ROW_COUNT()
-INSERT INTO a (id, g) VALUES (2005, 1) RETURNING *
+skipped on mysql: INSERT INTO a (id, g) VALUES (2005, 1) RETURNING *
 SELECT ROW_COUNT(), FOUND_ROWS()
 SELECT * FROM ref ORDER BY id
-DELETE FROM a WHERE id = 2004 RETURNING id
+skipped on mysql: DELETE FROM a WHERE id = 2004 RETURNING id
 SELECT ROW_COUNT(), FOUND_ROWS()
-INSERT INTO a SET id = 2011, g = 4 RETURNING a.id, g;
-INSERT INTO a (id, g) VALUES (2005, 1), (2006, 1) RETURNING id
-INSERT IGNORE INTO a (id, g) VALUES (2006, 1), (2005, 1), (2007, 1), (2008, 1) RETURNING id
-REPLACE INTO a (id, g) VALUES (2005, 9), (2009, 9), (2010, 9) RETURNING id, g
-INSERT INTO a (id, g) VALUES (2005, 1), (2012, 1), (2013, 1) ON DUPLICATE KEY UPDATE n = 5 RETURNING id, g, n
-INSERT INTO ids (v) VALUES ('r1'), ('r2'), ('r3'), ('r4') RETURNING id, v
+skipped on mysql: INSERT INTO a SET id = 2011, g = 4 RETURNING a.id, g;
+skipped on mysql: error 1062: INSERT INTO a (id, g) VALUES (2005, 1), (2006, 1) RETURNING id
+skipped on mysql: INSERT IGNORE INTO a (id, g) VALUES (2006, 1), (2005, 1), (2007, 1), (2008, 1) RETURNING id
+skipped on mysql: REPLACE INTO a (id, g) VALUES (2005, 9), (2009, 9), (2010, 9) RETURNING id, g
+skipped on mysql: INSERT INTO a (id, g) VALUES (2005, 1), (2012, 1), (2013, 1) ON DUPLICATE KEY UPDATE n = 5 RETURNING id, g, n
+skipped on mysql: INSERT INTO ids (v) VALUES ('r1'), ('r2'), ('r3'), ('r4') RETURNING id, v
 SELECT LAST_INSERT_ID()
-INSERT INTO ids (v) VALUES ('r5') RETURNING id
+skipped on mysql: INSERT INTO ids (v) VALUES ('r5') RETURNING id
 SELECT LAST_INSERT_ID()
-INSERT INTO ids SET v = 'r6' RETURNING *
+skipped on mysql: INSERT INTO ids SET v = 'r6' RETURNING *
 SELECT LAST_INSERT_ID()
-INSERT INTO named (name) VALUES ('a'), ('b'), ('c') RETURNING *
-INSERT INTO named (name) VALUES ('b') ON DUPLICATE KEY UPDATE n = n + 1 RETURNING name, n
+skipped on mysql: INSERT INTO named (name) VALUES ('a'), ('b'), ('c') RETURNING *
+skipped on mysql: INSERT INTO named (name) VALUES ('b') ON DUPLICATE KEY UPDATE n = n + 1 RETURNING name, n
 SELECT LAST_INSERT_ID()
-INSERT INTO named (name) VALUES ('e') ON DUPLICATE KEY UPDATE n = n + 1 RETURNING name, n
-INSERT IGNORE INTO named (name) VALUES ('e') RETURNING name, n
+skipped on mysql: INSERT INTO named (name) VALUES ('e') ON DUPLICATE KEY UPDATE n = n + 1 RETURNING name, n
+skipped on mysql: INSERT IGNORE INTO named (name) VALUES ('e') RETURNING name, n
 SELECT COUNT(*) FROM named WHERE id = LAST_INSERT_ID() AND name = 'e'
 -- Statements as ORMs generate them
 INSERT INTO a (id, g) VALUES (2040, 1), (2041, 1) ON DUPLICATE KEY UPDATE id = VALUES(id), g = VALUES(g)
 INSERT INTO a (id, g) VALUES (2040, 7), (2042, 7) ON DUPLICATE KEY UPDATE id = VALUES(id), g = VALUES(g)
 INSERT INTO a (id, g) VALUES (2040, 8) ON DUPLICATE KEY UPDATE id = id
-INSERT INTO a (id, g) VALUES (2040, 8) ON DUPLICATE KEY UPDATE `id` = `a`.`id`, g = VALUE(g)
-INSERT INTO a (id, g) VALUES (2040, 9), (2043, 9) ON DUPLICATE KEY UPDATE a.id = a.id RETURNING id, g
+skipped on mysql: INSERT INTO a (id, g) VALUES (2040, 8) ON DUPLICATE KEY UPDATE `id` = `a`.`id`, g = VALUE(g)
+skipped on mysql: INSERT INTO a (id, g) VALUES (2040, 9), (2043, 9) ON DUPLICATE KEY UPDATE a.id = a.id RETURNING id, g
 INSERT INTO named (id, name, n) VALUES (1, 'b', 3) ON DUPLICATE KEY UPDATE name = VALUES(name), n = VALUES(n)
 INSERT INTO named (name) VALUES ('B') ON DUPLICATE KEY UPDATE name = VALUES(name)
 SELECT name, n FROM named ORDER BY name
 INSERT INTO ids (v) VALUES ('x') ON DUPLICATE KEY UPDATE id = LAST_INSERT_ID(id), v = 'y'
 INSERT INTO a (id, g) SELECT id, 5 FROM a WHERE id > 2039 ON DUPLICATE KEY UPDATE id = VALUES(id), g = VALUES(g)
 sorted: SELECT * FROM a WHERE id > 2000
-INSERT INTO ref (id, r) VALUES (50, 'q'), (51, 'p') RETURNING id, r
-INSERT INTO ref (id, r) VALUES (52, 'q'), (51, 'p') RETURNING id, r
+skipped on mysql: INSERT INTO ref (id, r) VALUES (50, 'q'), (51, 'p') RETURNING id, r
+skipped on mysql: error 1062: INSERT INTO ref (id, r) VALUES (52, 'q'), (51, 'p') RETURNING id, r
 START TRANSACTION
-INSERT INTO a (id, g) VALUES (2020, 1), (2021, 1), (2022, 1) RETURNING id
-INSERT INTO a (id, g) VALUES (2023, 1), (2024, 1), (2020, 1) RETURNING id
+skipped on mysql: INSERT INTO a (id, g) VALUES (2020, 1), (2021, 1), (2022, 1) RETURNING id
+skipped on mysql: error 1062: INSERT INTO a (id, g) VALUES (2023, 1), (2024, 1), (2020, 1) RETURNING id
 SELECT COUNT(*) FROM a WHERE id > 2019
 ROLLBACK
 DELETE FROM ref WHERE id >= 50
@@ -148,7 +148,7 @@ INSERT INTO a (id, g) VALUES (900 + 1, 1)
 INSERT INTO a (id, g) VALUES (ABS(-902), 1), (903, (SELECT MAX(x) FROM ref))
 INSERT INTO a (id, g) VALUES ((SELECT MAX(id) + 1 FROM b), 1)
 INSERT INTO a SET id = 904 + 1, v = CONCAT('a', 'b')
-INSERT INTO a (id) VALUES (900 + 1)
+error 1062: INSERT INTO a (id) VALUES (900 + 1)
 sorted: SELECT * FROM a WHERE id > 800
 -- UPDATE and DELETE with ORDER BY and LIMIT
 UPDATE a SET n = 1 ORDER BY id LIMIT 3
@@ -159,16 +159,16 @@ DELETE FROM a ORDER BY id DESC LIMIT 2
 DELETE FROM a WHERE id = 12345 ORDER BY id LIMIT 2
 sorted: SELECT * FROM a
 INSERT INTO a (id, g, v) VALUES (801, 8, 'x'), (802, 8, 'y'), (803, 8, 'z'), (804, 8, 'x')
-DELETE FROM a WHERE id > 800 ORDER BY v DESC, id LIMIT 2 RETURNING id, UPPER(v), n
-sorted: DELETE FROM a WHERE g = 8 RETURNING *
-DELETE FROM a WHERE g = 8 RETURNING id
-INSERT INTO a (id) VALUES (801)
-DELETE FROM a WHERE id = 801 AND id NOT IN (SELECT id FROM ref) RETURNING id
+skipped on mysql: DELETE FROM a WHERE id > 800 ORDER BY v DESC, id LIMIT 2 RETURNING id, UPPER(v), n
+skipped on mysql: sorted: DELETE FROM a WHERE g = 8 RETURNING *
+skipped on mysql: DELETE FROM a WHERE g = 8 RETURNING id
+skipped on mysql: INSERT INTO a (id) VALUES (801)
+skipped on mysql: DELETE FROM a WHERE id = 801 AND id NOT IN (SELECT id FROM ref) RETURNING id
 CREATE TABLE gone (id INT PRIMARY KEY, n INT, s VARCHAR(5)) COMMENT 'shard by hash(id)'
 INSERT INTO gone VALUES (1, 5, '1'), (2, 9, 'x'), (3, 1, '3'), (4, 7, '4'), (5, 3, '5'), (6, 8, '6'), (7, 2, '7'), (8, 6, '8')
-DELETE FROM gone WHERE n > (SELECT AVG(n) FROM gone) ORDER BY n DESC LIMIT 2 RETURNING id, n + 1
-DELETE FROM gone WHERE id = (SELECT MIN(id) FROM gone) OR id IN (SELECT n FROM gone WHERE id = 5) RETURNING *
-DELETE FROM gone /*!50000 WHERE RAND() < 2 AND */ id > '7x' LIMIT 1 RETURNING s
+skipped on mysql: DELETE FROM gone WHERE n > (SELECT AVG(n) FROM gone) ORDER BY n DESC LIMIT 2 RETURNING id, n + 1
+skipped on mysql: DELETE FROM gone WHERE id = (SELECT MIN(id) FROM gone) OR id IN (SELECT n FROM gone WHERE id = 5) RETURNING *
+skipped on mysql: DELETE FROM gone /*!50000 WHERE RAND() < 2 AND */ id > '7x' LIMIT 1 RETURNING s
 SELECT * FROM gone ORDER BY id
 -- with subqueries and joins
 UPDATE a SET v = 'sub' WHERE id IN (SELECT id FROM b WHERE g > 5)
@@ -186,7 +186,7 @@ UPDATE a JOIN ref ON ref.id = a.g SET ref.x = 4 WHERE a.id = 1
 SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
 UPDATE (SELECT 1 AS id, 8 AS v) d JOIN ref ON ref.id = d.id SET ref.x = d.v
 SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
-UPDATE a SET n = 77, v = NOW(6)
+UPDATE a SET n = 77, v = RIGHT(NOW(6), 15)
 SELECT COUNT(DISTINCT v) FROM a
 ALTER TABLE ref ADD made DATETIME(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6)
 SELECT COUNT(DISTINCT ref.made) FROM a JOIN ref ON ref.id = a.g
@@ -217,15 +217,15 @@ SELECT * FROM ref ORDER BY id
 INSERT INTO u VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3), (4, 4, 4), (5, 5, 5)
 UPDATE u SET id = id + 100 WHERE id = 1
 UPDATE u SET id = id + 1 ORDER BY id DESC
-UPDATE u SET id = 3 WHERE id = 4
+error 1062: UPDATE u SET id = 3 WHERE id = 4
 UPDATE u SET id = id
 UPDATE u SET id = 102, v = 9 WHERE id = 102
 UPDATE u SET id = -id, m = m + 1
-UPDATE u SET id = NULL WHERE id < 0
+error 1048: UPDATE u SET id = NULL WHERE id < 0
 UPDATE u SET id = 77 WHERE id = 1000
 sorted: SELECT * FROM u
 UPDATE two SET k = UPPER(k)
-UPDATE two SET k = 'longer than ten characters' WHERE n = 1
+error 1406: UPDATE two SET k = 'longer than ten characters' WHERE n = 1
 sorted: SELECT * FROM two
 UPDATE types SET id = id + 1000, i = 3
 sorted: SELECT * FROM types
@@ -236,10 +236,10 @@ START TRANSACTION
 INSERT INTO u SELECT id + 5000, 1, 1 FROM u
 UPDATE u SET v = 1000 ORDER BY id LIMIT 2
 SAVEPOINT one
-DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
+error 1093 on mysql: DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
 DELETE FROM u ORDER BY id LIMIT 3
 -- Only one duplicate: with several, which is found first depends on the server's plan
-INSERT INTO u SELECT IF(id = 4995, id, id + 20000), 1, 1 FROM u
+error 1062: INSERT INTO u SELECT IF(id = 4995, id, id + 20000), 1, 1 FROM u
 sorted: SELECT * FROM u
 ROLLBACK TO one
 sorted: SELECT * FROM u
@@ -258,7 +258,7 @@ sorted: SELECT * FROM u
 -- Triggers that access only their own row
 CREATE TABLE trig (id INT NOT NULL PRIMARY KEY, v VARCHAR(40), n INT, changed INT NOT NULL DEFAULT 0, made DATETIME) COMMENT 'shard by hash(id)'
 CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = UPPER(COALESCE(NEW.v, 'none')), NEW.made = '2026-01-01'
-CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = 'x'
+error 1359: CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = 'x'
 CREATE TRIGGER trig_second BEFORE INSERT ON trig FOR EACH ROW FOLLOWS trig_bi SET NEW.v = CONCAT(NEW.v, '!')
 CREATE TRIGGER trig_bu BEFORE UPDATE ON trig FOR EACH ROW BEGIN DECLARE step INT DEFAULT 1; IF NEW.n < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'below zero', MYSQL_ERRNO = 1644; END IF; SET NEW.changed = OLD.changed + step; END
 CREATE TRIGGER trig_bd BEFORE DELETE ON trig FOR EACH ROW IF OLD.v LIKE 'KEEP%' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
@@ -266,27 +266,27 @@ INSERT INTO trig (id, v, n) VALUES (1, 'a', 1), (2, 'b', 2), (3, NULL, 3), (4, '
 sorted: SELECT * FROM trig
 UPDATE trig SET n = n + 1
 UPDATE trig SET n = n WHERE id = 1
-UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
+error 1644: UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
 sorted: SELECT * FROM trig
-DELETE FROM trig WHERE id IN (3, 4)
-DELETE FROM trig WHERE v = 'KEEP!'
+error 1644: DELETE FROM trig WHERE id IN (3, 4)
+error 1644: DELETE FROM trig WHERE v = 'KEEP!'
 sorted: SELECT * FROM trig
 REPLACE INTO trig (id, v, n) VALUES (1, 'again', 7), (6, 'new', 8)
 INSERT INTO trig (id, v, n) VALUES (2, 'twice', 1) ON DUPLICATE KEY UPDATE n = n + 10
 INSERT IGNORE INTO trig (id, v, n) VALUES (2, 'twice', 1), (7, 'seven', 7)
 sorted: SELECT * FROM trig
 CREATE TRIGGER trig_au AFTER UPDATE ON trig FOR EACH ROW BEGIN IF NEW.v = 'it''s\n"x"' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = "odd"; END IF; END
-UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
+error 1644: UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
 UPDATE trig SET v = 'its' WHERE id = 5
 DROP TRIGGER trig_bi
 DROP TRIGGER IF EXISTS trig_bi
-DROP TRIGGER trig_bi
+error 1360: DROP TRIGGER trig_bi
 INSERT INTO trig (id, v, n) VALUES (8, 'eight', 8), (9, 'nine', 9)
 sorted: SELECT * FROM trig
 SELECT TRIGGER_NAME, EVENT_MANIPULATION, ACTION_TIMING, ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = 'trig' ORDER BY TRIGGER_NAME
 DROP TABLE trig
 -- Values for generated columns
-CREATE TABLE computed (id INT NOT NULL PRIMARY KEY, a INT, g INT AS (a * 2) PERSISTENT) COMMENT 'shard by hash(id)'
+CREATE TABLE computed (id INT NOT NULL PRIMARY KEY, a INT, g INT AS (a * 2) STORED) COMMENT 'shard by hash(id)'
 INSERT INTO computed (id, a) VALUES (1, 1), (2, 2), (3, 3)
 UPDATE computed SET g = DEFAULT, a = 5 ORDER BY id LIMIT 1
 INSERT INTO computed (id, a) SELECT id + 20, a FROM computed
@@ -332,8 +332,8 @@ SELECT * FROM aq ORDER BY a
 SET sql_mode = DEFAULT
 -- Settings for the next transaction apply to the one that starts
 SET TRANSACTION READ ONLY
-UPDATE aq SET b = 1
-UPDATE aq SET b = 2
+error 1792: UPDATE aq SET b = 1
+error 1792: UPDATE aq SET b = 2
 SELECT * FROM aq ORDER BY a
 INSERT INTO aq VALUES (50, 1), (51, 1)
 SET autocommit = 0

@@ -20,7 +20,8 @@ INSERT INTO moments SELECT seq, NULLIF('2026-01-28' + INTERVAL seq MOD 9 DAY, '2
 SELECT id, {{t // tu // i // big // bu // z // d // wide // f // dbl // b // y}} AS x FROM numbers {{ // WHERE id < 25 // WHERE i > 0 AND id <> 7}} ORDER BY x {{ // DESC}}, id {{ // LIMIT 9 // LIMIT 20, 5}};
 SELECT {{t // tu // i // big // bu // z // d // wide // f // dbl // y}} AS x, {{COUNT(*) // SUM(i) // SUM(d) // AVG(tu) // MAX(id) // MIN(d), MAX(d)}} AS a FROM numbers GROUP BY x ORDER BY x;
 SELECT {{SUM // AVG // MIN // MAX // COUNT // BIT_AND // BIT_OR // BIT_XOR // STD // VAR_SAMP}}({{t // tu // i // big // bu // z // d // wide // y}}) FROM numbers {{ // WHERE id MOD 3 = 1 // WHERE id > 1000}};
-SELECT {{SUM // AVG // MIN // MAX}}({{tu + i // d * 2 // -d // d / 3 // tu * d // ABS(i) // i + 0.5 // d * d * d // tu MOD 4}}) FROM numbers {{ // WHERE id < 30 // GROUP BY y ORDER BY y}};
+SELECT {{SUM // AVG // MIN // MAX}}({{CAST(tu AS SIGNED) + i // d * 2 // -d // d / 3 // tu * d // ABS(i) // i + 0.5 // d * d * d // tu MOD 4}}) FROM numbers {{ // WHERE id < 30 // GROUP BY y ORDER BY y}};
+error 1690: SELECT {{SUM // AVG // MIN // MAX}}(tu + i) FROM numbers {{ // GROUP BY y ORDER BY y}};
 SELECT DISTINCT {{t // tu // i, y // big // bu // z, tu // d // f // dbl // b // y}} FROM numbers;
 SELECT COUNT(*) FROM numbers WHERE {{t // tu // i // big // bu // z // d // wide // dbl // b // y}} {{= 3 // > 2 // <= 1 // <> 0 // IN (1, 2, 5) // BETWEEN 1 AND 4 // IS NULL // = '3' // < 2.5 // >= 3}};
 SELECT a.id, b.id FROM numbers a JOIN numbers b ON a.{{i // tu // y // dbl // d}} = b.{{id // tu // i}} WHERE a.id < 20 ORDER BY a.id, b.id;

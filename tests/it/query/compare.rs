@@ -414,7 +414,7 @@ async fn staged_writes_preserve_row_order() {
 
 #[tokio::test]
 async fn select_columns_in_on_duplicate_key_update_agree() {
-    let mut p = Pair::new("of_query").await;
+    let mut p = Pair::new("upsert_source_columns").await;
     p.file("upsert_source_columns").await;
     let sql = "INSERT INTO t SELECT id, a FROM s ON DUPLICATE KEY UPDATE v = DEFAULT(a)";
     let (code, text) = crate::harness::cluster::error_of(&mut p.ours, sql).await;
@@ -509,7 +509,7 @@ async fn hard_cases_all_succeed_and_agree() {
 
 #[tokio::test]
 async fn single_shard_corpus_agrees() {
-    let mut p = Pair::new("corpus").await;
+    let mut p = Pair::new("single_shard").await;
     p.file("single_shard").await;
     p.check(500);
 }
