@@ -12,7 +12,8 @@ use crate::query::staged_subqueries;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::cell::RefCell;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Instant;
 
 /// Runs one corpus in a database of its name, and returns the violations.
@@ -27,6 +28,16 @@ async fn compare(name: &str, proxy: &Host, reference: &Host) -> Vec<String> {
     let mut pair = Pair::between(ours, theirs, database).await.in_any_order();
     pair.file(name).await;
     pair.violations()
+}
+
+/// Loads the one named time zone that the corpora use.
+async fn load_time_zone(root: &Path, server: &Host) {
+    let out = Command::new(root.join("root/bin/mysql_tzinfo_to_sql"))
+        .args(["/usr/share/zoneinfo/Europe/Berlin", "Europe/Berlin"])
+        .output();
+    let sql = [b"USE mysql;".to_vec(), out.unwrap().stdout].concat();
+    let mut c = server.connect().await;
+    c.query_drop(sql).await.unwrap();
 }
 
 /// Needs the tables of `cross_shard.sql`.
@@ -59,6 +70,10 @@ async fn shards_with_replicas_match_a_single_server() {
     let mut cluster = Deployment::start("mysql-corpora", [zones, zones], Some(&root)).await;
     let dir = TestDir::new("mysql-corpora-reference");
     let reference = Host::with_server(&dir, 30, Some(&root));
+    // The replicas receive it from their primaries.
+    for server in [&cluster.servers[0], &cluster.servers[2], &reference] {
+        load_time_zone(&root, server).await;
+    }
     let queue = RefCell::new(Corpus::names());
     let next = || queue.borrow_mut().pop();
     let work = async |proxy: &Host| {
@@ -79,7 +94,9 @@ async fn shards_with_replicas_match_a_single_server() {
         work(&proxies[1])
     );
     assert_none(&<[_; 4]>::from(found).concat());
-    let mut ours = proxies[0].connect().await;
-    check_tables_that_are_read_twice(&mut ours, &mut reference.connect().await).await;
+    if Corpus::names().contains(&"cross_shard".to_string()) {
+        let mut ours = proxies[0].connect().await;
+        check_tables_that_are_read_twice(&mut ours, &mut reference.connect().await).await;
+    }
     assert_eq!(cluster.repair().await, 0, "a replica had to be rebuilt");
 }

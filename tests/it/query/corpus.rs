@@ -187,8 +187,12 @@ impl Corpus {
         self
     }
 
-    /// Returns the names of the files that run in one session on servers with default options.
+    /// Returns the names of the files that run in one session on servers with default options, or those
+    /// that `SHARDWRIGHT_CORPORA` lists.
     pub fn names() -> Vec<String> {
+        if let Ok(names) = std::env::var("SHARDWRIGHT_CORPORA") {
+            return names.split(',').map(String::from).collect();
+        }
         let files = std::fs::read_dir(DIRECTORY).unwrap();
         let files = files.map(|file| file.unwrap().file_name().into_string().unwrap());
         let mut names =

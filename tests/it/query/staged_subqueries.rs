@@ -72,10 +72,11 @@ impl StagedCorpus {
         }
         for prepared in [false, true] {
             let database = format!("{}_{prepared}", self.name);
-            let start = format!("CREATE DATABASE {database}; USE {database}");
-            run(ours, &[&start]).await;
-            run(theirs, &[&start]).await;
-            for line in &lines {
+            let start = Corpus::parse(
+                self.name,
+                &format!("CREATE DATABASE {database}\nUSE {database}"),
+            );
+            for line in start.lines.iter().chain(&lines) {
                 let sql = &line.sql;
                 let params = if sql == self.with_values {
                     Some(Params::from((3, 4)))
