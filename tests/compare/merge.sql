@@ -12,7 +12,7 @@ INSERT INTO m VALUES (4, 'c\t', 'c\t', 'c\t', 'c\t', 'c\t', 'c\t', '', 'c\t', 10
 INSERT INTO m VALUES (5, '', '', '', '', '', '', x'ff', '', 9, 9, 9.999, 9, 9.5, 9.25, '2025-12-31', '2025-12-31 23:59:59.999', '2025-12-31 23:59:59', '00:00:00', 2000, 'a', '', b'11', 9)
 INSERT INTO m VALUES (6, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 5, 5, -9999.5, -12345, -1e-5, 5e-324, '2026-02-28', '2026-02-28', '2026-02-28 00:00:00', '00:00:01', 1999, 'z', 'b', b'101', 5)
 skipped on mariadb: SET sql_mode = ''
-INSERT INTO m VALUES (7, 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 0, 77, 0.001, 0.5, 0, -0.0, '0000-00-00', '2026-02-28 00:00:00.001', '1999-01-01 00:00:00', '-00:00:01', 1970, 'm', 'q', b'0', 1)
+refused on postgres: INSERT INTO m VALUES (7, 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 'cb', 0, 77, 0.001, 0.5, 0, -0.0, '0000-00-00', '2026-02-28 00:00:00.001', '1999-01-01 00:00:00', '-00:00:01', 1970, 'm', 'q', b'0', 1)
 skipped on mariadb: SET sql_mode = DEFAULT
 INSERT INTO m VALUES (8, 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 'BC', 2147483647, 8, 8, 8, 8, 8, '2026-01-03', '2026-01-03', '2026-03-29 01:30:00', '12:00:00', 2155, 'a', 'q,b', b'111111111', 8)
 INSERT INTO m VALUES (9, 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', 'ss', -2147483648, 9223372036854775808, -8, -8, -8, -8, '2026-01-04', '2026-01-04', '2026-01-05 00:00:00', '-12:00:00', 1980, 'z', 'b', b'1000', 88)
@@ -327,8 +327,8 @@ CREATE TABLE wide (id INT NOT NULL PRIMARY KEY, u VARCHAR(255) COLLATE utf8mb4_u
 INSERT INTO wide SELECT seq, CONCAT(REPEAT('…', 171), seq), CONCAT(REPEAT('x', 1024), 9 - seq) FROM seq_1_to_8
 SELECT COUNT(DISTINCT u) FROM wide
 SELECT COUNT(*) FROM (SELECT DISTINCT u FROM wide) d
-SELECT id FROM wide ORDER BY b, id
-SELECT id FROM wide ORDER BY b, id LIMIT 1
+differs on postgres: SELECT id FROM wide ORDER BY b, id
+differs on postgres: SELECT id FROM wide ORDER BY b, id LIMIT 1
 -- Values that exceed the maximum DECIMAL precision
 CREATE TABLE vast (id INT NOT NULL PRIMARY KEY, d DECIMAL(65,0)) COMMENT 'shard by hash(id)'
 INSERT INTO vast SELECT seq, 9e64 FROM seq_1_to_6

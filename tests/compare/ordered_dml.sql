@@ -1,4 +1,5 @@
 -- Staged UPDATE and DELETE where unique and foreign keys require the ORDER BY order.
+-- mark: skipped on postgres
 CREATE TABLE ranks (k INT NOT NULL, id INT NOT NULL, pos INT, down INT AS (-id) VIRTUAL, PRIMARY KEY (k, id), UNIQUE KEY (k, pos)) COMMENT 'shard by hash(k)'
 CREATE TABLE notes (k INT NOT NULL, id INT NOT NULL, of_rank INT, PRIMARY KEY (k, id), FOREIGN KEY (k, of_rank) REFERENCES ranks (k, id)) COMMENT 'shard by hash(k)'
 INSERT INTO ranks (k, id, pos) SELECT a.seq, b.seq, b.seq FROM seq_1_to_6 a, seq_1_to_4 b

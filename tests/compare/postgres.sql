@@ -112,13 +112,13 @@ error 1242: SELECT id FROM tree WHERE id = (SELECT id FROM tree) FOR UPDATE
 SELECT id FROM tree WHERE id NOT IN (SELECT NULL FROM DUAL WHERE FALSE) ORDER BY id
 error 1365 on mysql: DELETE FROM other WHERE id % (id - 2) = 2
 COMMIT
-error 1451: DELETE FROM tree ORDER BY id
+refused on postgres: error 1451: DELETE FROM tree ORDER BY id
 SELECT id FROM tree ORDER BY id
 -- REPLACE counts an equal row once, unless the table is referenced
 REPLACE INTO other SELECT * FROM other
 REPLACE INTO other VALUES (2, 'kept'), (10, 'changed')
 SELECT * FROM other ORDER BY id
-REPLACE INTO a SELECT * FROM a WHERE id = 10
+refused on postgres: REPLACE INTO a SELECT * FROM a WHERE id = 10
 SELECT * FROM child ORDER BY id
 -- Date arithmetic
 CREATE TABLE due (id INT PRIMARY KEY, d DATE, t DATETIME(3), n INT)

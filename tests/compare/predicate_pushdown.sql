@@ -146,13 +146,13 @@ DELETE FROM l ORDER BY s, id LIMIT 3
 SELECT MAX(id) FROM l
 SET max_sort_length = DEFAULT
 -- PARTITION
-CREATE TABLE p (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)' PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (4), PARTITION mid VALUES LESS THAN (7), PARTITION high VALUES LESS THAN MAXVALUE)
-INSERT INTO p VALUES (1, 8), (2, 7), (3, 6), (4, 5), (5, 4), (6, 3), (7, 2), (8, 1)
-SELECT id, n FROM p PARTITION (low) WHERE id = 2
-SELECT id, n FROM p PARTITION (mid, high) ORDER BY id
-SELECT * FROM p ORDER BY id
+refused on postgres: CREATE TABLE p (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)' PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (4), PARTITION mid VALUES LESS THAN (7), PARTITION high VALUES LESS THAN MAXVALUE)
+skipped on postgres: INSERT INTO p VALUES (1, 8), (2, 7), (3, 6), (4, 5), (5, 4), (6, 3), (7, 2), (8, 1)
+skipped on postgres: SELECT id, n FROM p PARTITION (low) WHERE id = 2
+skipped on postgres: SELECT id, n FROM p PARTITION (mid, high) ORDER BY id
+skipped on postgres: SELECT * FROM p ORDER BY id
 -- A full-text search keeps its own index.
-CREATE TABLE f (id INT PRIMARY KEY, n INT, body TEXT, FULLTEXT (body)) COMMENT 'shard by hash(id)'
-INSERT INTO f VALUES (1, 1, 'apple'), (2, 2, 'cherry'), (3, 3, 'apple pie'), (4, 4, 'apple'), (5, 5, 'apple')
-sorted: SELECT f.id + 0 FROM f JOIN b ON b.v = f.id WHERE b.id < 4 AND MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) FOR UPDATE
-sorted: SELECT f.id + 0 FROM f LEFT JOIN b ON b.id = f.n WHERE MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) ORDER BY f.id LIMIT 2 FOR UPDATE
+refused on postgres: CREATE TABLE f (id INT PRIMARY KEY, n INT, body TEXT, FULLTEXT (body)) COMMENT 'shard by hash(id)'
+skipped on postgres: INSERT INTO f VALUES (1, 1, 'apple'), (2, 2, 'cherry'), (3, 3, 'apple pie'), (4, 4, 'apple'), (5, 5, 'apple')
+skipped on postgres: sorted: SELECT f.id + 0 FROM f JOIN b ON b.v = f.id WHERE b.id < 4 AND MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) FOR UPDATE
+skipped on postgres: sorted: SELECT f.id + 0 FROM f LEFT JOIN b ON b.id = f.n WHERE MATCH (body) AGAINST ('apple' IN BOOLEAN MODE) ORDER BY f.id LIMIT 2 FOR UPDATE

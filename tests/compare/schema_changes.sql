@@ -4,33 +4,33 @@ CREATE TABLE many (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
 CREATE TABLE other (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
 CREATE TABLE same (id INT PRIMARY KEY, n INT) COMMENT 'shard by reference'
 INSERT INTO many VALUES (1, 1), (2, 2), (3, 3), (4, 4)
-ANALYZE TABLE many, same
-CHECK TABLE many, same
-OPTIMIZE TABLE many
+differs on postgres: ANALYZE TABLE many, same
+differs on postgres: CHECK TABLE many, same
+differs on postgres: OPTIMIZE TABLE many
 -- Tables of all placements in one statement, and nonexistent tables.
 INSERT INTO one VALUES (1, 1)
 INSERT INTO same VALUES (1, 2)
 CREATE VIEW seen AS SELECT id FROM many
-CHECKSUM TABLE one, many, same
-CHECKSUM TABLE many /*!50000 , one */
-CHECKSUM TABLE many, nowhere, schema_changes.one, seen, `other` EXTENDED;
+refused on postgres: CHECKSUM TABLE one, many, same
+refused on postgres: CHECKSUM TABLE many /*!50000 , one */
+refused on postgres: CHECKSUM TABLE many, nowhere, schema_changes.one, seen, `other` EXTENDED;
 SHOW WARNINGS
-CHECKSUM TABLE nowhere, many QUICK
-error 1066: CHECKSUM TABLE many, one, many
-CHECK TABLE many, nowhere, one, seen, same FAST QUICK
-ANALYZE LOCAL TABLE nowhere, many, one
-OPTIMIZE TABLES one, many, nowhere
-REPAIR TABLE many, one
+refused on postgres: CHECKSUM TABLE nowhere, many QUICK
+refused on postgres: error 1066: CHECKSUM TABLE many, one, many
+differs on postgres: CHECK TABLE many, nowhere, one, seen, same FAST QUICK
+differs on postgres: ANALYZE LOCAL TABLE nowhere, many, one
+differs on postgres: OPTIMIZE TABLES one, many, nowhere
+differs on postgres: REPAIR TABLE many, one
 DROP VIEW seen
 
-LOCK TABLES one WRITE, many WRITE, same WRITE
+refused on postgres: LOCK TABLES one WRITE, many WRITE, same WRITE
 ALTER TABLE one ADD m INT NOT NULL DEFAULT 3, MODIFY n BIGINT
 ALTER TABLE many ADD m INT DEFAULT 7
-error 1100: ALTER TABLE other ADD m INT
+skipped on postgres: error 1100: ALTER TABLE other ADD m INT
 CREATE INDEX by_m ON many (m)
 INSERT INTO many VALUES (5, 5, 5), (6, 6, 6), (7, 7, 7)
 SELECT * FROM many ORDER BY id
-CHECKSUM TABLE many
+refused on postgres: CHECKSUM TABLE many
 DROP INDEX by_m ON many
 TRUNCATE TABLE many
 DROP TABLE same

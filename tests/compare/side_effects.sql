@@ -4,7 +4,7 @@ INSERT INTO t VALUES (1, 1), (2, 2), (3, 3), (4, 4)
 -- CHECKSUM TABLE sees the transaction, and does not end it.
 BEGIN
 UPDATE t SET v = 15
-CHECKSUM TABLE t
+refused on postgres: CHECKSUM TABLE t
 ROLLBACK
 SELECT * FROM t ORDER BY id
 -- Each server flavor supports one of these names.
@@ -37,7 +37,7 @@ ALTER TABLE tree ADD n INT, ALGORITHM = COPY
 -- Documents keep their types when passed through triggers.
 CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)
-CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
+refused on postgres: CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
 UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
 SELECT j, n, JSON_TYPE(JSON_EXTRACT(j, '$.d')) AS kind FROM docs WHERE id = 1
 -- A rejected schema change has no effect.
@@ -89,17 +89,17 @@ INSERT INTO codes VALUES (1)
 error 1701: TRUNCATE codes
 error 1451 on mariadb: error 3730 on mysql: DROP TABLE codes
 SELECT id FROM codes
-CREATE TABLE parted (id INT NOT NULL PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100))
-refused: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE t
+refused on postgres: CREATE TABLE parted (id INT NOT NULL PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100))
+skipped on postgres: refused: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE t
 CREATE TABLE whole (id INT NOT NULL PRIMARY KEY, v INT)
-ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE whole
+skipped on postgres: ALTER TABLE parted EXCHANGE PARTITION p0 WITH TABLE whole
 -- The result is the same whichever shard holds the violating row.
-CREATE TABLE texts (k INT NOT NULL PRIMARY KEY, a INT, s VARCHAR(9), FULLTEXT (s)) COMMENT 'shard by hash(k)'
-INSERT INTO texts VALUES (1, NULL, 'a'), (3, 1, 'b')
-error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
-UPDATE texts SET a = IF(k = 1, 1, NULL)
-error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
-SELECT * FROM texts ORDER BY k
+refused on postgres: CREATE TABLE texts (k INT NOT NULL PRIMARY KEY, a INT, s VARCHAR(9), FULLTEXT (s)) COMMENT 'shard by hash(k)'
+skipped on postgres: INSERT INTO texts VALUES (1, NULL, 'a'), (3, 1, 'b')
+skipped on postgres: error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+skipped on postgres: UPDATE texts SET a = IF(k = 1, 1, NULL)
+skipped on postgres: error 1265 on mariadb: error 1846 on mysql: same code: ALTER TABLE texts CHANGE a c INT NOT NULL, ALGORITHM = INPLACE
+skipped on postgres: SELECT * FROM texts ORDER BY k
 -- A temporary table needs at least one visible column.
 CREATE TABLE hidden (id INT NOT NULL DEFAULT 1 INVISIBLE PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
 SELECT COUNT(*) FROM hidden JOIN t

@@ -181,7 +181,7 @@ SHOW VARIABLES LIKE 'sql_mode'
 SHOW ENGINES
 error 1064: SELEC 1
 error 1064: SELECT * FROM
-error 1064: INSERT INTO h
+refused: error 1064: INSERT INTO h
 error 1064: SELECT 'unterminated
 ALTER TABLE h ADD COLUMN extra INT DEFAULT 3
 SELECT * FROM h WHERE id = 60
@@ -209,7 +209,7 @@ CREATE TABLE `user` (id INT PRIMARY KEY, `count` INT) COMMENT 'shard by hash(id)
 CREATE TABLE `uuid` (id INT PRIMARY KEY, `rand` INT) COMMENT 'shard by reference'
 INSERT INTO user (id, count) VALUES (1, 2), (2, 3), (3, 4)
 REPLACE INTO user(id, count) VALUES (1, 5)
-error 1364: INSERT INTO user () VALUES ()
+refused: error 1364: INSERT INTO user () VALUES ()
 INSERT user (id) VALUES (9)
 INSERT INTO uuid (id, rand) VALUES (1, 2)
 UPDATE uuid SET rand = 3
@@ -249,7 +249,7 @@ SELECT DISTINCT STRAIGHT_JOIN h.id, h.b FROM h WHERE id = 1
 CREATE TABLE s (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, t TEXT)
 INSERT INTO s (t) VALUES ('one'), ('two')
 SELECT STRAIGHT_JOIN SQL_NO_CACHE s.id, s.t FROM s ORDER BY id
-SELECT STRAIGHT_JOIN s.id, x.t FROM s STRAIGHT_JOIN s x ON x.id = s.id ORDER BY s.id
+SELECT STRAIGHT_JOIN s.id, x.t FROM s STRAIGHT_JOIN s x ON x.id = s.id ORDER BY s.id /* any plan */
 SELECT id, (SELECT STRAIGHT_JOIN x.b FROM h x WHERE x.id = h.id) AS q FROM h WHERE id = 1
 INSERT INTO s (t) SELECT STRAIGHT_JOIN s.t FROM s WHERE s.id = 1
 EXPLAIN SELECT id FROM h WHERE id = 1

@@ -1,17 +1,17 @@
 -- Tables created from objects that exist on only one connection.
 SET @i = 0
-CREATE TABLE counted AS SELECT @i := @i + 1 AS i FROM (SELECT 1 UNION SELECT 2) two
-SELECT @i, i FROM counted
+refused on postgres: CREATE TABLE counted AS SELECT @i := @i + 1 AS i FROM (SELECT 1 UNION SELECT 2) two
+skipped on postgres: SELECT @i, i FROM counted
 CREATE TEMPORARY TABLE own (id INT PRIMARY KEY, w VARCHAR(9))
 INSERT INTO own VALUES (1, 'a'), (2, 'b'), (3, 'b')
-CREATE TABLE kept (n INT AUTO_INCREMENT PRIMARY KEY, twice INT AS (id * 2)) SELECT * FROM own
+refused on postgres: CREATE TABLE kept (n INT AUTO_INCREMENT PRIMARY KEY, twice INT AS (id * 2)) SELECT * FROM own
 SELECT LAST_INSERT_ID()
-SELECT * FROM kept
-error 1062: CREATE TABLE failed (UNIQUE (w)) SELECT * FROM own
+skipped on postgres: SELECT * FROM kept
+refused on postgres: error 1062: CREATE TABLE failed (UNIQUE (w)) SELECT * FROM own
 error 1146: SELECT * FROM failed
 SET autocommit = 0
-CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
+refused on postgres: CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
 SHOW WARNINGS
 ROLLBACK
-SHOW CREATE TABLE fewer
-SELECT * FROM fewer
+skipped on postgres: SHOW CREATE TABLE fewer
+skipped on postgres: SELECT * FROM fewer

@@ -1,4 +1,5 @@
 -- Shard-local triggers, and staged writes on their tables.
+-- mark: skipped on postgres
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, c INT, v VARCHAR(20), at DATETIME) COMMENT 'shard by hash(id)'
 CREATE TABLE log (of_id INT NOT NULL, n INT NOT NULL, what VARCHAR(40), PRIMARY KEY (of_id, n)) COMMENT 'shard by hash(of_id)'
 CREATE TABLE sums (id INT NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'

@@ -1,4 +1,5 @@
 -- Staged UPDATE of tables with triggers.
+-- mark: skipped on postgres
 -- reads: cross-shard
 CREATE TABLE t (k INT NOT NULL, id INT NOT NULL, v INT NOT NULL, name VARCHAR(9), runs INT NOT NULL DEFAULT 0, at TIMESTAMP NULL, touched TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP, twice INT AS (v * 2) VIRTUAL, PRIMARY KEY (k, id), UNIQUE KEY (k, name)) COMMENT 'shard by hash(k)'
 CREATE TABLE log (k INT NOT NULL, n INT NOT NULL, what VARCHAR(80), PRIMARY KEY (k, n)) COMMENT 'shard by hash(k)'

@@ -36,7 +36,7 @@ refused: SELECT JSON_ARRAY(is_third) FROM shown_flags
 refused: SELECT letter + 0 FROM flags
 -- Ids generated later are greater than an id set by an UPDATE.
 CREATE TABLE counted (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, v INT) COMMENT 'shard by hash(id)'
-INSERT INTO counted (v) VALUES (1), (2)
-UPDATE counted SET id = 50 WHERE v = 2
-INSERT INTO counted (v) VALUES (3)
+refused on postgres: INSERT INTO counted (v) VALUES (1), (2)
+refused on postgres: UPDATE counted SET id = 50 WHERE v = 2
+refused on postgres: INSERT INTO counted (v) VALUES (3)
 SELECT * FROM counted ORDER BY id

@@ -8,10 +8,10 @@ CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, r VARCHAR(10), x INT) COMMENT 'sh
 CREATE TABLE lone (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, v VARCHAR(20), n INT)
 CREATE TABLE ids (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, v VARCHAR(20)) COMMENT 'shard by hash(id)'
 CREATE TABLE named (id BIGINT NOT NULL AUTO_INCREMENT, name VARCHAR(20) NOT NULL, n INT DEFAULT 0, PRIMARY KEY (id, name), UNIQUE KEY (name)) COMMENT 'shard by hash(name)'
-CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, d DECIMAL(40,10), f FLOAT, db DOUBLE, b BIT(12), dt DATE, dtt DATETIME(6), ts TIMESTAMP(2) NULL, ti TIME(3), y YEAR, c CHAR(5) CHARACTER SET latin1, vb VARBINARY(10), tx TEXT, e ENUM('x','y',''), s SET('p','q'), j JSON, ge GEOMETRY, bn BINARY(3), g INT AS (i + 1), gs VARCHAR(20) AS (CONCAT(RTRIM(c), '!')) STORED) COMMENT 'shard by hash(id)'
+refused on postgres: CREATE TABLE types (id INT NOT NULL PRIMARY KEY, i TINYINT, un BIGINT UNSIGNED, d DECIMAL(40,10), f FLOAT, db DOUBLE, b BIT(12), dt DATE, dtt DATETIME(6), ts TIMESTAMP(2) NULL, ti TIME(3), y YEAR, c CHAR(5) CHARACTER SET latin1, vb VARBINARY(10), tx TEXT, e ENUM('x','y',''), s SET('p','q'), j JSON, ge GEOMETRY, bn BINARY(3), g INT AS (i + 1), gs VARCHAR(20) AS (CONCAT(RTRIM(c), '!')) STORED) COMMENT 'shard by hash(id)'
 INSERT INTO a VALUES (1, 1, 'one', 10), (2, 1, 'two', 20), (3, 2, 'three', 30), (4, 2, 'four', NULL), (5, 3, NULL, 50), (6, NULL, 'six', 60), (7, 9, 'Seven', 70)
 INSERT INTO ref VALUES (1, 'x', 1), (2, 'y', 2), (3, 'z', NULL)
-INSERT INTO types VALUES (1, -5, 18446744073709551615, 123456789012345678901234567890.0123456789, 0.1, 1.1, b'101', '2026-01-01', '2026-01-01 10:00:00.123456', '2026-03-29 01:30:00.25', '-838:59:59', 2026, 'äb', x'00ff27', 'it''s\n\\', 'y', 'p,q', '{"a": [1, 2.50]}', POINT(1, 2), 'a', DEFAULT, DEFAULT), (2, NULL, 0, -0.5, -3.25e10, 1e300, b'0', '1000-01-01', '1000-01-01', NULL, '00:00:00.001', 1901, '', '', '', 'x', '', 'null', NULL, x'000000', DEFAULT, DEFAULT), (3, 127, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULT, DEFAULT)
+skipped on postgres: INSERT INTO types VALUES (1, -5, 18446744073709551615, 123456789012345678901234567890.0123456789, 0.1, 1.1, b'101', '2026-01-01', '2026-01-01 10:00:00.123456', '2026-03-29 01:30:00.25', '-838:59:59', 2026, 'äb', x'00ff27', 'it''s\n\\', 'y', 'p,q', '{"a": [1, 2.50]}', POINT(1, 2), 'a', DEFAULT, DEFAULT), (2, NULL, 0, -0.5, -3.25e10, 1e300, b'0', '1000-01-01', '1000-01-01', NULL, '00:00:00.001', 1901, '', '', '', 'x', '', 'null', NULL, x'000000', DEFAULT, DEFAULT), (3, 127, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, DEFAULT, DEFAULT)
 -- The OK packet reports LAST_INSERT_ID(expr), also if undo triggers run after it
 CREATE TABLE counters (k INT NOT NULL PRIMARY KEY, v BIGINT) COMMENT 'shard by hash(k)'
 INSERT INTO counters VALUES (1, 10), (2, 20)
@@ -89,14 +89,14 @@ SELECT * FROM ids ORDER BY id
 SELECT LAST_INSERT_ID()
 INSERT INTO ids SELECT 100 + id, r FROM ref WHERE id < 3 ORDER BY id
 SELECT LAST_INSERT_ID()
-INSERT INTO types (id, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn) SELECT id + 10, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn FROM types
-sorted: SELECT * FROM types
-INSERT INTO types (id, i, c, tx) SELECT id + 20, b, e, b FROM types WHERE id < 3
-error 1264: INSERT INTO types (id, i) SELECT id + 30, dt FROM types WHERE id = 1
-error 1265: INSERT INTO types (id, e) SELECT id + 40, 'no such' FROM types
-INSERT IGNORE INTO types (id, e, i) SELECT id + 40, 'no such', 1000 FROM types WHERE id < 3
+skipped on postgres: INSERT INTO types (id, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn) SELECT id + 10, i, un, d, f, db, b, dt, dtt, ts, ti, y, c, vb, tx, e, s, j, ge, bn FROM types
+skipped on postgres: sorted: SELECT * FROM types
+skipped on postgres: INSERT INTO types (id, i, c, tx) SELECT id + 20, b, e, b FROM types WHERE id < 3
+skipped on postgres: error 1264: INSERT INTO types (id, i) SELECT id + 30, dt FROM types WHERE id = 1
+skipped on postgres: error 1265: INSERT INTO types (id, e) SELECT id + 40, 'no such' FROM types
+skipped on postgres: INSERT IGNORE INTO types (id, e, i) SELECT id + 40, 'no such', 1000 FROM types WHERE id < 3
 sorted: SHOW WARNINGS
-sorted: SELECT * FROM types
+skipped on postgres: sorted: SELECT * FROM types
 -- RETURNING of inserted rows
 skipped on mysql: INSERT INTO a (id, g, v) VALUES (2003, 1, 'c'), (2001, 1, 'a'), (2002, 2, 'b'), (2004, 3, NULL) RETURNING id, UPPER(v) AS up, g + 1
 SELECT FOUND_ROWS(), ROW_COUNT()
@@ -188,6 +188,7 @@ UPDATE (SELECT 1 AS id, 8 AS v) d JOIN ref ON ref.id = d.id SET ref.x = d.v
 SELECT a.id, ref.r, ref.x FROM a JOIN ref ON ref.id = a.g ORDER BY a.id /* any plan */
 UPDATE a SET n = 77, v = RIGHT(NOW(6), 15)
 SELECT COUNT(DISTINCT v) FROM a
+UPDATE a SET v = CONCAT('v', id)
 ALTER TABLE ref ADD made DATETIME(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6)
 SELECT COUNT(DISTINCT ref.made) FROM a JOIN ref ON ref.id = a.g
 ALTER TABLE ref DROP made
@@ -227,10 +228,10 @@ sorted: SELECT * FROM u
 UPDATE two SET k = UPPER(k)
 error 1406: UPDATE two SET k = 'longer than ten characters' WHERE n = 1
 sorted: SELECT * FROM two
-UPDATE types SET id = id + 1000, i = 3
-sorted: SELECT * FROM types
-UPDATE types SET i = 4 ORDER BY id LIMIT 2
-sorted: SELECT * FROM types
+skipped on postgres: UPDATE types SET id = id + 1000, i = 3
+skipped on postgres: sorted: SELECT * FROM types
+skipped on postgres: UPDATE types SET i = 4 ORDER BY id LIMIT 2
+skipped on postgres: sorted: SELECT * FROM types
 -- in a transaction
 START TRANSACTION
 INSERT INTO u SELECT id + 5000, 1, 1 FROM u
@@ -257,28 +258,28 @@ SET autocommit = 1
 sorted: SELECT * FROM u
 -- Triggers that access only their own row
 CREATE TABLE trig (id INT NOT NULL PRIMARY KEY, v VARCHAR(40), n INT, changed INT NOT NULL DEFAULT 0, made DATETIME) COMMENT 'shard by hash(id)'
-CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = UPPER(COALESCE(NEW.v, 'none')), NEW.made = '2026-01-01'
-error 1359: CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = 'x'
-CREATE TRIGGER trig_second BEFORE INSERT ON trig FOR EACH ROW FOLLOWS trig_bi SET NEW.v = CONCAT(NEW.v, '!')
-CREATE TRIGGER trig_bu BEFORE UPDATE ON trig FOR EACH ROW BEGIN DECLARE step INT DEFAULT 1; IF NEW.n < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'below zero', MYSQL_ERRNO = 1644; END IF; SET NEW.changed = OLD.changed + step; END
-CREATE TRIGGER trig_bd BEFORE DELETE ON trig FOR EACH ROW IF OLD.v LIKE 'KEEP%' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
+refused on postgres: CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = UPPER(COALESCE(NEW.v, 'none')), NEW.made = '2026-01-01'
+skipped on postgres: error 1359: CREATE TRIGGER trig_bi BEFORE INSERT ON trig FOR EACH ROW SET NEW.v = 'x'
+refused on postgres: CREATE TRIGGER trig_second BEFORE INSERT ON trig FOR EACH ROW FOLLOWS trig_bi SET NEW.v = CONCAT(NEW.v, '!')
+refused on postgres: CREATE TRIGGER trig_bu BEFORE UPDATE ON trig FOR EACH ROW BEGIN DECLARE step INT DEFAULT 1; IF NEW.n < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'below zero', MYSQL_ERRNO = 1644; END IF; SET NEW.changed = OLD.changed + step; END
+refused on postgres: CREATE TRIGGER trig_bd BEFORE DELETE ON trig FOR EACH ROW IF OLD.v LIKE 'KEEP%' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
 INSERT INTO trig (id, v, n) VALUES (1, 'a', 1), (2, 'b', 2), (3, NULL, 3), (4, 'keep', 4), (5, 'e', 5)
 sorted: SELECT * FROM trig
 UPDATE trig SET n = n + 1
 UPDATE trig SET n = n WHERE id = 1
-error 1644: UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
+skipped on postgres: error 1644: UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
 sorted: SELECT * FROM trig
-error 1644: DELETE FROM trig WHERE id IN (3, 4)
-error 1644: DELETE FROM trig WHERE v = 'KEEP!'
+skipped on postgres: error 1644: DELETE FROM trig WHERE id IN (3, 4)
+skipped on postgres: error 1644: DELETE FROM trig WHERE v = 'KEEP!'
 sorted: SELECT * FROM trig
 REPLACE INTO trig (id, v, n) VALUES (1, 'again', 7), (6, 'new', 8)
 INSERT INTO trig (id, v, n) VALUES (2, 'twice', 1) ON DUPLICATE KEY UPDATE n = n + 10
 INSERT IGNORE INTO trig (id, v, n) VALUES (2, 'twice', 1), (7, 'seven', 7)
 sorted: SELECT * FROM trig
-CREATE TRIGGER trig_au AFTER UPDATE ON trig FOR EACH ROW BEGIN IF NEW.v = 'it''s\n"x"' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = "odd"; END IF; END
-error 1644: UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
+refused on postgres: CREATE TRIGGER trig_au AFTER UPDATE ON trig FOR EACH ROW BEGIN IF NEW.v = 'it''s\n"x"' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = "odd"; END IF; END
+skipped on postgres: error 1644: UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
 UPDATE trig SET v = 'its' WHERE id = 5
-DROP TRIGGER trig_bi
+skipped on postgres: DROP TRIGGER trig_bi
 DROP TRIGGER IF EXISTS trig_bi
 error 1360: DROP TRIGGER trig_bi
 INSERT INTO trig (id, v, n) VALUES (8, 'eight', 8), (9, 'nine', 9)
@@ -286,11 +287,11 @@ sorted: SELECT * FROM trig
 SELECT TRIGGER_NAME, EVENT_MANIPULATION, ACTION_TIMING, ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = 'trig' ORDER BY TRIGGER_NAME
 DROP TABLE trig
 -- Values for generated columns
-CREATE TABLE computed (id INT NOT NULL PRIMARY KEY, a INT, g INT AS (a * 2) STORED) COMMENT 'shard by hash(id)'
-INSERT INTO computed (id, a) VALUES (1, 1), (2, 2), (3, 3)
-UPDATE computed SET g = DEFAULT, a = 5 ORDER BY id LIMIT 1
-INSERT INTO computed (id, a) SELECT id + 20, a FROM computed
-sorted: SELECT * FROM computed
+refused on postgres: CREATE TABLE computed (id INT NOT NULL PRIMARY KEY, a INT, g INT AS (a * 2) STORED) COMMENT 'shard by hash(id)'
+skipped on postgres: INSERT INTO computed (id, a) VALUES (1, 1), (2, 2), (3, 3)
+skipped on postgres: UPDATE computed SET g = DEFAULT, a = 5 ORDER BY id LIMIT 1
+skipped on postgres: INSERT INTO computed (id, a) SELECT id + 20, a FROM computed
+skipped on postgres: sorted: SELECT * FROM computed
 -- Effects of a schema change on rows
 SET sql_mode = ''
 CREATE TABLE cut (id INT NOT NULL PRIMARY KEY, v VARCHAR(10)) COMMENT 'shard by hash(id)'
@@ -298,11 +299,11 @@ INSERT INTO cut VALUES (1, 'abcdef'), (2, 'abcdef'), (3, 'abcdef'), (4, 'abcdef'
 ALTER TABLE cut MODIFY v VARCHAR(3)
 SET sql_mode = DEFAULT
 sorted: SELECT * FROM cut
-DROP TABLE cut, computed
+skipped on postgres: DROP TABLE cut, computed
 -- Dates that were valid when stored
 SET sql_mode = 'ALLOW_INVALID_DATES'
 CREATE TABLE odd (id INT NOT NULL PRIMARY KEY, dt DATE, v INT) COMMENT 'shard by hash(id)'
-INSERT INTO odd VALUES (1, '2020-02-31', 1), (2, '2020-01-01', 1), (3, '2021-04-31', 1)
+refused on postgres: INSERT INTO odd VALUES (1, '2020-02-31', 1), (2, '2020-01-01', 1), (3, '2021-04-31', 1)
 SET sql_mode = DEFAULT
 UPDATE odd SET v = 2 ORDER BY id LIMIT 2
 SELECT id, dt, v FROM odd ORDER BY id
