@@ -54,18 +54,18 @@ INSERT INTO n (id, name, day, v) VALUES (NULL, 'b', '2026-01-03', 5) ON DUPLICAT
 INSERT INTO n VALUES (DEFAULT, 'a', '2026-01-01', 6) ON DUPLICATE KEY UPDATE day = VALUES(day), v = VALUES(v)
 SELECT * FROM n ORDER BY id
 -- Existing ids may be supplied, because ORMs save the rows they have read.
-INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
-INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE id = VALUES(id), v = VALUES(v)
-INSERT INTO o (id, u, v) VALUES (4, 5, 21), (5, 6, 22), (1, 1, 23), (6, 7, 24) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
-INSERT INTO o (id, u) VALUES (4, 5), (5, 6) ON DUPLICATE KEY UPDATE id = id
-INSERT INTO o (id, u, v) VALUES (4, 5, 25), (DEFAULT, 2, 26) ON DUPLICATE KEY UPDATE v = VALUES(v)
+refused on postgres: INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
+refused on postgres: INSERT INTO o (id, u, v) VALUES (1, 1, 20) ON DUPLICATE KEY UPDATE id = VALUES(id), v = VALUES(v)
+refused on postgres: INSERT INTO o (id, u, v) VALUES (4, 5, 21), (5, 6, 22), (1, 1, 23), (6, 7, 24) ON DUPLICATE KEY UPDATE u = VALUES(u), v = VALUES(v)
+refused on postgres: INSERT INTO o (id, u) VALUES (4, 5), (5, 6) ON DUPLICATE KEY UPDATE id = id
+refused on postgres: INSERT INTO o (id, u, v) VALUES (4, 5, 25), (DEFAULT, 2, 26) ON DUPLICATE KEY UPDATE v = VALUES(v)
 SET character_set_results = latin1
-INSERT INTO n VALUES (3, 'Ä', '2026-01-02', 7) ON DUPLICATE KEY UPDATE name = VALUES(name), v = 8
+refused on postgres: INSERT INTO n VALUES (3, 'Ä', '2026-01-02', 7) ON DUPLICATE KEY UPDATE name = VALUES(name), v = 8
 SET character_set_results = utf8mb4
 SELECT * FROM n ORDER BY id
 error 1406: UPDATE o SET s = 'too long' WHERE id = 1
-REPLACE INTO o VALUES (5, 6, 27, 'r')
-INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
+refused on postgres: REPLACE INTO o VALUES (5, 6, 27, 'r')
+refused on postgres: INSERT IGNORE INTO o VALUES (6, 7, 28, 'i')
 SELECT * FROM o ORDER BY id
 -- Characters as the bytes of a key.
 INSERT INTO b VALUES ('Päge', 1), ('ö', 2), ('日本', 3), ('😀', 4)

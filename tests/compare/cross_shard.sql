@@ -240,17 +240,17 @@ SELECT SUM(g) FROM tied
 -- Filtering rows out of temporary tables neither hides errors nor duplicates rows.
 CREATE TABLE dated (id INT PRIMARY KEY, x INT, d DATE NOT NULL) COMMENT 'shard by hash(id)'
 skipped on mariadb: SET sql_mode = ''
-INSERT INTO dated VALUES (1, 2, '0000-00-00'), (2, 1, '0000-00-00'), (4, 70, '2026-01-01'), (5, 70, '2026-01-01')
+refused on postgres: INSERT INTO dated VALUES (1, 2, '0000-00-00'), (2, 1, '0000-00-00'), (4, 70, '2026-01-01'), (5, 70, '2026-01-01')
 skipped on mariadb: SET sql_mode = DEFAULT
-error 1242: SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
+skipped on postgres: error 1242: SELECT COUNT(*) FROM doc WHERE n = (SELECT x FROM dated WHERE id > 2)
 SELECT COUNT(*) FROM dated p JOIN dated q ON p.x = q.id WHERE p.d IS NULL
 UPDATE IGNORE dated SET id = id + 3 ORDER BY id LIMIT 1
 SELECT id, x FROM dated ORDER BY id
 -- Bytes that encode no valid character are preserved.
-CREATE TABLE unlettered (id INT, c VARCHAR(9) CHARSET cp1250, t TEXT CHARSET cp1250, PRIMARY KEY (id, c)) COMMENT 'shard by hash(id)'
-INSERT INTO unlettered VALUES (1, x'81', x'83'), (2, x'83', 'ž'), (4, x'81', NULL), (5, '?', ''), (6, 'Ž', x'88')
-SELECT COUNT(*) FROM unlettered a JOIN unlettered b ON a.c = b.c WHERE a.id < 2
-UPDATE unlettered SET id = id + 100
-INSERT INTO unlettered SELECT id + 100, c, t FROM unlettered
-SELECT id, HEX(c), HEX(t) FROM unlettered ORDER BY id
+refused on postgres: CREATE TABLE unlettered (id INT, c VARCHAR(9) CHARSET cp1250, t TEXT CHARSET cp1250, PRIMARY KEY (id, c)) COMMENT 'shard by hash(id)'
+skipped on postgres: INSERT INTO unlettered VALUES (1, x'81', x'83'), (2, x'83', 'ž'), (4, x'81', NULL), (5, '?', ''), (6, 'Ž', x'88')
+skipped on postgres: SELECT COUNT(*) FROM unlettered a JOIN unlettered b ON a.c = b.c WHERE a.id < 2
+skipped on postgres: UPDATE unlettered SET id = id + 100
+skipped on postgres: INSERT INTO unlettered SELECT id + 100, c, t FROM unlettered
+skipped on postgres: SELECT id, HEX(c), HEX(t) FROM unlettered ORDER BY id
 FLUSH TABLES unlettered, dated

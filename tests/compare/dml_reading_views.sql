@@ -18,7 +18,7 @@ CREATE VIEW mixed AS SELECT r.id, r.x + s.y AS z FROM r JOIN s ON s.id = r.id
 CREATE VIEW own AS SELECT id, g, v FROM t WHERE g < 3
 CREATE VIEW of_g AS SELECT g, MAX(v) AS most FROM t GROUP BY g
 CREATE VIEW thirds AS SELECT t_id, w / 3 AS third FROM o
-CREATE VIEW above AS SELECT t_id FROM thirds WHERE third > 0.66668
+refused on postgres: CREATE VIEW above AS SELECT t_id FROM thirds WHERE third > 0.66668
 CREATE ALGORITHM = TEMPTABLE VIEW kept AS SELECT t_id, w FROM o
 UPDATE t SET v = v + 1 WHERE id IN (SELECT t_id FROM large)
 UPDATE t SET v = v + 1 WHERE id IN (SELECT w FROM large)
@@ -26,13 +26,13 @@ UPDATE t SET v = (SELECT MAX(w) FROM large WHERE t_id = 1) WHERE id = 1
 UPDATE t JOIN totals ON totals.t_id = t.id SET v = v + total
 UPDATE totals a JOIN t b ON b.id = a.total SET b.v = b.v + a.t_id
 UPDATE t, by_n SET t.v = t.v + many WHERE by_n.n = t.g
-UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
+refused on postgres: UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
 UPDATE t SET v = v + 1000 WHERE g IN (SELECT t_id FROM nested) ORDER BY v DESC LIMIT 2
 UPDATE t SET v = v + (SELECT most FROM top_r) WHERE g IN (SELECT id FROM mixed)
 SELECT * FROM t ORDER BY id
 -- Unsharded and reference tables
 UPDATE IGNORE s JOIN totals ON t_id = id SET y = total
-UPDATE s SET y = y - 1 WHERE id IN (SELECT id FROM squares)
+refused on postgres: UPDATE s SET y = y - 1 WHERE id IN (SELECT id FROM squares)
 UPDATE r SET x = x + (SELECT COUNT(*) FROM large)
 UPDATE r JOIN by_n ON n = id SET x = x + many
 SELECT * FROM s ORDER BY id
@@ -59,8 +59,8 @@ DELETE FROM s WHERE id IN (SELECT t_id FROM nested)
 error 1242: UPDATE t SET v = (SELECT w FROM large)
 error 1054: UPDATE t SET v = (SELECT nothing FROM large)
 refused: UPDATE t SET v = (SELECT MAX(third) * 30000 FROM thirds)
-refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
-refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
+skipped on postgres: refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
+skipped on postgres: refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
 refused: UPDATE t SET v = 30000 * (SELECT third FROM thirds WHERE t_id = 3)
 refused: UPDATE t JOIN (SELECT * FROM thirds) d ON d.t_id = t.id + 1 SET v = third * 30000
 -- Other statements lose the same precision
@@ -89,9 +89,9 @@ DO (SELECT v FROM t WHERE id = 1)
 refused: DO (SELECT COUNT(*) FROM t)
 refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
 -- CHECKSUM TABLE on a nonexistent table
-CHECKSUM TABLE nowhere, t, no_database.t, s
+refused on postgres: CHECKSUM TABLE nowhere, t, no_database.t, s
 SHOW WARNINGS
 CHECKSUM TABLE no_database.t
-CHECKSUM TABLE no_database.t, s, nowhere
+refused on postgres: CHECKSUM TABLE no_database.t, s, nowhere
 SHOW WARNINGS
-CHECKSUM TABLE t, no_database.a, nowhere EXTENDED
+refused on postgres: CHECKSUM TABLE t, no_database.a, nowhere EXTENDED

@@ -86,19 +86,19 @@ SELECT AVG(d) FROM nines
 SELECT SUM(e) FROM nines WHERE id < 5
 SELECT g, SUM(e) FROM nines WHERE id < 5 GROUP BY g
 -- Full-text searches.
-CREATE TABLE doc (id INT NOT NULL PRIMARY KEY, t_id INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
-INSERT INTO doc SELECT seq, seq * 5 MOD 21, ELT(1 + seq MOD 4, 'apple pear', 'pear plum', 'plum', 'apple') FROM seq_1_to_24
-SELECT d.id, t.v FROM doc d JOIN t ON t.id = d.t_id WHERE MATCH (d.b) AGAINST ('+apple -pear' IN BOOLEAN MODE) ORDER BY d.id /* any plan */
-SELECT id, ROW_NUMBER() OVER (ORDER BY t_id, id) FROM doc WHERE MATCH (b) AGAINST ('plum' IN BOOLEAN MODE) AND id > 3 ORDER BY id
-SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) OR id = 4 ORDER BY id
-SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
-UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
+refused on postgres: CREATE TABLE doc (id INT NOT NULL PRIMARY KEY, t_id INT, b TEXT, FULLTEXT (b)) COMMENT 'shard by hash(id)'
+skipped on postgres: INSERT INTO doc SELECT seq, seq * 5 MOD 21, ELT(1 + seq MOD 4, 'apple pear', 'pear plum', 'plum', 'apple') FROM seq_1_to_24
+skipped on postgres: SELECT d.id, t.v FROM doc d JOIN t ON t.id = d.t_id WHERE MATCH (d.b) AGAINST ('+apple -pear' IN BOOLEAN MODE) ORDER BY d.id /* any plan */
+skipped on postgres: SELECT id, ROW_NUMBER() OVER (ORDER BY t_id, id) FROM doc WHERE MATCH (b) AGAINST ('plum' IN BOOLEAN MODE) AND id > 3 ORDER BY id
+skipped on postgres: SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) OR id = 4 ORDER BY id
+skipped on postgres: SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
+skipped on postgres: UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
 SELECT * FROM t ORDER BY id
 -- An unsharded table knows the relevance of its rows.
-CREATE TABLE words (t_id INT NOT NULL UNIQUE, b TEXT, FULLTEXT (b))
-INSERT INTO words SELECT seq, CONCAT(REPEAT('apple ', seq * 3 MOD 7), 'pear') FROM seq_1_to_14
-SELECT id, v FROM t, words WHERE id = t_id AND MATCH (b) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY MATCH (b) AGAINST ('+apple' IN NATURAL LANGUAGE MODE) DESC, id LIMIT 5 /* any plan */
-SELECT w.*, t.id FROM words w LEFT JOIN t ON t.v = w.t_id ORDER BY MATCH (w.b) AGAINST ('apple'), w.t_id, t.id /* any plan */
+refused on postgres: CREATE TABLE words (t_id INT NOT NULL UNIQUE, b TEXT, FULLTEXT (b))
+skipped on postgres: INSERT INTO words SELECT seq, CONCAT(REPEAT('apple ', seq * 3 MOD 7), 'pear') FROM seq_1_to_14
+skipped on postgres: SELECT id, v FROM t, words WHERE id = t_id AND MATCH (b) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY MATCH (b) AGAINST ('+apple' IN NATURAL LANGUAGE MODE) DESC, id LIMIT 5 /* any plan */
+skipped on postgres: SELECT w.*, t.id FROM words w LEFT JOIN t ON t.v = w.t_id ORDER BY MATCH (w.b) AGAINST ('apple'), w.t_id, t.id /* any plan */
 -- An id or key assigned to itself.
 CREATE TABLE orm (id BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY, tenant INT NOT NULL, v INT) COMMENT 'shard by hash(tenant)'
 INSERT INTO orm (tenant, v) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
@@ -118,10 +118,10 @@ SELECT GROUP_CONCAT(id ORDER BY id) FROM t
 SELECT g, GROUP_CONCAT(DISTINCT v ORDER BY v DESC SEPARATOR ' - ') FROM t GROUP BY g ORDER BY g
 SET group_concat_max_len = DEFAULT
 -- Geometry.
-CREATE TABLE places (id INT NOT NULL PRIMARY KEY, p POINT NOT NULL, area GEOMETRY, SPATIAL KEY (p)) COMMENT 'shard by hash(id)'
-INSERT INTO places SELECT seq, POINT(seq MOD 4, seq MOD 3), IF(seq MOD 3 = 0, ST_GeomFromText('POLYGON((0 0, 3 0, 3 3, 0 0))', 4326), NULL) FROM seq_1_to_14
-SELECT id, p, area, ST_SRID(area) FROM places ORDER BY id
-SELECT id FROM places ORDER BY ST_Distance(p, POINT(1, 1)), id LIMIT 5
-SELECT ST_AsText(p) AS x, COUNT(*) FROM places GROUP BY x ORDER BY x
-SELECT COUNT(DISTINCT p), COUNT(area) FROM places
-error 3033 on mysql: SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any plan */
+refused on postgres: CREATE TABLE places (id INT NOT NULL PRIMARY KEY, p POINT NOT NULL, area GEOMETRY, SPATIAL KEY (p)) COMMENT 'shard by hash(id)'
+skipped on postgres: INSERT INTO places SELECT seq, POINT(seq MOD 4, seq MOD 3), IF(seq MOD 3 = 0, ST_GeomFromText('POLYGON((0 0, 3 0, 3 3, 0 0))', 4326), NULL) FROM seq_1_to_14
+skipped on postgres: SELECT id, p, area, ST_SRID(area) FROM places ORDER BY id
+skipped on postgres: SELECT id FROM places ORDER BY ST_Distance(p, POINT(1, 1)), id LIMIT 5
+skipped on postgres: SELECT ST_AsText(p) AS x, COUNT(*) FROM places GROUP BY x ORDER BY x
+skipped on postgres: SELECT COUNT(DISTINCT p), COUNT(area) FROM places
+skipped on postgres: error 3033 on mysql: SELECT a.id, b.id, ST_AsText(a.area), ST_SRID(a.area) FROM places a JOIN places b ON ST_Contains(a.area, b.p) ORDER BY a.id, b.id /* any plan */

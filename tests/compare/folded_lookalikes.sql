@@ -1,4 +1,5 @@
 -- Aggregates that only appear computable in the proxy, or turn out to need a server.
+-- mark: skipped on postgres
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, d DOUBLE, m DOUBLE(8,2), s VARCHAR(20) COLLATE utf8mb4_general_ci, u VARCHAR(20) CHARACTER SET utf16, l VARCHAR(20) CHARACTER SET latin1, tx TEXT, bi BIT(9)) COMMENT 'shard by hash(id)'
 CREATE TABLE heap (k INT NOT NULL, d DOUBLE) COMMENT 'shard by hash(k)'

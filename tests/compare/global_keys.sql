@@ -43,7 +43,7 @@ COMMIT
 SELECT * FROM member ORDER BY id
 -- As a dump restores.
 SET unique_checks = 0, foreign_key_checks = 0
-LOCK TABLES member WRITE
+refused on postgres: LOCK TABLES member WRITE
 INSERT INTO member VALUES (31, 'j@example.com', 0), (32, 'k@example.com', 0), (34, 'l@example.com', 0)
 INSERT INTO member VALUES (35, 'm@example.com', 0)
 DELETE FROM member WHERE id = 35
@@ -57,22 +57,22 @@ SELECT * FROM member ORDER BY id
 CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, uid BIGINT NOT NULL, n INT) COMMENT 'shard by hash(uid)'
 CREATE TABLE o_his LIKE o
 INSERT INTO o (uid, n) VALUES (1, 1)
-INSERT INTO o_his SELECT * FROM o
+refused on postgres: INSERT INTO o_his SELECT * FROM o
 UPDATE o SET id = 1, n = 2 WHERE id = 1 AND uid = 1
-INSERT INTO o VALUES (500, 2, 1)
-INSERT INTO o VALUES (501, 2, 1) ON DUPLICATE KEY UPDATE n = VALUES(n)
-INSERT INTO o (uid) VALUES (4)
-error 1062: INSERT INTO o VALUES (1, 3, 0)
-error 1062: INSERT INTO o VALUES (1, 4, 0)
-INSERT INTO o VALUES (-7, 4, 0)
-error 1062: INSERT INTO o VALUES (-7, 1, 0)
-INSERT INTO o VALUES (1, 4, 7) ON DUPLICATE KEY UPDATE n = VALUES(n)
-error 1062: INSERT INTO o_his SELECT id, 4, n FROM o WHERE id = 1
-INSERT IGNORE INTO o_his SELECT id, 4, n FROM o WHERE id > 0 ORDER BY id
-error 1062: UPDATE o SET id = 1 WHERE id = 502
-UPDATE o SET id = 9 WHERE id = 502
-REPLACE INTO o VALUES (1, 5, 8)
-SELECT * FROM o ORDER BY id
+refused on postgres: INSERT INTO o VALUES (500, 2, 1)
+refused on postgres: INSERT INTO o VALUES (501, 2, 1) ON DUPLICATE KEY UPDATE n = VALUES(n)
+differs on postgres: INSERT INTO o (uid) VALUES (4)
+refused on postgres: error 1062: INSERT INTO o VALUES (1, 3, 0)
+refused on postgres: error 1062: INSERT INTO o VALUES (1, 4, 0)
+refused on postgres: INSERT INTO o VALUES (-7, 4, 0)
+skipped on postgres: error 1062: INSERT INTO o VALUES (-7, 1, 0)
+refused on postgres: INSERT INTO o VALUES (1, 4, 7) ON DUPLICATE KEY UPDATE n = VALUES(n)
+skipped on postgres: error 1062: INSERT INTO o_his SELECT id, 4, n FROM o WHERE id = 1
+refused on postgres: INSERT IGNORE INTO o_his SELECT id, 4, n FROM o WHERE id > 0 ORDER BY id
+skipped on postgres: error 1062: UPDATE o SET id = 1 WHERE id = 502
+refused on postgres: UPDATE o SET id = 9 WHERE id = 502
+refused on postgres: REPLACE INTO o VALUES (1, 5, 8)
+differs on postgres: SELECT * FROM o ORDER BY id
 SELECT * FROM o_his ORDER BY id
 -- Other types, defaults, and values that a server converts.
 CREATE TABLE kinds (id INT PRIMARY KEY, e ENUM('red', 'blue') NOT NULL DEFAULT 'red', d DATE, b BINARY(3), n DECIMAL(6,2), c CHAR(4) CHARACTER SET latin1, t TIMESTAMP(2) NULL, UNIQUE ed (e, d), UNIQUE (b), UNIQUE (n), UNIQUE (c), UNIQUE (t)) COMMENT 'shard by hash(id)'
