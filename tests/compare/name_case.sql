@@ -1,9 +1,9 @@
 -- Servers with lower_case_table_names=1: database, table and alias names are case-insensitive.
 SELECT DATABASE()
 CREATE DATABASE Other
-CREATE DATABASE OTHER
+error 1007: CREATE DATABASE OTHER
 CREATE TABLE Orders (Id INT NOT NULL PRIMARY KEY, Buyer INT, Total INT) COMMENT 'shard by hash(id)'
-CREATE TABLE ORDERS (id INT)
+error 1050: CREATE TABLE ORDERS (id INT)
 CREATE TABLE Items (Of_Order INT NOT NULL, N INT NOT NULL, PRIMARY KEY (Of_Order, N), CONSTRAINT Fk FOREIGN KEY (Of_Order) REFERENCES SHOP.oRDERS (Id) ON DELETE CASCADE) COMMENT 'shard by hash(of_order) with ORDERS'
 CREATE TABLE Log (Id INT NOT NULL PRIMARY KEY, N INT) COMMENT 'shard by hash(id)'
 CREATE TABLE OTHER.Buyers (Id INT NOT NULL PRIMARY KEY, Name VARCHAR(9)) COMMENT 'shard by reference'
@@ -22,9 +22,9 @@ DROP TRIGGER SHOP.Counted
 INSERT INTO Orders SELECT Id + 10, Buyer, Total FROM ORDERS
 SELECT COUNT(*) FROM log
 SELECT COUNT(*) FROM заказы
-SELECT * FROM Apfel
-SELECT * FROM Nothing
-SELECT * FROM NOWHERE.Nothing
+error 1146: SELECT * FROM Apfel
+error 1146: SELECT * FROM Nothing
+error 1146 on mariadb: error 1049 on mysql: SELECT * FROM NOWHERE.Nothing
 -- Qualifiers and aliases.
 SELECT ORDERS.ID, shop.orders.Total FROM Shop.Orders WHERE SHOP.oRdErS.id = 4
 SELECT O.* FROM Orders o ORDER BY O.Total DESC, o.id LIMIT 3
@@ -32,7 +32,7 @@ SELECT O.Buyer, SUM(o.Total) FROM ORDERS O GROUP BY o.Buyer ORDER BY 1
 SELECT Ord.Buyer, SUM(oRD.Total) / COUNT(DISTINCT ORD.Total) FROM ORDERS Ord GROUP BY ord.Buyer ORDER BY 2
 SELECT o.Id, I.N, B.Name FROM Orders O JOIN ITEMS i ON I.Of_Order = o.Id JOIN OTHER.buyers b ON B.Id = O.Buyer ORDER BY 1
 SELECT COUNT(*) FROM Orders JOIN orders X ON x.Id = ORDERS.Id + 1
-SELECT COUNT(*) FROM Orders a, Orders A
+error 1066: SELECT COUNT(*) FROM Orders a, Orders A
 -- The inner alias shadows the outer one, so the predicate does not constrain the outer table.
 SELECT COUNT(*) FROM Orders O WHERE EXISTS (SELECT 1 FROM Items o WHERE O.N = 1 AND O.Of_Order = 2)
 SELECT COUNT(*) FROM Orders O WHERE EXISTS (SELECT 1 FROM Log o WHERE O.Id = 2)
@@ -89,10 +89,10 @@ SELECT SUM(Other.TWICE(Total)) FROM ORDERS
 PREPARE Counting FROM 'SELECT COUNT(*) FROM SHOP.NOTES'
 EXECUTE COUNTING
 DROP TABLE COPY, ЗаКаЗы
-DROP TABLE Copy
+error 1051: DROP TABLE Copy
 USE OTHER
 SELECT DATABASE(), COUNT(*) FROM BUYERS
 DROP DATABASE oTHER
-DROP DATABASE Other
-USE OTHER
+error 1008: DROP DATABASE Other
+error 1049: USE OTHER
 USE SHOP

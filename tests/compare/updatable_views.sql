@@ -39,8 +39,8 @@ error 1369: UPDATE small SET v = v + 5
 UPDATE small SET v = v + 1 WHERE v < 10
 UPDATE keyless SET v = v + 1 WHERE twice > 100
 error 1054: UPDATE plain SET hidden = 1
-error 1288: UPDATE grouped SET nothing = 1
-error 1288: DELETE FROM grouped
+refused: error 1288: UPDATE grouped SET nothing = 1
+refused: error 1288: DELETE FROM grouped
 SELECT * FROM t ORDER BY id
 BEGIN
 DELETE FROM small

@@ -138,7 +138,7 @@ async fn random_statements_and_drivers_match_a_single_mysql_server() {
         let ours = connect_as(proxy.port, "sha2", PASSWORD).await;
         tally += crate::query::random::compare(seed, ours, connect(servers[2].port).await).await;
     }
-    tally.check_refusals(49);
+    tally.check_refusals(5);
     for driver in crate::client_protocol::clients::DRIVERS {
         crate::client_protocol::clients::run(driver, proxy.port, "sha2", PASSWORD);
     }

@@ -124,7 +124,7 @@ async fn statements_agree_with_a_single_server_in_mode_compensating() {
     // Other tests create the databases of low seeds on the plain server.
     random::compare(900_000, ours, theirs)
         .await
-        .check_refusals(49);
+        .check_refusals(15);
     let (ours, theirs) = both().await;
     let mut pair = Pair::between(ours, theirs, "compensated")
         .await

@@ -18,10 +18,10 @@ use std::time::Instant;
 
 /// Runs one corpus in a database of its name, and returns the violations.
 async fn compare(name: &str, proxy: &Host, reference: &Host) -> Vec<String> {
-    let mut ours = proxy.connect().await;
-    let mut theirs = reference.connect().await;
+    let ours = proxy.connect().await;
+    let theirs = reference.connect().await;
     if let Some(staged) = staged_subqueries::CORPORA.iter().find(|c| c.name == name) {
-        return staged.compare(&mut ours, &mut theirs).await;
+        return staged.compare(&ours, &theirs).await;
     }
     // The server has a database named `mysql`.
     let database = if name == "mysql" { "own" } else { name };

@@ -143,7 +143,7 @@ async fn results_match_a_single_mysql_server() {
         )
         .await;
     }
-    tally.check_refusals(49);
+    tally.check_refusals(10);
     let location = dir.join("backups").display().to_string();
     let (code, text) = ctl(&["backup", "create", "--to", &location, "--wait"]);
     assert_eq!(code, 0, "{text}");

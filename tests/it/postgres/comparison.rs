@@ -112,5 +112,5 @@ async fn random_statements_agree() {
         );
         tally += random::compare_placed(("on_pg_random", seed), (ours, theirs), placed).await;
     }
-    tally.check_refusals(49);
+    tally.check_refusals(5);
 }

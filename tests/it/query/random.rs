@@ -444,7 +444,7 @@ async fn random_statements_agree() {
         let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
         tally += compare(seed, ours.await, theirs.await).await;
     }
-    tally.check_refusals(49);
+    tally.check_refusals(3);
 }
 
 /// Creates and fills the tables on the shared proxy and on the plain server.

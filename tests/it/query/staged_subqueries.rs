@@ -62,8 +62,8 @@ async fn run(c: &mut Conn, list: &[&str]) {
 }
 
 impl StagedCorpus {
-    /// Runs the corpus on the proxy and on the reference server, and returns the violations.
-    pub async fn compare(&self, ours: &mut Conn, theirs: &mut Conn) -> Vec<String> {
+    /// Runs the corpus on the servers of two sessions, and returns the violations.
+    pub async fn compare(&self, ours: &Conn, theirs: &Conn) -> Vec<String> {
         let mut checker = Checker::new(theirs);
         let is_mysql = checker.has(Condition::MySql);
         let mut lines = Corpus::file(self.name).lines;
@@ -71,6 +71,9 @@ impl StagedCorpus {
             lines.push(Line::parse(self.name, sql));
         }
         for prepared in [false, true] {
+            // The driver caches prepared statements, which stay bound to their first database.
+            let ours = &mut Conn::new(ours.opts().clone()).await.unwrap();
+            let theirs = &mut Conn::new(theirs.opts().clone()).await.unwrap();
             let database = format!("{}_{prepared}", self.name);
             let start = Corpus::parse(
                 self.name,
@@ -110,11 +113,11 @@ fn is_query_or_dml(sql: &str) -> bool {
 
 #[tokio::test]
 async fn views_subqueries_and_triggers_agree() {
-    let mut ours = connect(shared().port).await;
-    let mut theirs = connect(plain().shard_port).await;
+    let ours = connect(shared().port).await;
+    let theirs = connect(plain().shard_port).await;
     let mut violations = Vec::new();
     for corpus in CORPORA {
-        violations.extend(corpus.compare(&mut ours, &mut theirs).await);
+        violations.extend(corpus.compare(&ours, &theirs).await);
     }
     assert_none(&violations);
 }

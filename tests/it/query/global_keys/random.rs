@@ -257,5 +257,5 @@ pub async fn compare(
     run(&mut ours, &["COMMIT"]).await;
     run(&mut theirs, &["COMMIT"]).await;
     let compared = count - refused;
-    Tally { compared, refused }.check_refusals(49);
+    Tally { compared, refused }.check_refusals(10);
 }

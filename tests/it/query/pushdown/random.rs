@@ -313,7 +313,7 @@ pub async fn compare(seed: u64, mut ours: Conn, mut theirs: Conn) {
             succeeded += usize::from(seen.is_ok());
         }
     }
-    tally.check_refusals(49);
+    tally.check_refusals(10);
     assert!(succeeded > statements() * 8 / 10, "{succeeded}");
 }
 
@@ -371,7 +371,7 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
             }
         }
     }
-    tally.check_refusals(49);
+    tally.check_refusals(10);
     kinds
 }
 

@@ -275,6 +275,6 @@ async fn consecutive_sessions_agree() {
     for seed in seeds_or(1..81) {
         tally += compare(seed, cluster.port, plain().shard_port).await;
     }
-    tally.check_refusals(49);
+    tally.check_refusals(3);
     cluster.stop();
 }
