@@ -18,7 +18,7 @@ CREATE VIEW mixed AS SELECT r.id, r.x + s.y AS z FROM r JOIN s ON s.id = r.id
 CREATE VIEW own AS SELECT id, g, v FROM t WHERE g < 3
 CREATE VIEW of_g AS SELECT g, MAX(v) AS most FROM t GROUP BY g
 CREATE VIEW thirds AS SELECT t_id, w / 3 AS third FROM o
-CREATE VIEW above AS SELECT t_id FROM thirds WHERE third > 0.66668
+refused on postgres: CREATE VIEW above AS SELECT t_id FROM thirds WHERE third > 0.66668
 CREATE ALGORITHM = TEMPTABLE VIEW kept AS SELECT t_id, w FROM o
 UPDATE t SET v = v + 1 WHERE id IN (SELECT t_id FROM large)
 UPDATE t SET v = v + 1 WHERE id IN (SELECT w FROM large)
@@ -26,13 +26,13 @@ UPDATE t SET v = (SELECT MAX(w) FROM large WHERE t_id = 1) WHERE id = 1
 UPDATE t JOIN totals ON totals.t_id = t.id SET v = v + total
 UPDATE totals a JOIN t b ON b.id = a.total SET b.v = b.v + a.t_id
 UPDATE t, by_n SET t.v = t.v + many WHERE by_n.n = t.g
-UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
+refused on postgres: UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
 UPDATE t SET v = v + 1000 WHERE g IN (SELECT t_id FROM nested) ORDER BY v DESC LIMIT 2
 UPDATE t SET v = v + (SELECT most FROM top_r) WHERE g IN (SELECT id FROM mixed)
 SELECT * FROM t ORDER BY id
 -- Unsharded and reference tables
 UPDATE IGNORE s JOIN totals ON t_id = id SET y = total
-UPDATE s SET y = y - 1 WHERE id IN (SELECT id FROM squares)
+refused on postgres: UPDATE s SET y = y - 1 WHERE id IN (SELECT id FROM squares)
 UPDATE r SET x = x + (SELECT COUNT(*) FROM large)
 UPDATE r JOIN by_n ON n = id SET x = x + many
 SELECT * FROM s ORDER BY id
@@ -41,9 +41,9 @@ SELECT * FROM r ORDER BY id
 UPDATE t JOIN of_g ON of_g.g = t.g SET t.v = most - t.v
 UPDATE t SET v = v + 5 WHERE v = (SELECT MAX(most) FROM of_g)
 UPDATE t JOIN own ON own.id = t.id + 1 SET t.v = own.v
-MariaDB: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
-MariaDB: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
-refused: DELETE t FROM t JOIN r ON r.id = t.g WHERE t.id IN (SELECT g FROM own)
+refused on mysql: error 1443 on mysql: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
+refused on mysql: error 1443 on mysql: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
+refused on text: error 1443: DELETE t FROM t JOIN r ON r.id = t.g WHERE t.id IN (SELECT g FROM own)
 UPDATE t SET id = id + 100 WHERE id IN (SELECT many + 2 FROM by_n)
 SELECT * FROM t ORDER BY id
 -- The transaction's own writes are visible
@@ -56,11 +56,11 @@ ROLLBACK
 DELETE FROM t USING t JOIN large ON large.w = t.id
 DELETE FROM t WHERE NOT EXISTS (SELECT 1 FROM totals WHERE t_id = t.id) ORDER BY id LIMIT 1
 DELETE FROM s WHERE id IN (SELECT t_id FROM nested)
-UPDATE t SET v = (SELECT w FROM large)
-UPDATE t SET v = (SELECT nothing FROM large)
+error 1242: UPDATE t SET v = (SELECT w FROM large)
+error 1054: UPDATE t SET v = (SELECT nothing FROM large)
 refused: UPDATE t SET v = (SELECT MAX(third) * 30000 FROM thirds)
-refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
-refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
+skipped on postgres: refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
+skipped on postgres: refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
 refused: UPDATE t SET v = 30000 * (SELECT third FROM thirds WHERE t_id = 3)
 refused: UPDATE t JOIN (SELECT * FROM thirds) d ON d.t_id = t.id + 1 SET v = third * 30000
 -- Other statements lose the same precision
@@ -89,9 +89,9 @@ DO (SELECT v FROM t WHERE id = 1)
 refused: DO (SELECT COUNT(*) FROM t)
 refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
 -- CHECKSUM TABLE on a nonexistent table
-CHECKSUM TABLE nowhere, t, no_database.t, s
+refused on postgres: CHECKSUM TABLE nowhere, t, no_database.t, s
 SHOW WARNINGS
 CHECKSUM TABLE no_database.t
-CHECKSUM TABLE no_database.t, s, nowhere
+refused on postgres: CHECKSUM TABLE no_database.t, s, nowhere
 SHOW WARNINGS
-CHECKSUM TABLE t, no_database.a, nowhere EXTENDED
+refused on postgres: CHECKSUM TABLE t, no_database.a, nowhere EXTENDED

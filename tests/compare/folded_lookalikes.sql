@@ -1,4 +1,5 @@
 -- Aggregates that only appear computable in the proxy, or turn out to need a server.
+-- mark: skipped on postgres
 -- reads: cross-shard
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, g INT, d DOUBLE, m DOUBLE(8,2), s VARCHAR(20) COLLATE utf8mb4_general_ci, u VARCHAR(20) CHARACTER SET utf16, l VARCHAR(20) CHARACTER SET latin1, tx TEXT, bi BIT(9)) COMMENT 'shard by hash(id)'
 CREATE TABLE heap (k INT NOT NULL, d DOUBLE) COMMENT 'shard by hash(k)'
@@ -8,7 +9,7 @@ INSERT INTO nulls VALUES (1, 1), (2, NULL), (3, -1), (4, 0), (5, NULL)
 INSERT INTO heap VALUES (1, 0.5), (2, 0.25), (3, 4), (4, 8)
 SELECT SUM(d), AVG(d) FROM t WHERE g = 1
 SELECT g, SUM(d) FROM t WHERE g IN (2, 3) GROUP BY g ORDER BY g
-SELECT VARIANCE(d), STD(d) FROM t WHERE g = 3
+error 1690 on mysql: SELECT VARIANCE(d), STD(d) FROM t WHERE g = 3
 SELECT g FROM t WHERE g = 4 GROUP BY g HAVING AVG(d) < 0
 SELECT ROUND(SUM(m), 30), ROUND(SUM(m), -1) FROM t
 SELECT ROUND(SUM(m), 25) FROM t
@@ -33,8 +34,8 @@ SELECT GROUP_CONCAT(u) FROM t
 SELECT GROUP_CONCAT(l SEPARATOR '€🙂') FROM t
 SELECT COUNT(DISTINCT g), STD(m) FROM t
 SELECT g, AVG(m), GROUP_CONCAT(id ORDER BY id) FROM t GROUP BY g ORDER BY COUNT(*), g
-SELECT g, SUM(m) FROM t GROUP BY g ORDER BY 3
-SELECT STD(nope) FROM t
+error 1054: SELECT g, SUM(m) FROM t GROUP BY g ORDER BY 3
+error 1054: SELECT STD(nope) FROM t
 SELECT IFNULL(GROUP_CONCAT(bi ORDER BY id), '') FROM t
 CREATE TABLE odd (id INT NOT NULL PRIMARY KEY, g INT, z INT(5) ZEROFILL, d DOUBLE, at DATETIME(6)) COMMENT 'shard by hash(id)'
 INSERT INTO odd VALUES (1, 1, 8, 0.5, '2020-01-01 10:00:01.000001'), (2, 1, 9, 1, '2020-01-01 10:00:02'), (3, 2, 70, 2, '2020-01-01 10:00:04'), (4, 2, 6, 4, NULL)
@@ -48,8 +49,8 @@ SELECT m, m * 0.1, STD(id) FROM eighths GROUP BY m ORDER BY m
 SELECT m, MIN(m * 0.1), STD(id) FROM eighths GROUP BY m ORDER BY m
 SELECT g + 1, COUNT(*) FROM odd GROUP BY g + 1 ORDER BY g + 1
 SELECT g * 1, COUNT(*) FROM odd GROUP BY g * 1 ORDER BY g * 1 DESC
-SELECT g * 1, COUNT(*) FROM odd GROUP BY g * 1 ORDER BY g * 0 DESC, 1
-SELECT g * 0, COUNT(*) FROM odd GROUP BY g * 1 ORDER BY g * 1
+error 1055 on mysql: SELECT g * 1, COUNT(*) FROM odd GROUP BY g * 1 ORDER BY g * 0 DESC, 1
+error 1055 on mysql: SELECT g * 0, COUNT(*) FROM odd GROUP BY g * 1 ORDER BY g * 1
 SET group_concat_max_len = 9
 SELECT GROUP_CONCAT(tx) FROM t
 SHOW WARNINGS

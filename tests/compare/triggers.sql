@@ -1,4 +1,5 @@
 -- Shard-local triggers, and staged writes on their tables.
+-- mark: skipped on postgres
 CREATE TABLE t (id INT NOT NULL PRIMARY KEY, c INT, v VARCHAR(20), at DATETIME) COMMENT 'shard by hash(id)'
 CREATE TABLE log (of_id INT NOT NULL, n INT NOT NULL, what VARCHAR(40), PRIMARY KEY (of_id, n)) COMMENT 'shard by hash(of_id)'
 CREATE TABLE sums (id INT NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
@@ -29,7 +30,7 @@ SELECT * FROM sums ORDER BY id
 ALTER TABLE t ADD COLUMN more INT
 ALTER TABLE log ADD COLUMN more INT
 CREATE TRIGGER kept BEFORE DELETE ON source FOR EACH ROW IF OLD.id = 3 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
-DELETE FROM source ORDER BY id LIMIT 3
+error 1644: DELETE FROM source ORDER BY id LIMIT 3
 DELETE FROM source ORDER BY id LIMIT 2
 SELECT * FROM source ORDER BY id
 DROP TABLE log, sums, t
