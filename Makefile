@@ -11,7 +11,7 @@ help:
 	@echo "make package      build a Debian package and a tarball in target/dist (needs micromamba)"
 	@echo "make image        build an OCI image archive in target/dist (needs micromamba)"
 	@echo "make test         run the functional and fault tests on MariaDB; ONLY=reshard:: selects tests"
-	@echo "make test-mysql   run a short suite on MySQL 8.0 and 8.4 (needs micromamba)"
+	@echo "make test-mysql   run tests on MySQL 8.4 with replicas, and a smoke test on 8.0 (needs micromamba)"
 	@echo "make soak         run long tests and all server versions; PARTS=list lists the parts"
 	@echo "make lint         check formatting, clippy and rustdoc without changing files"
 	@echo "make verify       lint and test"

@@ -13,15 +13,16 @@ async fn migrations_leave_correct_results() {
     let dir = TestDir::new("mysql-migrations");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
     let shards = servers.each_ref().map(shard);
+    let token = dir.join("token");
+    meta_client::token::read_or_create(&token).unwrap();
+    let token = token.to_str().unwrap();
     let open = [("SHARDWRIGHT_ADMIN__TOKEN_FILE", token)];
     let proxy = ProxyProcess::start_with_env("mysql-migrations-proxy", &shards, &users(), &open);
-    let session = async |_: usize| connect_as(proxy.port, "sha2", PASSWORD).await;
-    // The proxy is ready once it accepts a login.
-    drop(session(0).await);
+    let [name, value] = LONG_PAUSE;
     let (code, output) = ctl_at(
         proxy.admin,
-        &["settings", "set", LONG_PAUSE[0], LONG_PAUSE[1]],
+        &["settings", "set", name, value, "--token-file", token],
     );
     assert_eq!(code, 0, "{output}");
-    check_migrations(session).await;
+    check_migrations(async |_: usize| connect_as(proxy.port, "sha2", PASSWORD).await).await;
 }
