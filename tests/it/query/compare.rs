@@ -67,7 +67,8 @@ impl Seen {
                 };
                 let rows: Vec<_> = rows.iter().map(row).collect();
                 format!(
-                    "{rows:?}, {affected} affected, id {insert_id:?}, {warnings} warnings, {info:?}, {columns:?}"
+                    "{rows:?}, {affected} affected, id {insert_id:?}, {warnings} warnings, {info:?}, \
+                     {columns:?}"
                 )
             }
             error => format!("{error:?}"),

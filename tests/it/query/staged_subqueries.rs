@@ -26,7 +26,8 @@ pub const CORPORA: [StagedCorpus; 8] = [
     },
     StagedCorpus {
         name: "duplicate_subqueries",
-        with_values: "INSERT INTO t (id) VALUES (?) ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o WHERE id < ?)",
+        with_values: "INSERT INTO t (id) VALUES (?) \
+            ON DUPLICATE KEY UPDATE v = (SELECT SUM(w) FROM o WHERE id < ?)",
     },
     StagedCorpus {
         name: "updates_with_triggers",
