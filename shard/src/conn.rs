@@ -419,7 +419,7 @@ impl ServerConn {
         self.may_hold_stray_locks &= !self.in_transaction;
     }
 
-    /// Records that the last request may have taken metadata locks: it has failed, or used a table or routine.
+    /// Records that the last request may have taken metadata locks: it failed, or used a table or routine.
     pub fn note_possible_locks(&mut self) {
         self.may_hold_stray_locks |= !self.is_autocommit
             && !self.in_transaction

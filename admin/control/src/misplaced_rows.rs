@@ -6,11 +6,11 @@ use crate::connection::{PROBE_TIMEOUT, connect};
 use crate::drift::stable_tables;
 use crate::import::{describe_key, key_value};
 use admin_types::report::{Finding, Severity};
-use catalog::{Catalog, Shard, ShardId, Sharding, Table, TableName};
+use catalog::{Catalog, KeyType, KeyUsage, KeyValue, Shard, ShardId, Sharding, Table, TableName};
 use futures_util::future::join_all;
+use schema::collation_weights::{WEIGHT_BATCH_MAX, canonical};
 use schema::exact_definition::configure_connection;
-use shard::ShardError;
-use shard::conn::TextRow;
+use shard::{ServerConn, ShardError};
 use std::collections::BTreeMap;
 
 /// The number of rows of a table that are checked on each shard.
@@ -135,8 +135,8 @@ async fn check_shard(
             let Some(sharding) = table.sharding() else {
                 continue;
             };
-            let found = match conn.sample_sharding_keys(table, sharding, ROWS_MAX).await {
-                Ok(keys) => judge(&keys, sharding, shard.id),
+            let found = match check_table(&mut conn, table, sharding, shard.id).await {
+                Ok(found) => found,
                 Err(ShardError::Server { err, .. }) => Placed::Unknown(err.message),
                 Err(error) => return Err(error),
             };
@@ -157,19 +157,74 @@ async fn check_shard(
     placed
 }
 
-/// Compares the sharding keys of a shard's rows with the rule. No shard owns a key that cannot be routed.
-fn judge(keys: &[TextRow], sharding: &Sharding, shard: ShardId) -> Placed {
-    let is_owned = |row: &TextRow| {
-        let values = row.iter().zip(&sharding.key);
-        let key = values.map(|(value, column)| key_value(value.as_deref(), &column.kind));
-        Result::<Vec<_>, _>::from_iter(key).is_ok_and(|key| sharding.shard(&key) == Ok(shard))
+/// Compares the sharding keys of a sample of a shard's rows with the rule.
+async fn check_table(
+    conn: &mut ServerConn,
+    table: &Table,
+    sharding: &Sharding,
+    shard: ShardId,
+) -> Result<Placed, ShardError> {
+    let rows = conn.sample_sharding_keys(table, sharding, ROWS_MAX).await?;
+    let mut keys: Vec<Option<Vec<KeyValue>>> = vec![Some(Vec::new()); rows.len()];
+    for (part, column) in sharding.key.iter().enumerate() {
+        let stored = Vec::from_iter(
+            rows.iter()
+                .map(|row| row.get(part).and_then(Option::as_deref)),
+        );
+        for (key, value) in keys
+            .iter_mut()
+            .zip(key_values(conn, &column.kind, &stored).await?)
+        {
+            match (key.as_mut(), value) {
+                (Some(key), Some(value)) => key.push(value),
+                _ => *key = None,
+            }
+        }
+    }
+    let is_misplaced = |key: &Option<Vec<KeyValue>>| match key {
+        Some(key) => sharding.shard(key) != Ok(shard),
+        None => !sharding.shards().contains(&shard),
     };
-    let mut misplaced = keys.iter().filter(|row| !is_owned(row));
-    match misplaced.next() {
-        None => Placed::Correctly,
-        Some(first) => Placed::Wrongly {
+    let mut misplaced = rows.iter().zip(&keys).filter(|(_, key)| is_misplaced(key));
+    Ok(match misplaced.next() {
+        Some((first, _)) => Placed::Wrongly {
             count: 1 + misplaced.count(),
             example_key: describe_key(first),
         },
+        None if keys.contains(&None) => {
+            Placed::Unknown("a row's sharding key cannot be evaluated".to_string())
+        }
+        None => Placed::Correctly,
+    })
+}
+
+/// Converts the stored values of one key column; `None` for a value that cannot be routed. The server
+/// supplies the collation weights of non-ASCII strings.
+async fn key_values(
+    conn: &mut ServerConn,
+    kind: &KeyType,
+    stored: &[Option<&[u8]>],
+) -> Result<Vec<Option<KeyValue>>, ShardError> {
+    let mut values = Vec::from_iter(stored.iter().map(|value| key_value(*value, kind).ok()));
+    if let KeyType::Text {
+        rule, collation, ..
+    } = kind
+        && rule.fold_ascii
+    {
+        let missing = Vec::from_iter((0..values.len()).filter(|at| values[*at].is_none()));
+        for batch in missing.chunks(WEIGHT_BATCH_MAX) {
+            let texts = Vec::from_iter(
+                batch
+                    .iter()
+                    .map(|at| Box::<[u8]>::from(stored[*at].unwrap_or_default())),
+            );
+            for (at, form) in batch.iter().zip(canonical(conn, collation, &texts).await?) {
+                let text = stored[*at].unwrap_or_default();
+                values[*at] = form
+                    .ok()
+                    .and_then(|form| kind.from_weights(text, &form, KeyUsage::Store).ok());
+            }
+        }
     }
+    Ok(values)
 }

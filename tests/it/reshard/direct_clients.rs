@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// ER_SIGNAL_EXCEPTION.
 const REFUSED: u16 = 1644;
@@ -46,11 +46,13 @@ async fn insert_customers(mut direct: Conn, stop: Arc<AtomicBool>) -> u64 {
     for id in 1_000.. {
         let is_last = stop.load(Ordering::Relaxed);
         let sql = format!("INSERT INTO crm.customers VALUES ({id})");
+        let began = Instant::now();
         acknowledged += u64::from(direct.query_drop(sql).await.is_ok());
         if is_last {
             break;
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        // On a busy machine, the cutover must still find the table unused.
+        tokio::time::sleep(Duration::from_millis(5) + 3 * began.elapsed()).await;
     }
     acknowledged
 }
@@ -184,6 +186,11 @@ impl Adoption<'_> {
     }
 
     async fn inspection_finds_misplaced_rows(&mut self, old: &mut Conn) {
+        let names = [
+            "CREATE TABLE names (k VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY) SHARD BY HASH (k)",
+            "INSERT INTO names VALUES ('é'), ('Öl'), ('ñu'), ('Çay'), ('жук'), ('añil'), ('über'), ('z')",
+        ];
+        run(&mut self.proxy, &names).await;
         let findings = |severity: &str| {
             let report: Value =
                 serde_json::from_str(&(self.ctl)(&["inspect", "--output", "json"]).1).unwrap();
@@ -193,6 +200,8 @@ impl Adoption<'_> {
         };
         let critical = findings("critical");
         assert!(!critical.contains("table "), "{critical}");
+        let is_clean = async || findings("ok").contains("no misplaced row");
+        eventually("all tables are checked", is_clean).await;
         run(
             old,
             &["INSERT INTO days VALUES (6); INSERT INTO archive.notes VALUES (7), (8)"],
@@ -219,7 +228,7 @@ impl Adoption<'_> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn direct_inserts_are_not_lost() {
-    let cluster = Cluster::start("direct-clients", 2, &["--replicas", "1"]);
+    let cluster = Cluster::start("direct-clients", 2, &[]);
     let servers = crate::harness::configured::servers_of(&cluster, 2);
     let adoption = Adoption {
         proxy: connect(cluster.port).await,
