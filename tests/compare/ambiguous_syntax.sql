@@ -13,7 +13,7 @@ SELECT id FROM t ORDER BY - -1 DESC LIMIT 3
 SELECT NAME_CONST('a', 1), id FROM t ORDER BY a, id
 CREATE TABLE É (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
 INSERT INTO É VALUES (1), (2), (3), (4), (5)
-WITH é AS (SELECT 1 id) SELECT COUNT(*) FROM É
+refused on mysql: WITH é AS (SELECT 1 id) SELECT COUNT(*) FROM É
 BEGIN
 UPDATE t SET a = 1
 SAVEPOINT savepoint

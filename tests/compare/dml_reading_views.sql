@@ -41,8 +41,8 @@ SELECT * FROM r ORDER BY id
 UPDATE t JOIN of_g ON of_g.g = t.g SET t.v = most - t.v
 UPDATE t SET v = v + 5 WHERE v = (SELECT MAX(most) FROM of_g)
 UPDATE t JOIN own ON own.id = t.id + 1 SET t.v = own.v
-refused on mysql: error 1443 on mysql: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
-refused on mysql: error 1443 on mysql: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
+refused on mysql+text: error 1443 on mysql: UPDATE t SET v = v + 1 WHERE id IN (SELECT g FROM own)
+refused on mysql+text: error 1443 on mysql: DELETE FROM t WHERE id IN (SELECT g + 5 FROM own) AND g IS NULL
 refused on text: error 1443: DELETE t FROM t JOIN r ON r.id = t.g WHERE t.id IN (SELECT g FROM own)
 UPDATE t SET id = id + 100 WHERE id IN (SELECT many + 2 FROM by_n)
 SELECT * FROM t ORDER BY id

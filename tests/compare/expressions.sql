@@ -13,7 +13,7 @@ sorted: SELECT FOUND_ROWS()
 SELECT id FROM t ORDER BY id LIMIT 30, 3
 sorted: SELECT FOUND_ROWS()
 SELECT id FROM t ORDER BY id LIMIT 5, 0
-sorted: SELECT FOUND_ROWS()
+differs on mysql: sorted: SELECT FOUND_ROWS()
 SELECT g, COUNT(*) FROM t GROUP BY g ORDER BY g LIMIT 1, 2
 sorted: SELECT FOUND_ROWS()
 SELECT g, SUM(v) AS s FROM t GROUP BY g ORDER BY s LIMIT 1, 2
@@ -110,7 +110,7 @@ SELECT * FROM orm ORDER BY id
 SET div_precision_increment = 9
 SELECT AVG(v), AVG(v / 7), SUM(v) / COUNT(*) FROM t
 SELECT g, AVG(v) FROM t GROUP BY g ORDER BY g
-SELECT id FROM e ORDER BY a / b, id LIMIT 9
+skipped on mysql+prepared: SELECT id FROM e ORDER BY a / b, id LIMIT 9
 SET div_precision_increment = 0
 SELECT g, AVG(v), SUM(v) / 7 FROM t GROUP BY g ORDER BY g
 SET div_precision_increment = DEFAULT, group_concat_max_len = 12

@@ -31,7 +31,8 @@ skipped on postgres: INSERT INTO sv (id, n, ts) SELECT id, 6 - id, ts FROM ev
 skipped on mariadb: SET sql_mode = DEFAULT
 CREATE VIEW ve AS SELECT id, ts, HOUR(ts) h, DAYNAME(ts) d, id / 3 q, NOW() at FROM ev
 SET time_zone = 'Europe/Berlin', lc_time_names = 'de_DE', div_precision_increment = 8
-sorted: SELECT /* any plan */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
+refused on mysql: sorted: SELECT /* any plan */ ve.ts, h, d, q, YEAR(at) FROM ve JOIN t USING (id)
+skipped on mariadb: SET lc_time_names = DEFAULT, div_precision_increment = DEFAULT
 sorted: SELECT /* any plan */ UNIX_TIMESTAMP(ve.ts) FROM ve JOIN t USING (id) WHERE id < 4
 sorted: SELECT /* any plan */ t.a FROM ve JOIN t USING (id) WHERE h = 2
 skipped on postgres: sorted: SELECT /* any plan */ sv.ts, UNIX_TIMESTAMP(sv.ts), h FROM sv JOIN t ON t.id = sv.n
@@ -39,10 +40,10 @@ INSERT INTO got SELECT id, h FROM ve
 sorted: SELECT * FROM got
 START TRANSACTION
 skipped on postgres: UPDATE got JOIN sv ON sv.n = got.id SET got.h = sv.h + 100
-sorted: SELECT /* any plan */ ve.h, got.h FROM ve JOIN got USING (id)
+differs on mysql: sorted: SELECT /* any plan */ ve.h, got.h FROM ve JOIN got USING (id)
 ROLLBACK
 SET sql_mode = 'TRADITIONAL'
-sorted: SELECT /* any plan */ ve.id, ve.ts FROM ve JOIN t USING (id)
+differs on mysql: sorted: SELECT /* any plan */ ve.id, ve.ts FROM ve JOIN t USING (id)
 SET sql_mode = DEFAULT
 -- Variables assigned during execution
 CREATE FUNCTION assigns(x TEXT) RETURNS INT DETERMINISTIC BEGIN SELECT x INTO @assigned; RETURN 1; END

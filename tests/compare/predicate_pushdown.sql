@@ -44,7 +44,7 @@ SELECT a.id, b.id FROM a JOIN b ON b.id = a.n WHERE MONTHNAME(d) <> 'mai' ORDER 
 SET NAMES latin1 COLLATE latin1_bin
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE MONTHNAME(d) <> 'mai' ORDER BY a.id LIMIT 2
 SELECT a.s FROM a JOIN b ON b.id = a.n WHERE z + 1 = 1 /* any plan */
-SET NAMES utf8mb4, div_precision_increment = DEFAULT
+SET NAMES utf8mb4 COLLATE utf8mb4_general_ci, div_precision_increment = DEFAULT
 -- warnings and errors
 SELECT a.id, b.id FROM a LEFT JOIN b ON b.id = a.n WHERE n / z > 2 ORDER BY a.id
 SHOW WARNINGS

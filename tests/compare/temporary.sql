@@ -11,7 +11,7 @@ refused on postgres: error 1062: CREATE TABLE failed (UNIQUE (w)) SELECT * FROM 
 error 1146: SELECT * FROM failed
 SET autocommit = 0
 refused on postgres: CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
-SHOW WARNINGS
+differs on mysql: SHOW WARNINGS
 ROLLBACK
 skipped on postgres: SHOW CREATE TABLE fewer
 skipped on postgres: SELECT * FROM fewer

@@ -237,7 +237,7 @@ START TRANSACTION
 INSERT INTO u SELECT id + 5000, 1, 1 FROM u
 UPDATE u SET v = 1000 ORDER BY id LIMIT 2
 SAVEPOINT one
-error 1093 on mysql: DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
+refused on mysql: error 1093 on mysql: DELETE FROM u WHERE id IN (SELECT id FROM u) ORDER BY id LIMIT 3
 DELETE FROM u ORDER BY id LIMIT 3
 -- Only one duplicate: with several, which is found first depends on the server's plan
 error 1062: INSERT INTO u SELECT IF(id = 4995, id, id + 20000), 1, 1 FROM u

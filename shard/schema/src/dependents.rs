@@ -232,10 +232,12 @@ fn may_reference(
     database: &str,
     table: &TableName,
 ) -> bool {
-    let Ok(lexed) = Lexed::new(definition.as_bytes(), mode, flavor) else {
-        return true;
-    };
+    let lexed = Lexed::new(definition.as_bytes(), mode, flavor);
     let has = |wanted: &str| {
+        // MySQL shows a body without the escapes in its strings, so the quotes may not match.
+        let Ok(lexed) = &lexed else {
+            return contains_word(definition, wanted);
+        };
         let mut names = lexed
             .tokens
             .iter()
@@ -243,6 +245,15 @@ fn may_reference(
         names.any(|n| n.is_name(wanted))
     };
     has(&table.table) && (database.is_name(&table.database) || has(&table.database))
+}
+
+/// Returns true if `text` has `name` as a whole word, ignoring case. A name that needs quotes always counts.
+fn contains_word(text: &str, name: &str) -> bool {
+    let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    name.contains(is_separator)
+        || text
+            .split(is_separator)
+            .any(|word| word.eq_ignore_ascii_case(name))
 }
 
 #[cfg(test)]
@@ -267,9 +278,8 @@ mod tests {
         assert!(!of("select 'orders', orders2.x from y", "", "shop"));
         assert!(of("select 1 from \"orders\"", "ANSI_QUOTES", "shop"));
         assert!(!of("select \"orders\"", "", "shop"));
-        assert!(
-            of("select 'open", "", "shop"),
-            "an unparsable definition may reference the table"
-        );
+        assert!(of("select 'it's' from orders", "", "shop"));
+        assert!(!of("select 'it's' from orders", "", "other"));
+        assert!(!of("select 'it's' from reorders", "", "shop"));
     }
 }

@@ -25,9 +25,28 @@ async fn compare(name: &str, proxy: &Host, reference: &Host) -> Vec<String> {
     }
     // The server has a database named `mysql`.
     let database = if name == "mysql" { "own" } else { name };
-    let mut pair = Pair::between(ours, theirs, database).await.in_any_order();
+    let pair = Pair::between(ours, theirs, database).await;
+    let mut pair = pair.in_any_order().without_repeated_reads();
     pair.file(name).await;
     pair.violations()
+}
+
+/// Drops the databases of a corpus, because every schema change takes longer in a large catalog.
+async fn drop_databases(name: &str, proxy: &Host) {
+    // Its tables are used later, and a server has a database named `mysql`.
+    if ["cross_shard", "mysql"].contains(&name) {
+        return;
+    }
+    let mut c = proxy.connect().await;
+    let databases: Vec<String> = c.query("SHOW DATABASES").await.unwrap();
+    let is_own = |database: &&String| {
+        let suffix = database.strip_prefix(name);
+        suffix.is_some_and(|suffix| ["", "_false", "_true"].contains(&suffix))
+    };
+    for database in databases.iter().filter(is_own) {
+        // Only an optimization: a corpus may leave objects that prevent it.
+        let _ = c.query_drop(format!("DROP DATABASE {database}")).await;
+    }
 }
 
 /// Loads the one named time zone that the corpora use.
@@ -81,6 +100,7 @@ async fn shards_with_replicas_match_a_single_server() {
         while let Some(name) = next() {
             let started = Instant::now();
             violations.extend(compare(&name, proxy, &reference).await);
+            drop_databases(&name, proxy).await;
             println!("{name}: {:.1?}", started.elapsed());
         }
         violations

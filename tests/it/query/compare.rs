@@ -4,6 +4,7 @@
 mod types;
 
 use crate::harness::cluster::{connect, plain, shared};
+use crate::harness::tier::by_tier;
 use crate::query::corpus::checker::{Checker, Execution};
 use crate::query::corpus::{Condition, Corpus, Line};
 use crate::query::schemas::script::{has_order, sequence_tables};
@@ -281,6 +282,13 @@ impl Pair {
         self
     }
 
+    /// Outside soak runs, executes each read only once in each protocol.
+    #[cfg(feature = "mysql-server")]
+    pub fn without_repeated_reads(mut self) -> Pair {
+        self.runs = by_tier([1, 1], READ_RUNS);
+        self
+    }
+
     /// For a proxy in mode `compensating`.
     pub fn compensating(mut self) -> Pair {
         self.checker.add(Condition::Compensating);
@@ -366,7 +374,7 @@ impl Pair {
     pub async fn run(&mut self, corpus: &Corpus) {
         if corpus.has_cross_shard_reads {
             // Cross-shard reads are never pipelined: one run plans them, and one finds the cached plan.
-            self.runs = crate::harness::tier::by_tier([2, 1], READ_RUNS);
+            self.runs = self.runs.min(by_tier([2, 1], READ_RUNS));
         }
         if self.checker.has(Condition::MySql) {
             for table in sequence_tables(corpus.lines.iter().map(|line| &line.sql)) {

@@ -26,6 +26,8 @@ pub fn respelled(corpus: Corpus) -> Corpus {
         let is_name = |t: &&sql::Token| matches!(t.kind, TokenKind::Word | TokenKind::QuotedName);
         // The first word selects how the statement is compared.
         let names = lexed.tokens.iter().skip(1).filter(is_name);
+        // The names of triggers are case-sensitive.
+        let names = names.filter(|t| !line[t.range()].starts_with("trig_"));
         for at in names.flat_map(|t| t.range()) {
             random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             if random >> 31 == 1 {

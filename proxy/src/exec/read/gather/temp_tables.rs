@@ -198,6 +198,16 @@ async fn read_only_definition(
             Ok(shadow)
         };
     }
+    // MySQL describes a view's columns as of its creation, so longer values would be truncated.
+    let settings = &sources.client.settings.all;
+    let mut widening = ["div_precision_increment", "lc_time_names"].into_iter();
+    if !flavor.mariadb
+        && let Some(variable) = widening.find(|variable| settings.get(variable).is_some())
+    {
+        let why =
+            format!("the session's {variable} may change its column types; set that to DEFAULT");
+        return Err(temp_table_error(name, why));
+    }
     let (conn, view) = (sources.conn(shard).await?, name.quoted());
     let rows = conn.ignoring_state_changes(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;

@@ -71,7 +71,8 @@ impl<'a> Planner<'a> {
                 _ if self.has_word(b"RETURNING") || !is_known => CascadeHandling::Refused,
                 _ if self.has_word(b"ROWNUM") => CascadeHandling::Refused,
                 false => CascadeHandling::NotCounted,
-                true if is_repeatable => CascadeHandling::Replaced,
+                // On MySQL, it depends on the server's plan whether such a row counts toward LIMIT.
+                true if is_repeatable && self.ctx.flavor.mariadb => CascadeHandling::Replaced,
                 true => CascadeHandling::Refused,
             };
         }
