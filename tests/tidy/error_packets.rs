@@ -24,3 +24,29 @@ fn err_packets_are_built_in_one_place() {
     }
     assert_eq!(allowed, 1, "exactly one function builds ERR packets");
 }
+
+/// Files that notice a lost shard connection. Drivers reconnect after error 2013, so it must not stand in for
+/// a state that should be impossible.
+const CONNECTION_LOSS_FILES: [&str; 5] = [
+    "proxy/src/ddl/job/shard_execution.rs",
+    "proxy/src/deadlocks.rs",
+    "proxy/src/exec/backend/leased.rs",
+    "proxy/src/session/branches.rs",
+    "shard/src/conn.rs",
+];
+
+#[test]
+fn only_a_lost_connection_is_reported_as_one() {
+    for source in sources() {
+        let path = source.path.display().to_string();
+        let mut code = source.code.lines().take(source.tests_begin());
+        let reports_loss = code.any(|line| {
+            line.contains("AvailabilityError::Disconnected")
+                || line.contains("AvailabilityError::ConnectionLost")
+        });
+        assert!(
+            !reports_loss || CONNECTION_LOSS_FILES.contains(&path.as_str()),
+            "{path} returns error 2013; use ServerConn::lost, or UnexpectedState if no connection was lost"
+        );
+    }
+}
