@@ -55,6 +55,8 @@ run() {
 
 # on_mysql VERSION FILTER...
 on_mysql() {
+  # Idle MySQL clusters use so much CPU that more of them at once finish later.
+  local threads=${THREADS:-$((threads < cores ? threads : cores))}
   tests/servers/mysql.sh get "$target/mysql-$1" "$1" &&
     SHARDWRIGHT_MYSQL=$target/mysql-$1 run "mysql-$1" "--test it" "${@:2}"
 }

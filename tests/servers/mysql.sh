@@ -44,6 +44,8 @@ install() {
 start() {
   local data=$2 port=$3
   install "$@"
+  # The log writer threads poll, which costs an idle server most of its CPU time.
+  run+=(--innodb-log-writer-threads=OFF)
   setsid "${run[@]}" "--datadir=$data" "--port=$port" --bind-address=127.0.0.1 "--socket=$data.sock" "--pid-file=$data.pid" \
     --mysqlx=OFF --performance-schema=OFF "--server-id=$port" "${@:4}" >"$data.log" 2>&1 </dev/null &
   for _ in $(seq 600); do [ -s "$data.pid" ] && break; sleep 0.1; done

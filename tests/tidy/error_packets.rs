@@ -25,7 +25,7 @@ fn err_packets_are_built_in_one_place() {
     assert_eq!(allowed, 1, "exactly one function builds ERR packets");
 }
 
-/// Files that notice a lost shard connection. Drivers reconnect after error 2013, so it must not stand in for
+/// Files that notice a lost shard connection. Drivers reconnect after error 2013, so it must not be used for
 /// a state that should be impossible.
 const CONNECTION_LOSS_FILES: [&str; 5] = [
     "proxy/src/ddl/job/shard_execution.rs",

@@ -1,5 +1,5 @@
-//! Looks for rows on a shard that does not own them, as direct clients write them. Queries miss such rows.
-//! The check is a bounded sample.
+//! Looks for rows on a shard that does not own them, as direct clients write them. Queries by sharding key
+//! miss such rows. The check is a bounded sample.
 
 use crate::Cluster;
 use crate::connection::{PROBE_TIMEOUT, connect};
@@ -62,10 +62,10 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
                     format!("table {name} on {}", shard.name),
                     format!(
                         "the shard does not own at least {count} of its rows, such as the one with the \
-                         sharding key ({example_key}); queries miss them"
+                         sharding key ({example_key}); queries by that key miss it"
                     ),
-                    "stop the clients that write to the shard directly; then insert the rows through a \
-                     proxy, and delete them on the shard",
+                    "stop the clients that write to the shard directly; then save the rows, delete them on \
+                     the shard, and insert them through a proxy",
                 )),
             }
         }

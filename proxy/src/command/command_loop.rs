@@ -33,6 +33,7 @@ impl Session {
             return self.close_with_error(ProtocolError::Malformed.into()).await;
         };
         count(&self.worker.shared.metrics.commands);
+        let mut has_lost_locks = self.branches.has_closed_lock_holder();
         if self.client.account_epoch != Some(self.worker.epoch()) {
             self.client.refresh_account(&self.worker).await;
             let catalog = self.worker.catalog();
@@ -40,11 +41,12 @@ impl Session {
                 // Close the session: otherwise only the client could end its transaction.
                 return self.close_with_error(dropped).await;
             }
-            if self.branches.has_lost_locks(&catalog) {
-                return self
-                    .close_with_error(SessionError::SessionStateLost.into())
-                    .await;
-            }
+            has_lost_locks |= self.branches.has_lost_locks(&catalog);
+        }
+        if has_lost_locks {
+            return self
+                .close_with_error(SessionError::SessionStateLost.into())
+                .await;
         }
         self.command(byte, body).await.map_err(|_| ())?;
         self.client.info.forget_kill_query();

@@ -11,6 +11,7 @@ pub(crate) mod prepare_metadata;
 pub(crate) mod query_plan;
 pub(crate) mod record_stats;
 pub(crate) mod replica_read;
+mod stale_types;
 pub(crate) mod statement;
 pub(crate) mod stored_functions;
 pub(crate) mod temporary_join;

@@ -172,6 +172,15 @@ impl Branches {
         })
     }
 
+    /// Returns true if a server has closed a connection that held named locks or table locks. Statements on
+    /// other shards would not notice that.
+    pub(crate) fn has_closed_lock_holder(&mut self) -> bool {
+        self.list.iter_mut().any(|branch| {
+            (branch.pins.named_locks || branch.pins.locked_tables)
+                && branch.conn().is_ok_and(|conn| conn.is_closed())
+        })
+    }
+
     /// Closes connections that are pinned only by HANDLER, because DDL on another connection would wait for
     /// their open tables. A server likewise closes the handlers of a table that is altered.
     pub(crate) fn close_handlers(&mut self) {

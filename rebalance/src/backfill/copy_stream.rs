@@ -400,8 +400,14 @@ impl CopyStream {
         // Before that, the full verification is still to come.
         if self.state.is_backfilled() {
             let serving = shared.serving(table);
+            // A direct client can write a key that another source owns, whose shadow row is now gone.
+            let compared = if table.is_local() {
+                &sources
+            } else {
+                &table.sources
+            };
             let more =
-                find_mismatches(&mut self.writers, (n, table), (&sources, &serving), &rows).await?;
+                find_mismatches(&mut self.writers, (n, table), (compared, &serving), &rows).await?;
             self.add_mismatches(more).await?;
         }
         Ok(())

@@ -283,7 +283,10 @@ impl MovingTable {
                 self.name
             )
         } else if self.stored_generated.is_empty() {
-            text
+            format!(
+                "{text}; if a client has written that key directly on another shard, delete it there, and \
+                 then change the row through a proxy"
+            )
         } else {
             format!(
                 "{text}; the shadow table recomputes {} in UTC: if a stored generated column depends on the \

@@ -64,12 +64,16 @@ async fn open_transactions(server: &mut Conn) -> Vec<u32> {
 /// Kills the connections that have an open transaction, and waits until they are gone.
 async fn kill_transactions(server: &mut Conn) {
     for thread in open_transactions(server).await {
-        // A background task's connection may have closed meanwhile.
-        let _ = server.query_drop(format!("KILL {thread}")).await;
-        let sql = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {thread}");
-        let is_gone = async || server.query::<u8, _>(&sql).await.unwrap().is_empty();
-        eventually("the connection is closed", is_gone).await;
+        kill(server, thread).await;
     }
+}
+
+async fn kill(server: &mut Conn, thread: u32) {
+    // A background task's connection may have closed meanwhile.
+    let _ = server.query_drop(format!("KILL {thread}")).await;
+    let sql = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {thread}");
+    let is_gone = async || server.query::<u8, _>(&sql).await.unwrap().is_empty();
+    eventually("the connection is closed", is_gone).await;
 }
 
 /// Waits until a client's connection is blocked by FLUSH TABLES WITH READ LOCK.
@@ -100,6 +104,16 @@ impl BoxOffice {
             failures.extend(found.iter().map(|failure| format!("{mode}: {failure}")));
         }
         assert!(failures.is_empty(), "{failures:#?}");
+        self.lose_a_named_lock().await;
+    }
+
+    /// The connection with the lock is no branch of the transaction. This closes the session.
+    async fn lose_a_named_lock(mut self) {
+        run(&mut self.client, &["DO GET_LOCK('seat', 0)", "BEGIN", BOOK]).await;
+        let server = &mut self.shards[0];
+        let holder = server.query_first("SELECT IS_USED_LOCK('seat')").await;
+        kill(server, holder.unwrap().unwrap()).await;
+        assert_eq!(code_of(&mut self.client, "COMMIT").await, Some(1053));
     }
 
     /// Deletes all bookings and payments, and returns their number.

@@ -1,4 +1,4 @@
-//! A cluster in the shape of production: two shards with replicas, two proxies and three metadata nodes,
+//! A cluster in the shape of production: two shards with replicas, two proxies and metadata nodes,
 //! each on a host of its own, set up with `shardctl` as the manual describes.
 
 use super::hosts::{Host, MANAGER, network};
@@ -32,14 +32,25 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Starts a cluster whose shards have one instance for each of their `zones`, the primary's first.
+    /// Starts a cluster whose shards have one instance for each of their `zones`, the primary's first. It
+    /// has one metadata node, because the heartbeats of three take much of the CPU in a debug build.
     pub async fn start(name: &str, zones: [&[&str]; 2], mysql: Option<&Path>) -> Deployment {
+        Self::with_meta_nodes(name, zones, mysql, 1).await
+    }
+
+    /// Like [`Self::start`], for faults that hit metadata nodes too. There can be up to three.
+    pub async fn with_meta_nodes(
+        name: &str,
+        zones: [&[&str]; 2],
+        mysql: Option<&Path>,
+        meta_nodes: usize,
+    ) -> Deployment {
         network(&["router"]);
         let dir = TestDir::new(name);
         let token = secret_file(&dir, "token", &"0123456789abcdef".repeat(4));
         let count = zones.iter().map(|z| z.len()).sum();
         let servers = Vec::from_iter((0..count).map(|n| Host::with_server(&dir, 10 + n, mysql)));
-        let mut meta = Vec::from_iter((1..=3).map(|n| Host::new(&dir, n)));
+        let mut meta = Vec::from_iter((1..=meta_nodes).map(|n| Host::new(&dir, n)));
         for (node, id) in meta.iter_mut().zip(1..) {
             let role = if id == 1 {
                 "--init"
@@ -59,7 +70,7 @@ impl Deployment {
             let mut proxy = Host::new(&dir, n);
             let file = proxy.dir.join("shardwright.toml");
             let primaries = [&servers[0], &servers[zones[0].len()]];
-            std::fs::write(&file, proxy_config(&proxy, primaries, &token)).unwrap();
+            std::fs::write(&file, proxy_config(&proxy, primaries, &meta, &token)).unwrap();
             proxy.run(&format!("{SHARDWRIGHT} proxy --config {}", file.display()));
             proxy.connect().await;
             proxies.push(proxy);
@@ -85,9 +96,9 @@ impl Deployment {
                 .await
                 .unwrap_or_default();
             let members = status["members"].as_array().into_iter().flatten();
-            members.filter(|m| m["role"] != "learner").count() == 3
+            members.filter(|m| m["role"] != "learner").count() == self.meta.len()
         };
-        eventually("three metadata nodes vote", has_voters).await;
+        eventually("all metadata nodes vote", has_voters).await;
         self.ctl(&["settings", "set", "failover_interval_s", "0"])
             .await;
         let mut servers = self.servers.iter();
@@ -246,11 +257,12 @@ fn is_healthy(instance: &Value, all: &[Value]) -> bool {
         && instance["confirmed"] == acknowledges
 }
 
-fn proxy_config(proxy: &Host, primaries: [&Host; 2], token: &str) -> String {
+fn proxy_config(proxy: &Host, primaries: [&Host; 2], meta: &[Host], token: &str) -> String {
+    let endpoints = Vec::from_iter(meta.iter().map(|node| format!("{}:7000", node.address)));
     let ((user, password), at, address) = (MANAGER, proxy.dir.display(), &proxy.address);
     let mut text = format!(
         "[proxy]\nlisten = '{address}:3306'\n[admin]\nlisten = '{address}:8080'\ntoken_file = '{token}'\n\
-         [meta]\nendpoints = ['127.1.0.1:7000', '127.1.0.2:7000', '127.1.0.3:7000']\n\
+         [meta]\nendpoints = {endpoints:?}\n\
          token_file = '{token}'\ndir = '{at}'\n[[users]]\nname = '{user}'\npassword = {:?}\n",
         verifiers(password)
     );

@@ -61,7 +61,7 @@ async fn inject(cluster: &mut Deployment, members: &[usize], fault: Fault) {
 
 /// Runs `rounds` failovers, taking the faults and the shards in turn, and prints how long they took.
 pub async fn fail_over_repeatedly(rounds: usize, mysql: Option<&Path>) {
-    let mut cluster = Deployment::start("failover", [&["a"; 3]; 2], mysql).await;
+    let mut cluster = Deployment::with_meta_nodes("failover", [&["a"; 3]; 2], mysql, 3).await;
     let (mut outages, mut rebuilt, mut applied) = (BTreeMap::<Fault, Vec<Duration>>::new(), 0, 0);
     for round in 0..rounds {
         let (fault, shard) = (FAULTS[round % 4], SHARDS[(round + round / 4) % 2]);

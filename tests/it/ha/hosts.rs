@@ -81,7 +81,7 @@ impl Host {
                 install.arg("install").args([root, &host.dir.join("data")]);
                 let program = format!(
                     "{}/root/bin/mysqld --no-defaults {files} --innodb-redo-log-capacity=16M --mysqlx=OFF \
-                     --gtid-mode=ON --enforce-gtid-consistency=ON \
+                     --gtid-mode=ON --enforce-gtid-consistency=ON --innodb-log-writer-threads=OFF \
                      --plugin-load-add=semisync_source.so;semisync_replica.so;mysql_clone.so",
                     root.display()
                 );

@@ -114,7 +114,7 @@ async fn one_zone_carries_on_without_the_other() {
     if !enter_namespace(module_path!(), "one_zone_carries_on_without_the_other") {
         return;
     }
-    let mut cluster = Deployment::start("zones", LAYOUT, None).await;
+    let mut cluster = Deployment::with_meta_nodes("zones", LAYOUT, None, 3).await;
     for round in 0..by_tier(2, 12) {
         let fault = [Fault::ZoneLost, Fault::LinkCut, Fault::ZoneIsolated][round % 3];
         survive(&mut cluster, fault, round % 2).await;

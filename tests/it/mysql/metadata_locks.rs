@@ -17,12 +17,13 @@ const FAILING: [&str; 9] = [
 ];
 
 /// Each creates an object, uses it without reaching InnoDB, and drops it.
-const LOCKING_WITHOUT_TRANSACTION: [&str; 4] = [
+const LOCKING_WITHOUT_TRANSACTION: [&str; 5] = [
     "CREATE TABLE m (n INT) ENGINE = MyISAM; SELECT * FROM m; COMMIT; DROP TABLE m",
     "CREATE VIEW v AS SELECT 1 AS n; SELECT * FROM v; COMMIT; DROP VIEW v",
     "CREATE PROCEDURE p() SELECT 1; CALL p(); COMMIT; DROP PROCEDURE p",
     "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1; SELECT f(); SHOW CREATE FUNCTION f; COMMIT; \
      DROP FUNCTION f",
+    "CREATE FUNCTION g() RETURNS INT DETERMINISTIC RETURN 1; SET @a = g(); COMMIT; DROP FUNCTION g",
 ];
 
 /// Runs the checks in the connection's database, which must be empty.

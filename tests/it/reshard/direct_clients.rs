@@ -238,3 +238,44 @@ async fn direct_inserts_are_not_lost() {
     adoption.check().await;
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rollback_keeps_a_row_whose_key_was_deleted_on_another_shard() {
+    let cluster = Cluster::start("misplaced-key", 2, &[]);
+    let servers = crate::harness::configured::servers_of(&cluster, 2);
+    let mut adoption = Adoption {
+        proxy: connect(cluster.port).await,
+        shard_ports: [servers[0].port, servers[1].port],
+        ctl: &|args| ctl_at(cluster.admin, args),
+    };
+    let schema = [
+        "CREATE DATABASE crm; USE crm",
+        "CREATE TABLE notes (id INT PRIMARY KEY, n INT) SHARD BY SINGLE ON s1",
+        "INSERT INTO notes VALUES (1, 0), (2, 0)",
+    ];
+    run(&mut adoption.proxy, &schema).await;
+    let rule = "LIST (id) (PARTITION a VALUES IN (1) ON s1, PARTITION b VALUES IN (2) ON s2)";
+    adoption.reshard(&[
+        "start",
+        "--auto",
+        "--wait",
+        LONG_PAUSE,
+        "--rule",
+        "crm.notes",
+        rule,
+    ]);
+    let job = adoption.job_when(|job| !job.is_null());
+    let misplaced = "INSERT INTO crm.notes VALUES (2, 7); DELETE FROM crm.notes WHERE id = 2";
+    run(&mut connect(servers[0].port).await, &[misplaced]).await;
+
+    adoption.reshard(&["rollback", &job]);
+    let advice = "change the row through a proxy";
+    adoption.job_when(|job| job.is_null() || job["last_error"].to_string().contains(advice));
+    run(
+        &mut adoption.proxy,
+        &["UPDATE notes SET n = 1 WHERE id = 2"],
+    )
+    .await;
+    adoption.job_when(Value::is_null);
+    assert_eq!(count(&mut adoption.proxy, "notes").await, 2);
+}

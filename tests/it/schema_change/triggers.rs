@@ -15,7 +15,7 @@ async fn on_shards(cluster: &Cluster, shards: u16, database: &str) -> Vec<Vec<St
         let sql = format!(
             "SELECT CONCAT(EVENT_OBJECT_TABLE, '.', TRIGGER_NAME, ' ', DEFINER) FROM \
              information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = '{database}' \
-             ORDER BY EVENT_OBJECT_TABLE, ACTION_ORDER"
+             AND TRIGGER_NAME NOT LIKE 'shardwright_undo_fence%' ORDER BY EVENT_OBJECT_TABLE, ACTION_ORDER"
         );
         out.push(connect(server.port).await.query(sql).await.unwrap());
     }

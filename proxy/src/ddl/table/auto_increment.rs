@@ -4,12 +4,13 @@
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::epoch_barrier::WARNING_CODE;
+use crate::ddl::job::ownership::message;
 use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::DdlPhase;
 use catalog::{Change as Proposal, Placement, Table, TableId, TableName};
-use errors::InsertError;
+use errors::{DdlError, InsertError};
 use meta_client::MetaError;
 use router::statement_flags::is_word;
 use sql::{Op, TokenKind};
@@ -123,10 +124,18 @@ impl DdlExecutor<'_> {
         };
         // Protects the existing rows even if the job is cancelled by force.
         self.start_above_shards(&table).await?;
-        self.publish(job, &DdlPhase::Applying, (&table, &[]))
-            .await?;
-        // The statements with ids from the old sequence have ended, and the shards have counted their rows.
-        self.start_above_shards(&table).await
+        let restarted = async {
+            self.publish(job, &DdlPhase::Applying, (&table, &[]))
+                .await?;
+            // The statements with ids from the old sequence have ended, and the shards have their rows.
+            self.start_above_shards(&table).await
+        };
+        // Inserts wait for the job from here on, so it must not be paused.
+        let interrupted = |error: ExecError| DdlError::JobInterrupted {
+            job: job.id.0,
+            progress: format!("resetting the AUTO_INCREMENT value: {}", message(&error)),
+        };
+        Ok(restarted.await.map_err(interrupted)?)
     }
 
     async fn start_above_shards(&self, table: &Table) -> Result<(), ExecError> {

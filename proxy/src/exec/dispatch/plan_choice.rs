@@ -1,5 +1,6 @@
 //! Chooses among the strategies for a cross-shard read, by the session's state and the shards' estimates.
 
+use super::stale_types;
 use crate::exec::Run;
 use crate::exec::read::gather::table_estimates;
 use crate::exec::transaction::snapshot;
@@ -29,6 +30,9 @@ pub(crate) async fn choose(
     run: Run<'_>,
 ) -> Result<PlanChoice, ExecError> {
     choice.declined = choice.declined.union(run.plan.unsupported.get());
+    if stale_types::may_affect(run) {
+        choice.declined = choice.declined.union(Strategies::ALL_BUT_GATHER);
+    }
     let Some(plan) = f.cross_shard.as_ref().filter(|_| f.access == Access::Read) else {
         return Ok(choice);
     };

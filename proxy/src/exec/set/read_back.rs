@@ -54,6 +54,7 @@ pub(super) async fn run(
         Ok((Ok(done), id)) => {
             s.client.last.insert_id = id.unwrap_or(s.client.last.insert_id);
             if flags.stored_code {
+                s.branches.held(shard)?.conn()?.note_possible_locks();
                 // A stored function may have set other variables too.
                 state_changes::sync_variables(s, shard, &done.state).await?;
                 user_variables::sync_all(s, shard).await?;
