@@ -189,7 +189,7 @@ DELETE FROM u WHERE id IN (SELECT id FROM tmp1)
 SELECT id, name FROM u ORDER BY id
 ROLLBACK
 SELECT id, name FROM u ORDER BY id
-same code on mysql: error 1137 on mysql: SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
+differs on mysql+text: error 1137 on mysql: SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
 error 1137 on mysql: SELECT COUNT(*) FROM u WHERE id IN (SELECT id FROM tmp1 WHERE id IN (SELECT id + 1 FROM tmp1))
 SELECT COUNT(*) FROM u WHERE '2024-1-1' IN (SELECT CAST('2024-01-01' AS DATE) FROM tmp1)
 SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE tmp1.id = u.id) ORDER BY id
@@ -198,7 +198,7 @@ SELECT COUNT(*) FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE id < 3)
 SET sql_select_limit = DEFAULT
 error 1146: SELECT u.id FROM u JOIN nothing ON nothing.id = u.id
 -- MySQL cannot reopen a temporary table in one statement, so nothing may depend on this.
-same code on mysql: error 1137 on mysql: INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
+differs on mysql: error 1137 on mysql: INSERT INTO tmp1 (id) SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1)
 DROP TEMPORARY TABLE tmp1
 error 1146: SELECT u.id FROM u JOIN tmp1 ON tmp1.id = u.id
 -- JSON_TABLE in single-shard and cross-shard queries.

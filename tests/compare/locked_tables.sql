@@ -22,7 +22,7 @@ error 1062: INSERT INTO t SELECT id + 211, t_id, w FROM u ORDER BY id DESC
 INSERT INTO lone SELECT id + 10, w FROM u
 DELETE t FROM t JOIN u ON u.t_id = t.id
 error 1099: UPDATE u SET w = 0 ORDER BY w LIMIT 2
-error 1099: INSERT INTO u SELECT id + 300, g, v FROM t
+differs on compensating: error 1099: INSERT INTO u SELECT id + 300, g, v FROM t
 SELECT @@autocommit
 UNLOCK TABLES
 SELECT * FROM t ORDER BY id

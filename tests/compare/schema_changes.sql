@@ -23,10 +23,11 @@ differs on postgres: OPTIMIZE TABLES one, many, nowhere
 differs on postgres: REPAIR TABLE many, one
 DROP VIEW seen
 
-refused on postgres: LOCK TABLES one WRITE, many WRITE, same WRITE
+-- Mode `compensating` refuses DDL under LOCK TABLES, with error 1192.
+skipped on compensating: refused on postgres: LOCK TABLES one WRITE, many WRITE, same WRITE
 ALTER TABLE one ADD m INT NOT NULL DEFAULT 3, MODIFY n BIGINT
 ALTER TABLE many ADD m INT DEFAULT 7
-skipped on postgres: error 1100: ALTER TABLE other ADD m INT
+skipped on postgres, compensating: error 1100: ALTER TABLE other ADD m INT
 CREATE INDEX by_m ON many (m)
 INSERT INTO many VALUES (5, 5, 5), (6, 6, 6), (7, 7, 7)
 SELECT * FROM many ORDER BY id

@@ -47,14 +47,14 @@ refused: ALTER TABLE ids MODIFY id BIGINT NOT NULL, AUTO_INCREMENT = 100
 ALTER TABLE ids CHANGE id ID BIGINT NOT NULL AUTO_INCREMENT
 INSERT INTO ids (k) VALUES (1)
 CREATE TABLE numbered (k INT NOT NULL, n INT, KEY (n)) COMMENT 'shard by hash(k)'
-INSERT INTO numbered VALUES (1, NULL), (2, 0), (3, 3), (4, 4)
-refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+refused on compensating: INSERT INTO numbered VALUES (1, NULL), (2, 0), (3, 3), (4, 4)
+skipped on compensating: refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 UPDATE numbered SET n = 1 WHERE k = 1
-refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+skipped on compensating: refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 UPDATE numbered SET n = 2 WHERE k = 2
 ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 CREATE TABLE pairs (k INT NOT NULL, a INT, UNIQUE KEY k (k, a)) COMMENT 'shard by hash(k)'
-INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
+refused on compensating: INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
 error 1072 on mariadb: error 1062 on mysql: ALTER TABLE pairs DROP a
 SELECT * FROM pairs ORDER BY 1, 2
 DELETE FROM pairs WHERE k = 3

@@ -130,6 +130,9 @@ async fn statements_agree_with_a_single_server_in_mode_compensating() {
         .await
         .compensating();
     pair.file("writes").await;
+    pair.corpus("CREATE DATABASE compensated_ids\nUSE compensated_ids")
+        .await;
+    pair.file("insert_ids").await;
     pair.check(150);
     cluster.stop();
 }

@@ -1,6 +1,11 @@
 //! With autocommit off, a statement that fails or begins no transaction leaves no metadata lock behind.
 
-use mysql_async::Conn;
+use super::{MySql, shard};
+use crate::harness::cluster::connect_as;
+use crate::harness::configured::ProxyProcess;
+use crate::harness::temp_dir::TestDir;
+use crate::schema_change::stored_objects::run;
+use crate::security::logins::{PASSWORD, users};
 use mysql_async::prelude::Queryable;
 
 /// Statements that fail after the server has locked the table's name, mostly before a transaction begins.
@@ -17,21 +22,38 @@ const FAILING: [&str; 9] = [
 ];
 
 /// Each creates an object, uses it without reaching InnoDB, and drops it.
-const LOCKING_WITHOUT_TRANSACTION: [&str; 5] = [
+const LOCKING_WITHOUT_TRANSACTION: [&str; 4] = [
     "CREATE TABLE m (n INT) ENGINE = MyISAM; SELECT * FROM m; COMMIT; DROP TABLE m",
     "CREATE VIEW v AS SELECT 1 AS n; SELECT * FROM v; COMMIT; DROP VIEW v",
     "CREATE PROCEDURE p() SELECT 1; CALL p(); COMMIT; DROP PROCEDURE p",
     "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1; SELECT f(); SHOW CREATE FUNCTION f; COMMIT; \
      DROP FUNCTION f",
-    "CREATE FUNCTION g() RETURNS INT DETERMINISTIC RETURN 1; SET @a = g(); COMMIT; DROP FUNCTION g",
 ];
 
-/// Runs the checks in the connection's database, which must be empty.
-pub(super) async fn check_no_lock_is_left(c: &mut Conn) {
-    let setup = "CREATE TABLE unsharded (id INT PRIMARY KEY); \
+#[tokio::test]
+async fn statements_outside_a_transaction_leave_no_lock() {
+    let dir = TestDir::new("mysql-metadata-locks");
+    let start = || MySql::start(&dir, &["--performance-schema=ON"]);
+    let servers = [start().await, start().await];
+    let shards = servers.each_ref().map(shard);
+    let proxy = ProxyProcess::start("mysql-metadata-locks-proxy", &shards, &users());
+    let mut c = connect_as(proxy.port, "sha2", PASSWORD).await;
+    let setup = "CREATE DATABASE migrated; USE migrated; CREATE TABLE unsharded (id INT PRIMARY KEY); \
         CREATE TABLE sharded (id INT PRIMARY KEY) SHARD BY HASH (id); \
         SET lock_wait_timeout = 5, autocommit = 0";
     c.query_drop(setup).await.unwrap();
+    run(
+        &mut c,
+        &["CREATE FUNCTION g(n INT) RETURNS INT DETERMINISTIC RETURN n"],
+    )
+    .await;
+    let mut other = connect_as(proxy.port, "sha2", PASSWORD).await;
+    run(
+        &mut other,
+        &["SET autocommit = 0", "SET @a = migrated.g(1)", "COMMIT"],
+    )
+    .await;
+    run(&mut c, &["DROP FUNCTION g"]).await;
     let schema_changes = "COMMIT; CREATE TABLE version (id INT PRIMARY KEY); DROP TABLE version; \
         TRUNCATE unsharded; TRUNCATE sharded";
     // With a temporary table, the session keeps its connection instead of returning it to the pool.

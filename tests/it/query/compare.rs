@@ -411,10 +411,9 @@ async fn staged_writes_preserve_row_order() {
         "DELETE FROM falls WHERE k IN (SELECT MIN(k) FROM tree) ORDER BY id LIMIT 3",
     ] {
         let (code, text) = crate::harness::cluster::error_of(&mut p.ours, sql).await;
-        assert!(
-            code == 1235 && text.contains("order of the rows"),
-            "{sql}: {text}"
-        );
+        // Mode `compensating` refuses the cascade before it considers the order.
+        let has_reason = text.contains("order of the rows") || text.contains("cannot be undone");
+        assert!(code == 1235 && has_reason, "{sql}: {text}");
     }
     p.corpus("SELECT * FROM tree ORDER BY k, id\nSELECT * FROM falls ORDER BY k, id")
         .await;

@@ -31,7 +31,8 @@ pub const CORPORA: [StagedCorpus; 8] = [
     },
     StagedCorpus {
         name: "updates_with_triggers",
-        with_values: "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
+        with_values: "refused on compensating: \
+            UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
     },
     StagedCorpus {
         name: "view_values",
@@ -71,6 +72,7 @@ impl StagedCorpus {
         for sql in [self.with_values, "SELECT * FROM t ORDER BY 1, 2"] {
             lines.push(Line::parse(self.name, sql));
         }
+        let with_values = Line::parse(self.name, self.with_values).sql;
         for prepared in [false, true] {
             // The driver caches prepared statements, which stay bound to their first database.
             let ours = &mut Conn::new(ours.opts().clone()).await.unwrap();
@@ -82,7 +84,7 @@ impl StagedCorpus {
             );
             for line in start.lines.iter().chain(&lines) {
                 let sql = &line.sql;
-                let params = if sql == self.with_values {
+                let params = if *sql == with_values {
                     Some(Params::from((3, 4)))
                 } else {
                     (prepared && is_query_or_dml(sql)).then_some(Params::Empty)

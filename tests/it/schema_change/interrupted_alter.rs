@@ -7,24 +7,26 @@ use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
+/// The query that follows an ALTER TABLE with the option AUTO_INCREMENT.
+const READ_COUNTER: &str = "SELECT AUTO_INCREMENT FROM";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_use_the_new_types_before_the_catalog_has_them() {
     let bed = Testbed::new("stale-types", "xa").await;
     let mut client = connect(bed.cluster.port).await;
     let schema = [
         "USE bank",
-        "CREATE TABLE t (id INT PRIMARY KEY, code VARCHAR(9)) SHARD BY HASH (id)",
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, code VARCHAR(9)) SHARD BY HASH (id)",
         "INSERT INTO t VALUES (1, 10), (2, 9), (3, 100), (4, 20), (5, 3), (6, 9), (7, 1)",
         "CREATE VIEW v AS SELECT id, code FROM t",
     ];
     run(&mut client, &schema).await;
-    let alter = "ALTER TABLE t MODIFY code DECIMAL(8, 0)";
+    let alter = "ALTER TABLE t MODIFY code DECIMAL(8, 0), AUTO_INCREMENT = 1";
     bed.faults.arm([FaultRule {
-        text: alter,
-        after: 1,
-        action: FaultAction::LoseResponse,
+        text: READ_COUNTER,
+        after: 0,
+        action: FaultAction::LoseRequest,
     }]);
-    bed.faults.await_full_responses();
     error_of(&mut client, alter).await;
     for table in ["t", "v"] {
         let sorted = client.query(format!("SELECT code FROM {table} ORDER BY code"));
@@ -44,7 +46,7 @@ async fn inserts_resume_after_an_interrupted_change_of_the_counter() {
     run(&mut client, &schema).await;
     // Both shards' counters are read twice before the table gets its new sequence.
     bed.faults.arm([FaultRule {
-        text: "SELECT AUTO_INCREMENT FROM",
+        text: READ_COUNTER,
         after: 4,
         action: FaultAction::LoseRequest,
     }]);

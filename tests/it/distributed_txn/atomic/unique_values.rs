@@ -297,6 +297,13 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
             async || altering.is_finished() || has_index(bed, "uq_email", "building").await;
         eventually("the index is being built", is_building).await;
         signal("-9", victim);
+        // The old index is public too, until the job's next owner replaces it.
+        let mut observer = connect(bed.cluster.port).await;
+        eventually("the job has ended", async || {
+            let jobs: Vec<mysql_async::Row> = observer.query("SHOW DDL JOBS").await.unwrap();
+            jobs.is_empty()
+        })
+        .await;
         eventually("the index is built", async || {
             has_index(bed, "uq_email", "public").await
         })

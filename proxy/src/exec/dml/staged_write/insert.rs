@@ -5,6 +5,7 @@ use super::response::WriteResponse;
 use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Totals, Writer, counted};
 use crate::exec::Run;
+use crate::exec::backend::insert_id;
 use crate::exec::dml::global_keys::{KeyContext, claim, duplicates};
 use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::dml::{auto_increment, last_insert_id};
@@ -88,13 +89,16 @@ pub(super) async fn write(
         Some(keys) => Box::pin(inserter.with_global_keys(s, gather, &keys)).await?,
         None => drop(inserter.step(s, gather, &staging.new_rows(), &[]).await?),
     }
+    let last_id = match inserter.sum.last_id {
+        0 if inserter.checks_lost_id() => inserter.by_expression.unwrap_or(0),
+        reported => reported,
+    };
     let Inserter {
         ids,
         sum,
         by_expression,
         ..
     } = inserter;
-    let last_id = sum.last_id;
     let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
     report(
         response,
@@ -118,6 +122,13 @@ impl Inserter<'_> {
     fn has_triggers(&self) -> bool {
         let mut triggers = self.staging.table.definition.triggers.iter();
         triggers.any(|t| t.event.ends_with("INSERT") || self.added.replace)
+    }
+
+    /// Returns true if LAST_INSERT_ID() is preset to the marker of [`insert_id`]. A user's trigger could read
+    /// the marker.
+    fn checks_lost_id(&self) -> bool {
+        insert_id::may_be_lost(self.run.plan.flags)
+            && self.staging.table.definition.triggers.is_empty()
     }
 
     /// ON DUPLICATE KEY UPDATE and triggers need the client's settings and time zone.
@@ -178,13 +189,16 @@ impl Inserter<'_> {
         }
         let counted = counted(run.catalog, &staging.table);
         let tail_bound = run.bound.filter(|_| !tail.is_empty());
-        let insert_id = self.by_expression.unwrap_or(client.last.insert_id);
+        let mut preset = self.by_expression.unwrap_or(client.last.insert_id);
+        if self.checks_lost_id() {
+            preset = insert_id::preset(run.plan.flags, preset);
+        }
         let options = Options {
             counted,
             is_split: staging.table.sharding().is_some(),
             duplicates: Duplicates::of(added.ignore),
             clock: clock.filter(|_| counted.is_some() || has_triggers),
-            insert_id: (of_tail.last_insert_id || has_triggers).then_some(insert_id),
+            insert_id: (of_tail.last_insert_id || has_triggers).then_some(preset),
             tail_params: tail_bound.map(|b| (b, added.params_before)),
         };
         let insert =
@@ -203,7 +217,7 @@ impl Inserter<'_> {
                 writer.flush().await?;
                 let set =
                     set_by_tail(&mut writer, of_tail, is_id_known(run, self.allocated)).await?;
-                self.by_expression = set.or(self.by_expression);
+                self.by_expression = insert_id::evaluated(set).or(self.by_expression);
                 Ok(())
             };
             let result = written.await;
