@@ -140,6 +140,8 @@ case $1 in
     [ $# -gt 1 ] || selection=($(sed -n 's/^[a-z]/--skip &/p' tests/soak_only.txt))
     run test --tests "${no_downloads[@]}" "${selection[@]}" ;;
   test-mysql)
+    # Alone: beside another cluster with replicas, calls to the metadata service time out.
+    on_mysql 8.4 mysql::corpora
     on_mysql 8.4 $(grep '^[a-z]' tests/mysql_in_ci.txt)
     on_mysql 8.0 mysql::smoke mysql::recovery::in_doubt ;;
   soak)

@@ -118,7 +118,15 @@ impl Client {
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
-        let request = async |at: &str| self.http.get(at, path, READ_TIMEOUT).await;
+        self.get_within(path, READ_TIMEOUT).await
+    }
+
+    pub(crate) async fn get_within<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        limit: Duration,
+    ) -> Result<T, CliError> {
+        let request = async |at: &str| self.http.get(at, path, limit).await;
         self.send(true, request).await
     }
 

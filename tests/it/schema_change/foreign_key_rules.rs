@@ -1,6 +1,6 @@
 //! Foreign keys without the sharding key: declared COLOCATED or NOT ENFORCED, per key or for a database.
 
-use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared};
+use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, plain};
 use crate::operation::dumps::{dump, restore, rows};
 use crate::operation::shardctl::{ctl_at, ctl_ok};
 use mysql_async::Conn;
@@ -188,7 +188,18 @@ pub async fn check_not_enforced(c: &mut Conn, theirs: &mut Conn, db: &str) {
 
 #[tokio::test]
 async fn keys_that_are_not_enforced_look_like_any_other() {
-    let (mut c, db) = database().await;
+    // Inspecting the shared cluster would read the tables of all other tests.
+    let cluster = Cluster::start("unenforced-keys", 2, &[]);
+    let database = async |name: &str| {
+        let mut c = connect(cluster.port).await;
+        run(
+            &mut c,
+            &[&format!("CREATE DATABASE {name}"), &format!("USE {name}")],
+        )
+        .await;
+        (c, name.to_string())
+    };
+    let (mut c, db) = database("unenforced").await;
     let mut theirs = connect(plain().shard_port).await;
     run(
         &mut theirs,
@@ -200,15 +211,15 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
     .await;
     check_not_enforced(&mut c, &mut theirs, &db).await;
     let orphan = format!("{db}.account has 1 of the values of (a), such as (404)");
-    // The search has one time limit for the keys of all tests.
+    // The search has a time limit.
     crate::harness::wait::eventually("the inspection finds the orphan", async || {
-        ctl_at(shared().admin, &["inspect"]).1.contains(&orphan)
+        ctl_at(cluster.admin, &["inspect"]).1.contains(&orphan)
     })
     .await;
     run(&mut c, &["DELETE FROM payment"]).await;
 
-    let (mut copy, copy_db) = database().await;
-    restore(shared().port, &copy_db, &dump(shared().port, &db, &[]));
+    let (mut copy, copy_db) = database("restored").await;
+    restore(cluster.port, &copy_db, &dump(cluster.port, &db, &[]));
     for table in ["account", "payment", "note"] {
         assert_eq!(
             definition(&mut copy, table).await,
@@ -222,7 +233,7 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
         &[&format!("CREATE USER {user} IDENTIFIED BY 'secret'")],
     )
     .await;
-    let mut stranger = connect_as(shared().port, &user, "secret").await;
+    let mut stranger = connect_as(cluster.port, &user, "secret").await;
     let sql =
         format!("SELECT * FROM information_schema.key_column_usage WHERE table_schema = '{db}'");
     assert!(rows(&mut stranger, &sql).await.is_empty());
@@ -231,9 +242,9 @@ async fn keys_that_are_not_enforced_look_like_any_other() {
         &[&format!("DROP USER {user}"), &format!("DROP DATABASE {db}")],
     )
     .await;
-    assert!(ctl_ok(shared(), &["rule", "list"]).contains(&format!("{db}.*")));
+    assert!(ctl_ok(&cluster, &["rule", "list"]).contains(&format!("{db}.*")));
     run(&mut c, &[&format!("DROP SHARDING RULE FOR DATABASE {db}")]).await;
-    assert!(!ctl_ok(shared(), &["rule", "list"]).contains(&format!("{db}.*")));
+    assert!(!ctl_ok(&cluster, &["rule", "list"]).contains(&format!("{db}.*")));
 }
 
 /// Checks a dump of a plain server, whose children precede their parents, in the empty database `db`.

@@ -152,11 +152,14 @@ impl Checker {
     }
 }
 
-/// Whether a schema change did not start because a proxy or the metadata service was slow, as on a busy
+/// Whether a statement changed nothing because a proxy or the metadata service was slow, as on a busy
 /// machine.
 fn asks_for_retry(seen: &Seen) -> bool {
-    let advice = "nothing was changed. Retry the statement when that proxy has caught up";
-    matches!(seen, Seen::Error(_, _, text) if text.contains(advice))
+    let advice = [
+        "nothing was changed. Retry the statement when that proxy has caught up",
+        "retry the transaction when all proxies are reachable or fenced",
+    ];
+    matches!(seen, Seen::Error(_, _, text) if advice.iter().any(|part| text.contains(part)))
 }
 
 /// Fails with all `violations`, if there are any.

@@ -150,6 +150,8 @@ async fn clients_see_no_error_in_either_transaction_mode() {
     let replicas = by_tier(&[][..], &["--replicas", "1"]);
     let proxies = MultiProxy::with_options("online-transfers", 2, replicas);
     let mut c = set_up(&proxies.first).await;
+    // Clients wait only half of this for the undo triggers, which take seconds on a busy machine.
+    proxies.first.set("proxy.cutover_wait_ms", "120000");
     run(&mut c, &USER).await;
     let second = proxies.add_with("second", "[transactions]\nxa_with_replicas = true\n", true);
     for mode in ["compensating", "xa"] {
@@ -165,6 +167,7 @@ async fn clients_see_no_error_after_an_aborted_cutover() {
     let bed = Testbed::new("online-aborted", "compensating").await;
     let mut c = set_up(&bed.cluster).await;
     bed.cluster.set("transaction_mode", "compensating");
+    bed.cluster.set("proxy.cutover_wait_ms", "120000");
     // By then the attempt has dropped the undo triggers.
     let (text, action) = ("RENAME TABLE `d`", FaultAction::LoseRequest);
     bed.faults.arm([FaultRule {
