@@ -153,11 +153,15 @@ impl RecoveryService {
             if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
                 (clocks, last_purge) = (None, Instant::now());
             }
-            let all_listed = self.scan(&catalog, &mut conns, &mut recovery, began).await;
+            let unlisted = self.scan(&catalog, &mut conns, &mut recovery, began).await;
+            let all_listed = unlisted.is_empty();
             // Under load every scan finds branches, and nearly all are gone by the second scan.
             rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
             self.expedite_orphans(&recovery, began.elapsed()).await;
-            self.resolve_due(&catalog, &mut conns, &recovery, began.elapsed())
+            // Another proxy may have finished the other branches and purged their decision. Asking for it
+            // would then record a committed transaction as aborted.
+            let listed = recovery.without(|xid| unlisted.contains(&xid.shard));
+            self.resolve_due(&catalog, &mut conns, &listed, began.elapsed())
                 .await;
             conns.1.end_round().await;
             let blocked = conns.1.blocked() as u64;
@@ -228,20 +232,20 @@ impl RecoveryService {
         conns.0.get_mut(&shard)
     }
 
-    /// Lists the in-doubt branches of every shard. Returns false if a shard could not be queried.
+    /// Lists the in-doubt branches of every shard. Returns the shards that could not be queried.
     async fn scan(
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
         recovery: &mut Recovery,
         began: Instant,
-    ) -> bool {
-        let mut all = true;
+    ) -> BTreeSet<ShardId> {
+        let mut unlisted = BTreeSet::new();
         for shard in catalog.shard_ids() {
             let listed = match self.conn(catalog, conns, shard).await {
                 Some(conn) => list(conn, shard).await,
                 None => {
-                    all = false;
+                    unlisted.insert(shard);
                     continue;
                 }
             };
@@ -252,12 +256,12 @@ impl RecoveryService {
                     recovery.note(shard, &xids, began.elapsed());
                 }
                 Err(error) => {
-                    all = false;
+                    unlisted.insert(shard);
                     tracing::warn!(%error, "cannot list the in-doubt branches of a shard");
                 }
             }
         }
-        all
+        unlisted
     }
 
     /// Returns the branches that recovery takes over from their proxy, grouped by transaction.
