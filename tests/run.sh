@@ -70,6 +70,7 @@ tpcc           50 kills under TPC-C in each mode, network partitions, time to re
 reshard        resharding under unpaced load and 20 rounds of faults
 failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
+self-healing   40 random faults on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
@@ -95,8 +96,10 @@ soak_part() {
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
-    failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --show-output ;;
+    failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --skip random_faults --show-output ;;
     failover-mysql) SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
+    self-healing)
+      run "$1" "--test it" ha::faults::random_faults --show-output && on_mysql 8.4 mysql::faults --show-output ;;
     backup)
       make install-backup-tools || return
       [ -x "$target/minio/bin/minio" ] ||

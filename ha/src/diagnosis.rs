@@ -17,7 +17,7 @@ pub enum PrimaryDiagnosis {
     Restarted,
     /// It does not respond, but only briefly, or a replica still hears from it.
     Suspect,
-    /// Neither this proxy nor any replica hears from it.
+    /// Neither this proxy nor any replica hears from it, it is shutting down, or its disk has stalled.
     Dead,
 }
 
@@ -36,21 +36,51 @@ pub fn diagnose_primary(set: &ReplicaSet<'_>) -> PrimaryDiagnosis {
     let hears_primary = |(_, status): (_, &ServerStatus)| {
         status.source_if(primary).is_some() && status.receiver() == ReceiverState::Running
     };
-    let is_alive = matches!(set.failure(primary), Some((ProbeFailure::Rejected, _)));
-    if is_alive || !set.has_failed(primary) || set.reachable_replicas().any(hears_primary) {
+    let is_heard = set.reachable_replicas().any(hears_primary);
+    let is_alive = match set.failure(primary) {
+        Some((ProbeFailure::Rejected, _)) => true,
+        Some((ProbeFailure::DiskStalled, _)) => false,
+        // MySQL sends heartbeats for seconds into a shutdown. Commits show that only this proxy is refused.
+        Some((ProbeFailure::Refused, _)) => is_heard && set.has_recent_commits(),
+        _ => is_heard,
+    };
+    if is_alive || !set.has_failed(primary) {
         PrimaryDiagnosis::Suspect
     } else {
         PrimaryDiagnosis::Dead
     }
 }
 
+/// Says what has happened to a dead or restarted primary, to follow its name.
+pub(crate) fn describe_failure(set: &ReplicaSet<'_>) -> &'static str {
+    match set.failure(set.shard.primary()) {
+        None => "has restarted",
+        Some((ProbeFailure::DiskStalled, _)) => "cannot write to its disk",
+        Some(_) => "is down",
+    }
+}
+
+/// Returns true if a restarted primary has every acknowledged commit, whatever the missing replicas hold.
+fn has_lost_nothing(set: &ReplicaSet<'_>, primary: &ServerStatus) -> bool {
+    let history = set.primary_history();
+    primary.is_durable
+        && !set.shard.replication.lacks_durability
+        && history.is_none_or(|seen| !seen.lacked_durability && seen.is_covered_by(primary))
+        && members(set)
+            .iter()
+            .all(|(_, replica)| primary.executed.contains(&replica.received))
+}
+
 /// Returns why a failover of a dead or restarted primary could lose acknowledged commits, if it could.
 ///
 /// Each such commit is on the primary's disk and on one of the acknowledging replicas. All of those must
 /// respond: a missing one may hold the only other copy, and may still acknowledge for the old primary.
+/// Only a restarted primary that has lost nothing can do without it.
 pub fn risk_of_loss(set: &ReplicaSet<'_>) -> Option<String> {
     let mut acknowledgers = set.shard.acknowledgers();
-    if let Some(missing) = acknowledgers.clone().find(|r| set.status(r).is_none()) {
+    let is_intact = set.primary().is_some_and(|p| has_lost_nothing(set, p));
+    let is_missing = |r: &&Instance| set.reported(r).is_none() && !(is_intact && set.has_failed(r));
+    if let Some(missing) = acknowledgers.clone().find(is_missing) {
         let name = &missing.name;
         return Some(format!(
             "{name} does not respond, and may be the only replica with the last commits"
@@ -78,9 +108,16 @@ pub fn risk_of_loss(set: &ReplicaSet<'_>) -> Option<String> {
 /// Returns the replicas that may hold commits of this term.
 pub fn members<'a>(set: &ReplicaSet<'a>) -> Vec<(&'a Instance, &'a ServerStatus)> {
     let follows = |s: &ServerStatus| s.source_if(set.shard.primary()).is_some();
-    let replicas = set.reachable_replicas();
-    let members = replicas.filter(|(r, s)| r.acknowledges || (r.is_active() && follows(s)));
-    members.collect()
+    let member = |replica: &'a Instance| {
+        let status = if replica.acknowledges {
+            set.reported(replica)
+        } else {
+            set.status(replica)
+                .filter(|s| replica.is_active() && follows(s))
+        };
+        Some((replica, status?))
+    };
+    set.shard.replicas().iter().filter_map(member).collect()
 }
 
 /// Selects the instance to promote: one that has all that any member has received. A restarted primary is
@@ -97,6 +134,7 @@ pub fn select_candidate<'a>(
     };
     let eligible = all
         .iter()
+        .filter(|(i, _)| set.status(i).is_some())
         .filter(|(i, s)| i.is_active() && has_all(s) && s.can_apply_received());
     let best = eligible.min_by_key(|(i, status)| {
         let place = (
@@ -106,6 +144,7 @@ pub fn select_candidate<'a>(
         );
         (
             Some(i.id) != wanted,
+            status.cannot_write_relay_log(),
             place,
             !status.executed.contains(&status.received),
             i.id,
@@ -131,13 +170,15 @@ pub fn failover_obstacle(set: &ReplicaSet<'_>) -> Option<String> {
         ));
     }
     let since_last = Duration::from_millis(set.now_ms.saturating_sub(state.last_failover_ms));
+    // A primary that is silent or stalled may suffer from a load that would follow it.
+    let is_doubtful = !set.fails_with(set.shard.primary(), ProbeFailure::Refused);
     match candidate {
         Err(why) => Some(format!("{why}; see shardctl instance list")),
         Ok(candidate) if candidate.id == set.shard.primary().id => None,
         Ok(_) if state.failover != FailoverMode::Auto => Some(format!(
             "automatic failover is off; run shardctl shard failover {name}"
         )),
-        Ok(_) if since_last < set.policy.interval => Some(format!(
+        Ok(_) if is_doubtful && since_last < set.policy.interval => Some(format!(
             "the last failover was {} s ago (failover_interval_s); run shardctl shard failover {name}",
             since_last.as_secs()
         )),
@@ -150,6 +191,8 @@ pub fn failover_obstacle(set: &ReplicaSet<'_>) -> Option<String> {
 pub enum ProblemKind {
     /// The primary has failed and is not replaced automatically.
     FailoverBlocked,
+    /// The disk of an instance is full or hangs.
+    DiskStalled,
     /// Commits wait for an acknowledgement that no replica gives.
     CommitsStalled,
     /// No replica acknowledges commits, so there can be no automatic failover.
@@ -160,6 +203,8 @@ pub enum ProblemKind {
     ReplicaDown,
     /// A replica does not receive or apply the primary's transactions.
     ReplicationStopped,
+    /// A replica is far behind the primary.
+    ReplicaLagging,
     /// A replica has errant transactions.
     InstanceQuarantined,
 }
@@ -169,11 +214,13 @@ impl ProblemKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::FailoverBlocked => "FailoverBlocked",
+            Self::DiskStalled => "DiskStalled",
             Self::CommitsStalled => "CommitsStalled",
             Self::ShardUnprotected => "ShardUnprotected",
             Self::ZoneDegraded => "ZoneDegraded",
             Self::ReplicaDown => "ReplicaDown",
             Self::ReplicationStopped => "ReplicationStopped",
+            Self::ReplicaLagging => "ReplicaLagging",
             Self::InstanceQuarantined => "InstanceQuarantined",
         }
     }
@@ -189,7 +236,7 @@ impl ProblemKind {
 pub struct Problem {
     /// What is wrong.
     pub kind: ProblemKind,
-    /// The replica concerned; `None` for the shard as a whole.
+    /// The instance concerned; `None` for the shard as a whole.
     pub instance: Option<InstanceId>,
     /// What happened, and what to do.
     pub text: String,
@@ -211,9 +258,9 @@ pub fn problems(set: &ReplicaSet<'_>) -> Vec<Problem> {
         return Vec::new();
     }
     let of_shard = set.shard.is_managed().then(|| shard_problem(set)).flatten();
-    let of_replica = |r: &Instance| Some((Some(r.id), replica_problem(set, r)?));
-    let of_replicas = set.shard.replicas().iter().filter_map(of_replica);
-    let all = of_shard.map(|p| (None, p)).into_iter().chain(of_replicas);
+    let of_instance = |i: &Instance| Some((Some(i.id), instance_problem(set, i)?));
+    let of_instances = set.shard.instances().iter().filter_map(of_instance);
+    let all = of_shard.map(|p| (None, p)).into_iter().chain(of_instances);
     let problem = |(instance, (kind, text))| Problem {
         kind,
         instance,
@@ -224,12 +271,8 @@ pub fn problems(set: &ReplicaSet<'_>) -> Vec<Problem> {
 
 fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
     let (shard, primary) = (set.shard, set.shard.primary());
-    let state = match diagnose_primary(set) {
-        PrimaryDiagnosis::Dead => Some("is down"),
-        PrimaryDiagnosis::Restarted => Some("has restarted"),
-        _ => None,
-    };
-    if let Some(state) = state {
+    if let PrimaryDiagnosis::Dead | PrimaryDiagnosis::Restarted = diagnose_primary(set) {
+        let state = describe_failure(set);
         let text = format!(
             "primary {} {state}, but {}",
             primary.name,
@@ -275,10 +318,36 @@ fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
     Some((kind, text.to_string()))
 }
 
+fn instance_problem(set: &ReplicaSet<'_>, instance: &Instance) -> Option<(ProblemKind, String)> {
+    match set.failure(instance) {
+        Some((ProbeFailure::DiskStalled, why)) if set.has_failed(instance) => {
+            let text = format!("{why}; free space on its disk, or repair it");
+            Some((ProblemKind::DiskStalled, text))
+        }
+        _ if instance.id == set.shard.primary().id => None,
+        _ => replica_problem(set, instance),
+    }
+}
+
+/// Returns true if all errant transactions of a quarantined replica come from primaries that were replaced
+/// without loss, so that it is rebuilt once they are saved.
+pub fn is_due_for_rebuild(set: &ReplicaSet<'_>, replica: &Instance) -> bool {
+    let failed = &set.shard.replication.failed_primaries;
+    let errant = set.errant(replica).filter(|errant| !errant.is_empty());
+    set.policy.rebuilds
+        && matches!(replica.state, InstanceState::Quarantined { .. })
+        && errant.is_some_and(|errant| errant.servers().all(|server| failed.contains(&server)))
+}
+
 fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemKind, String)> {
     let rebuild = format!("shardctl instance rebuild {}", replica.name);
     if let InstanceState::Quarantined { errant } = &replica.state {
-        let text = format!("it has transactions that the primary lacks ({errant}); run {rebuild}");
+        let advice = if is_due_for_rebuild(set, replica) {
+            "it is rebuilt once they are saved: if this lasts, see shardctl audit".to_string()
+        } else {
+            format!("run {rebuild}")
+        };
+        let text = format!("it has transactions that the primary lacks ({errant}); {advice}");
         return Some((ProblemKind::InstanceQuarantined, text));
     }
     if !replica.is_active() || !set.has_failed(replica) {
@@ -287,7 +356,7 @@ fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemK
     if let Some((_, why)) = set.failure(replica) {
         return Some((
             ProblemKind::ReplicaDown,
-            format!("it does not respond: {why}"),
+            format!("it does not respond: {why}; start its server, or check the network"),
         ));
     }
     let source = set.status(replica)?.source.as_ref();
@@ -300,7 +369,7 @@ fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemK
         ),
         // An external system may know the primary under another address.
         None if !set.shard.is_managed() && source.is_some_and(|s| s.is_applying) => return None,
-        None => "it does not replicate from the primary".to_string(),
+        None => format!("it does not replicate from the primary; if this lasts, run {rebuild}"),
     };
     Some((ProblemKind::ReplicationStopped, text))
 }

@@ -15,6 +15,7 @@ mod provision;
 pub mod server;
 pub mod snapshot;
 mod summary;
+pub mod throttle;
 pub mod topology;
 
 pub use diagnosis::{Problem, ProblemKind};

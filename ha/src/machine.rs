@@ -6,21 +6,24 @@
 mod acknowledgers;
 mod action;
 mod primary_change;
+mod rebuild;
 mod repair;
 
 pub use action::{NextStep, ServerAction};
 
-use crate::diagnosis::{PrimaryDiagnosis, diagnose_primary, failover_obstacle};
+use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary, failover_obstacle};
 use crate::observation::ReplicaSet;
 use catalog::InstanceId;
 use catalog::replication::{LeaderStep, PrimaryChangePhase};
-use shard::TermMarker;
+use shard::{GtidSet, TermMarker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The pause before an action is repeated; it doubles up to the maximum.
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(10);
+/// The pause after an optional step was refused.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(30);
 
 /// An action on an instance.
 pub type InstanceTask = (InstanceId, ServerAction);
@@ -37,6 +40,14 @@ pub struct FailoverMachine {
     attempts: BTreeMap<InstanceTask, bool>,
     /// For each recent action: when it was last run, and the pause before it runs again.
     retries: BTreeMap<InstanceTask, (Duration, Duration)>,
+    /// For each replica with damaged replication files: how often they have been reset.
+    resets: BTreeMap<InstanceId, u32>,
+    /// For each quarantined replica: its position when its errant transactions were saved.
+    saved: BTreeMap<InstanceId, GtidSet>,
+    /// Until when no optional step is tried.
+    refused_until: Duration,
+    /// When the candidate of a switchover last applied a transaction.
+    candidate_moved_at: Duration,
 }
 
 impl FailoverMachine {
@@ -54,6 +65,7 @@ impl FailoverMachine {
             self.attempts.clear();
             self.retries.clear();
         }
+        self.follow_damage(set);
         let step = match change {
             Some(change) => self.change_primary(set, change),
             None if shard.is_managed() => self.maintain(set),
@@ -76,9 +88,17 @@ impl FailoverMachine {
             (_, ServerAction::Disconnect(replica)) => {
                 self.disconnected.extend(succeeded.then_some(replica))
             }
-            (replica, ServerAction::Attach { .. }) => self.disconnected.retain(|r| *r != replica),
+            (replica, ServerAction::Attach { .. }) => {
+                self.disconnected.remove(&replica);
+                self.resets.entry(replica).and_modify(|count| *count += 1);
+            }
             _ => {}
         }
+    }
+
+    /// Records that an [optional](LeaderStep::is_optional) step was refused at time `now`.
+    pub fn record_refusal(&mut self, now: Duration) {
+        self.refused_until = now + REFUSAL_PAUSE;
     }
 
     /// Returns true if the action has not been run recently, so that it deserves an audit record.
@@ -107,8 +127,7 @@ impl FailoverMachine {
         let (shard, primary) = (set.shard, set.shard.primary());
         let state = match diagnose_primary(set) {
             PrimaryDiagnosis::Suspect => return NextStep::Wait,
-            PrimaryDiagnosis::Dead => "is down",
-            PrimaryDiagnosis::Restarted => "has restarted",
+            PrimaryDiagnosis::Dead | PrimaryDiagnosis::Restarted => describe_failure(set),
             PrimaryDiagnosis::Working | PrimaryDiagnosis::Demoted => {
                 return self.maintain_working(set);
             }
@@ -139,6 +158,9 @@ impl FailoverMachine {
         if let Some((step, why)) = record.or_else(|| self.next_acknowledgers(set, &wanted)) {
             return NextStep::Record(step, why);
         }
+        if let Some(step) = self.next_optional_step(set) {
+            return step;
+        }
         // Repairs come last, because they may clear a marker.
         let mut tasks = self.acknowledgement_tasks(set, &wanted);
         tasks.extend(self.repairs(set, &wanted));
@@ -153,6 +175,20 @@ impl FailoverMachine {
         } else {
             NextStep::Wait
         }
+    }
+
+    fn next_optional_step(&self, set: &ReplicaSet<'_>) -> Option<NextStep> {
+        if set.now() < self.refused_until {
+            return None;
+        }
+        if !set.primary()?.is_durable && !set.shard.replication.lacks_durability {
+            let why = format!(
+                "{} does not flush every commit, so it needs its replicas after a restart",
+                set.shard.primary().name
+            );
+            return Some(NextStep::Record(LeaderStep::LacksDurability, why));
+        }
+        self.next_rebuild_step(set)
     }
 
     /// Makes the catalog's primary accept writes.

@@ -2,6 +2,7 @@
 //! the steps of the state machine.
 
 mod drain;
+mod errant_binlog;
 mod leadership;
 mod link;
 mod shard_monitor;
@@ -15,6 +16,7 @@ use shard::ShardDirectory;
 use shard_monitor::ShardMonitor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// The user under which the failover leader's changes appear in the audit log.
@@ -34,6 +36,8 @@ pub struct Monitor {
     pub shards: Arc<ShardDirectory>,
     /// Where the results are published.
     pub topology: Arc<Topology>,
+    /// Returns the lag from which a replica is reported; zero for none.
+    pub lag_threshold: Box<dyn Fn() -> Duration + Send + Sync>,
 }
 
 impl Monitor {
@@ -52,7 +56,8 @@ impl Monitor {
     }
 
     /// Publishes a shard's report, and logs at once that a failover is blocked; the alert takes longer.
-    fn publish(&self, shard: &Shard, report: ShardReport) {
+    fn publish(&self, shard: &Shard, mut report: ShardReport) {
+        report.add_lagging_replicas((self.lag_threshold)());
         let before = self.topology.report(shard.id);
         let is_news = before.is_none_or(|r| r.blocked_failover().is_none());
         if let Some(why) = report.blocked_failover().filter(|_| is_news) {

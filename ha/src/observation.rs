@@ -1,12 +1,23 @@
 //! What probes have found out about the instances of one shard, and the facts that follow. No I/O.
 
+mod disk_stall;
+mod primary_history;
+
+pub use disk_stall::{BusyReceiver, SlowCommit};
+
 use catalog::{Catalog, Instance, InstanceId, Shard};
+use disk_stall::StallDetector;
+use primary_history::PrimaryHistory;
 use shard::{GtidSet, TermMarker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// ER_ACCESS_DENIED_ERROR.
 const ACCESS_DENIED: u32 = 1045;
+/// ER_SLAVE_RELAY_LOG_WRITE_FAILURE, on MariaDB and on MySQL.
+const RELAY_LOG_WRITE_FAILURE: [u32; 2] = [1595, 13122];
+/// ER_SLAVE_RELAY_LOG_READ_FAILURE, on MariaDB and on MySQL.
+const RELAY_LOG_READ_FAILURE: [u32; 2] = [1594, 13121];
 
 /// The cluster settings that govern failover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +30,8 @@ pub struct FailoverPolicy {
     pub drain: Duration,
     /// True if `without_replica` is `wait`.
     pub waits_for_replica: bool,
+    /// True if `auto_rebuild` is `on`.
+    pub rebuilds: bool,
     /// See [`Catalog::evacuated_zones`].
     pub evacuated_zones: BTreeSet<String>,
 }
@@ -31,8 +44,14 @@ impl FailoverPolicy {
             interval: Duration::from_secs(catalog.integer_setting("failover_interval_s")),
             drain: Duration::from_millis(catalog.integer_setting("switchover_drain_ms")),
             waits_for_replica: catalog.setting("without_replica") == Some("wait"),
+            rebuilds: catalog.setting("auto_rebuild") == Some("on"),
             evacuated_zones: catalog.evacuated_zones.clone(),
         }
+    }
+
+    /// How long an instance may refuse connections before it counts as failed.
+    fn refused_after(&self) -> Duration {
+        self.failed_after / 3
     }
 
     /// Seconds of silence after which a replica reports that it has lost its primary. It is below
@@ -67,8 +86,12 @@ pub struct SourceStatus {
     pub receiver: ReceiverState,
     /// The receiver's last error code; 0 if none.
     pub receiver_errno: u32,
+    /// Set while the receiver writes to the relay log.
+    pub busy_receiver: Option<BusyReceiver>,
     /// True if the applier (SQL) thread runs.
     pub is_applying: bool,
+    /// The applier's last error code; 0 if none.
+    pub applier_errno: u32,
     /// The last error of either thread; empty if none.
     pub error: String,
 }
@@ -76,8 +99,12 @@ pub struct SourceStatus {
 /// The result of a successful probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerStatus {
-    /// `server_uuid`; empty on MariaDB.
-    pub uuid: String,
+    /// How GTIDs name the server: `server_uuid`, or `server_id` on MariaDB.
+    pub identity: String,
+    /// True if every commit flushes the binlog and the redo log.
+    pub is_durable: bool,
+    /// Set if a commit has been writing for a while.
+    pub slow_commit: Option<SlowCommit>,
     /// The term marker.
     pub marker: TermMarker,
     /// True if `read_only` is off.
@@ -115,6 +142,8 @@ pub enum ProbeFailure {
     Silent,
     /// The server is alive, and returned an error.
     Rejected,
+    /// The server responds, but its disk is full or hangs.
+    DiskStalled,
 }
 
 /// The result of probing one instance; a failure has a message.
@@ -138,19 +167,48 @@ pub struct Observations {
     unhealthy_since: BTreeMap<InstanceId, Duration>,
     /// The term, if its primary was last seen with commits that waited while no replica was connected.
     stranded_term: Option<u16>,
+    detectors: BTreeMap<InstanceId, StallDetector>,
+    /// What the instances with a stalled disk have reported. In `latest` they count as failed.
+    stalled: BTreeMap<InstanceId, ServerStatus>,
+    primary_history: Option<PrimaryHistory>,
+    /// When a replica was last seen to receive a transaction.
+    last_received_at: Duration,
 }
 
 impl Observations {
     /// Records a round of probes that began at `now`.
-    pub fn record(&mut self, shard: &Shard, probes: BTreeMap<InstanceId, Probe>, now: Duration) {
+    pub fn record(
+        &mut self,
+        shard: &Shard,
+        policy: &FailoverPolicy,
+        probes: BTreeMap<InstanceId, Probe>,
+        now: Duration,
+    ) {
+        self.now = now;
         self.previous = std::mem::replace(&mut self.latest, probes);
+        self.detect_stalled_disks(policy);
+        let has_received = |replica: &Instance| match (
+            self.previous.get(&replica.id),
+            self.latest.get(&replica.id),
+        ) {
+            (Some(Ok(before)), Some(Ok(after))) => before.received != after.received,
+            _ => false,
+        };
+        if shard.replicas().iter().any(has_received) {
+            self.last_received_at = now;
+        }
         if std::mem::take(&mut self.is_outdated) {
             self.previous.clear();
         }
-        self.now = now;
+        self.primary_history
+            .take_if(|history| history.term != shard.term);
         if let Some(Ok(primary)) = self.latest.get(&shard.primary().id) {
             let is_stranded = primary.waiting_commits > 0 && primary.ack_clients == 0;
             self.stranded_term = is_stranded.then_some(shard.term);
+            if primary.marker == TermMarker::Primary(shard.term) {
+                let history = self.primary_history.get_or_insert_default();
+                history.record(shard.term, primary, now);
+            }
         }
         let is_unhealthy = |i: &&Instance| match self.latest.get(&i.id) {
             Some(Ok(status)) => {
@@ -161,6 +219,23 @@ impl Observations {
         let unhealthy = shard.instances().iter().filter(is_unhealthy);
         let since = |i: &Instance| (i.id, *self.unhealthy_since.get(&i.id).unwrap_or(&now));
         self.unhealthy_since = unhealthy.map(since).collect();
+    }
+
+    /// Turns the latest probes of servers that cannot write into failures.
+    fn detect_stalled_disks(&mut self, policy: &FailoverPolicy) {
+        self.stalled.clear();
+        self.detectors
+            .retain(|id, _| self.latest.get(id).is_some_and(Result::is_ok));
+        for (id, probe) in &mut self.latest {
+            let Ok(status) = probe else {
+                continue;
+            };
+            let detector = self.detectors.entry(*id).or_default();
+            if let Some(why) = detector.record(status, policy, self.now) {
+                self.stalled.insert(*id, std::mem::take(status));
+                *probe = Err((ProbeFailure::DiskStalled, why));
+            }
+        }
     }
 
     /// Notes a change, so that the next round is not compared with one from before it.
@@ -190,6 +265,18 @@ impl ServerStatus {
     /// Returns the state of the receiver thread.
     pub fn receiver(&self) -> ReceiverState {
         self.source.as_ref().map(|s| s.receiver).unwrap_or_default()
+    }
+
+    /// Returns true if the receiver has stopped because it could not write the relay log.
+    pub fn cannot_write_relay_log(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_some_and(|s| RELAY_LOG_WRITE_FAILURE.contains(&s.receiver_errno))
+    }
+
+    /// Returns true if the applier has stopped at a damaged relay log.
+    pub fn cannot_read_relay_log(&self) -> bool {
+        let source = self.source.as_ref();
+        source.is_some_and(|s| RELAY_LOG_READ_FAILURE.contains(&s.applier_errno))
     }
 
     /// Returns true if the server has, or can still apply, all that it has received. MariaDB discards the
@@ -224,6 +311,34 @@ impl<'a> ReplicaSet<'a> {
         self.seen.latest.get(&instance.id)?.as_ref().ok()
     }
 
+    /// Like [`Self::status`], and also for an instance whose disk has stalled.
+    pub fn reported(&self, instance: &Instance) -> Option<&'a ServerStatus> {
+        self.status(instance)
+            .or(self.seen.stalled.get(&instance.id))
+    }
+
+    /// Returns true if the latest probe of an instance failed in this way.
+    pub fn fails_with(&self, instance: &Instance, how: ProbeFailure) -> bool {
+        self.failure(instance)
+            .is_some_and(|(failure, _)| *failure == how)
+    }
+
+    /// Returns what this proxy has seen of the primary while it worked in this term.
+    pub(crate) fn primary_history(&self) -> Option<&'a PrimaryHistory> {
+        self.seen.primary_history.as_ref()
+    }
+
+    /// Returns true if an instance is at most about a second behind the primary.
+    pub fn is_close(&self, instance: &Instance) -> bool {
+        let both = self.primary_history().zip(self.status(instance));
+        both.is_some_and(|(history, status)| history.is_close(status))
+    }
+
+    /// Returns true if a replica has received a transaction just now.
+    pub fn has_recent_commits(&self) -> bool {
+        self.now().saturating_sub(self.seen.last_received_at) < self.policy.refused_after()
+    }
+
     /// Returns a status that was read before all the latest probes, and after the last change.
     pub fn earlier(&self, instance: &Instance) -> Option<&'a ServerStatus> {
         self.seen.previous.get(&instance.id)?.as_ref().ok()
@@ -250,7 +365,10 @@ impl<'a> ReplicaSet<'a> {
     /// Returns true if an instance has been unhealthy for long enough to give up on it.
     pub fn has_failed(&self, instance: &Instance) -> bool {
         let limit = match self.failure(instance) {
-            Some((ProbeFailure::Refused, _)) => self.policy.failed_after / 3,
+            Some((ProbeFailure::Refused, _)) => self.policy.refused_after(),
+            Some((ProbeFailure::DiskStalled, _)) if self.reported(instance).is_some() => {
+                return true;
+            }
             _ => self.policy.failed_after,
         };
         let since = self.seen.unhealthy_since.get(&instance.id);
@@ -274,7 +392,7 @@ impl<'a> ReplicaSet<'a> {
 
     /// Returns true if the replica is known to hold every commit that it has acknowledged in this term.
     pub fn is_confirmed(&self, replica: &Instance) -> bool {
-        let status = self.status(replica);
+        let status = self.reported(replica);
         status.is_some_and(|s| s.marker == TermMarker::Replica(self.shard.term))
     }
 
@@ -336,7 +454,7 @@ impl<'a> ReplicaSet<'a> {
         let errant = status.executed.minus(&primary.executed);
         // MySQL sends a transaction before it counts it as executed.
         Some(match status.source_if(self.shard.primary()) {
-            Some(_) => errant.without_server(&primary.uuid),
+            Some(_) => errant.without_server(&primary.identity),
             None => errant,
         })
     }

@@ -1,6 +1,7 @@
 //! The management connection to one instance, in the dialects of MariaDB and MySQL.
 
 mod actions;
+mod process_list;
 mod status;
 
 pub(crate) use actions::ReplicationLogin;
@@ -46,6 +47,9 @@ pub enum InstanceError {
     /// The server did not respond in time.
     #[error("no response")]
     Timeout,
+    /// The server's replication is blocked in a write.
+    #[error("it cannot write its relay log ({0})")]
+    RelayLogStalled(String),
     /// The server's response or state does not allow the request.
     #[error("{0}")]
     Unexpected(String),
@@ -76,6 +80,7 @@ impl InstanceError {
             {
                 ProbeFailure::Refused
             }
+            Self::RelayLogStalled(_) => ProbeFailure::DiskStalled,
             Self::Unexpected(_) => ProbeFailure::Rejected,
             _ if self.code().is_some_and(|code| code != SHUTTING_DOWN) => ProbeFailure::Rejected,
             _ => ProbeFailure::Silent,
@@ -95,6 +100,7 @@ pub struct InstanceConn {
     with_tls: bool,
     /// True if MySQL has loaded the semi-sync plugins whose variables say `source` and `replica`.
     has_new_plugins: bool,
+    commit_sample: Option<process_list::CommitSample>,
 }
 
 impl InstanceConn {
@@ -123,6 +129,7 @@ impl InstanceConn {
             mariadb: version.is_some_and(|v| v.contains("MariaDB")),
             with_tls: login.tls_ca.is_some(),
             has_new_plugins: false,
+            commit_sample: None,
         };
         server
             .run("SET SESSION lock_wait_timeout = 2, autocommit = 1, sql_mode = ''")

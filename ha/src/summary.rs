@@ -22,7 +22,7 @@ pub struct InstanceSummary {
     pub semi_sync: Option<&'static str>,
     /// How far a replica is behind the primary, if that is known.
     pub lag: Option<Duration>,
-    /// The last error of the probe or of replication, or why a primary is not replaced; or empty.
+    /// The instance's problem and what to do, else the last error of the probe or of replication; or empty.
     pub error: String,
 }
 
@@ -62,21 +62,26 @@ impl Topology {
         let seen = report.as_ref().and_then(|r| r.instances.get(&instance.id));
         let blocked = report.as_ref().and_then(|r| r.blocked_failover());
         let blocked = blocked.filter(|_| instance.role == Role::Primary);
-        match seen.map(|seen| (&seen.probe, seen.lag)) {
+        let mut problems = report.iter().flat_map(|r| &r.problems);
+        let problem = problems.find(|p| p.instance == Some(instance.id));
+        let mut summary = match seen.map(|seen| (&seen.probe, seen.lag)) {
             None => InstanceSummary::default(),
             Some((Err((_, why)), _)) => InstanceSummary {
-                error: blocked.unwrap_or(why).clone(),
+                error: why.clone(),
                 ..InstanceSummary::default()
             },
-            Some((Ok(status), _)) if instance.role == Role::Primary => InstanceSummary {
-                error: blocked.cloned().unwrap_or_default(),
-                ..of_primary(shard, status, is_serving)
-            },
+            Some((Ok(status), _)) if instance.role == Role::Primary => {
+                of_primary(shard, status, is_serving)
+            }
             Some((Ok(status), lag)) => InstanceSummary {
                 lag,
                 ..of_replica(catalog, (shard, instance), status)
             },
+        };
+        if let Some(text) = blocked.or(problem.map(|p| &p.text)) {
+            summary.error.clone_from(text);
         }
+        summary
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::diagnosis::{Problem, ProblemKind};
 use crate::observation::{Probe, ReplicaSet};
+use crate::throttle::ThrottleLevel;
 use catalog::{InstanceId, ShardId};
 use shard::GtidSet;
 use std::collections::{BTreeMap, VecDeque};
@@ -41,9 +42,30 @@ pub struct ShardReport {
     pub instances: BTreeMap<InstanceId, InstanceReport>,
     /// What an operator should know.
     pub problems: Vec<Problem>,
+    /// How much writers are slowed for a switchover.
+    pub throttle: ThrottleLevel,
 }
 
 impl ShardReport {
+    /// Adds a problem for each replica whose lag has reached `threshold`, unless that is zero.
+    pub(crate) fn add_lagging_replicas(&mut self, threshold: Duration) {
+        for (id, seen) in &self.instances {
+            if let Some(lag) = seen
+                .lag
+                .filter(|lag| !threshold.is_zero() && *lag >= threshold)
+            {
+                self.problems.push(Problem {
+                    kind: ProblemKind::ReplicaLagging,
+                    instance: Some(*id),
+                    text: format!(
+                        "the replica is {} s behind its primary, which delays a failover; check its load",
+                        lag.as_secs()
+                    ),
+                });
+            }
+        }
+    }
+
     /// Returns why the shard's failed primary is not replaced, and what to do.
     pub fn blocked_failover(&self) -> Option<&String> {
         let blocked = self
@@ -123,6 +145,7 @@ impl PositionHistory {
             term: set.shard.term,
             instances: instances.collect(),
             problems: crate::diagnosis::problems(set),
+            throttle: ThrottleLevel::default(),
         }
     }
 

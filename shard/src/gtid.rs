@@ -55,6 +55,23 @@ impl GtidSet {
         GtidSet(lacking.collect())
     }
 
+    /// Returns the transactions that both sets have.
+    pub fn intersection(&self, other: &GtidSet) -> GtidSet {
+        let common = self.0.iter().filter_map(|(origin, ranges)| {
+            let both = subtract(ranges, &subtract(ranges, other.0.get(origin)?));
+            (!both.is_empty()).then(|| (origin.clone(), both))
+        });
+        GtidSet(common.collect())
+    }
+
+    /// Returns the servers that first committed the transactions, by `server_uuid` or MariaDB's `server_id`.
+    pub fn servers(&self) -> impl Iterator<Item = String> {
+        self.0.keys().map(|origin| match origin {
+            Origin::MariaDb { server, .. } => server.to_string(),
+            Origin::MySql { uuid, .. } => uuid.clone(),
+        })
+    }
+
     /// Returns true if the set has a transaction of a binlog that leads to the set or continues from it.
     pub fn has(&self, gtid: BinlogGtid) -> bool {
         self.0.iter().any(|(origin, ranges)| match (origin, gtid) {
@@ -273,6 +290,18 @@ mod tests {
         ] {
             let [a, b] = [a, b].map(|text| text.parse::<GtidSet>().unwrap());
             assert_eq!(a.minus(&b).to_string(), a_minus_b);
+        }
+    }
+
+    #[test]
+    fn intersection_is_where_two_servers_diverged() {
+        for (a, b, common) in [
+            ("0-1-105", "0-1-100,0-2-120", "0-1-100"),
+            ("0-3-50,0-1-52", "0-1-20,0-3-50,0-2-60", "0-3-50"),
+            ("a:1-10", "a:1-8,b:1-3", "a:1-8"),
+        ] {
+            let [a, b] = [a, b].map(|text| text.parse::<GtidSet>().unwrap());
+            assert_eq!(a.intersection(&b).position().to_string(), common);
         }
     }
 

@@ -323,6 +323,7 @@ async fn serve(
         new_shards: config.new_shards,
     };
     start_tasks(&proxy.shared, &cluster, is_worker)?;
+    start_replication_monitor(&proxy.shared, &cluster, &config.alerts)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
     accounts::start(cluster.clone(), service.clone(), own);
@@ -438,6 +439,15 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
     start_recovery(proxy);
     start_job_runner(proxy, cluster, is_reshard_worker)?;
+    Ok(())
+}
+
+fn start_replication_monitor(
+    proxy: &Shared,
+    cluster: &Cluster,
+    alerts: &alerts::AlertsConfig,
+) -> Result<()> {
+    let lag_s = alerts.replica_lag_s.clone();
     let monitor = ha::Monitor {
         meta: proxy.meta.clone(),
         peers: proxy.peers.clone(),
@@ -445,6 +455,7 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
         logins: cluster.logins.clone(),
         shards: proxy.directory.clone(),
         topology: proxy.topology.clone(),
+        lag_threshold: Box::new(move || Duration::from_secs(lag_s.get())),
     };
     Ok(monitor.start()?)
 }

@@ -1,7 +1,9 @@
 //! High availability: replicas, failover, switchover and self-healing, on real servers.
 
 pub mod deployment;
+mod disk;
 pub mod failover;
+pub mod faults;
 mod healing;
 pub mod hosts;
 mod instances;

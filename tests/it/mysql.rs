@@ -9,6 +9,7 @@ mod dump;
 mod everyday_keys;
 mod external_servers;
 mod failover;
+mod faults;
 mod foreign_key_rules;
 mod hints;
 mod index_ddl;

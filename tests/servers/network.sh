@@ -2,7 +2,7 @@
 # Network namespaces for the partition tests. They are unnamed, so they disappear with their processes.
 #
 #   network.sh check              succeeds if this machine supports the commands below; otherwise prints why
-#   network.sh apart COMMAND...   runs a command in a new network namespace
+#   network.sh apart COMMAND...   runs a command in new network and mount namespaces
 #   network.sh wire PID PORT...   from that namespace, connects the namespace of PID (address FAR) by two links
 #   network.sh router             makes that namespace a router between hosts, instead
 #   network.sh site PID ADDRESS   connects the namespace of PID to the router, as the host 127.1.0.N
@@ -38,7 +38,7 @@ case $1 in
   apart)
     shift
     # Root needs no user namespace, and some systems allow none.
-    how=(--net)
+    how=(--net --mount)
     unshare --net true 2>/dev/null || how+=(--user --map-root-user)
     exec unshare "${how[@]}" sh -c 'ip link set dev lo up && exec "$@"' sh "$@"
     ;;

@@ -69,10 +69,13 @@ impl InstanceView {
     pub fn status(&self) -> String {
         let status = match (&self.change, &self.errant) {
             (Some(change), _) => change.as_str(),
-            (_, Some(errant)) => return format!("quarantined: errant GTIDs {errant}"),
+            (_, Some(errant)) if self.error.is_empty() => {
+                return format!("quarantined: errant GTIDs {errant}");
+            }
             _ if self.state != catalog::InstanceState::Active.name() => self.state.as_str(),
             _ if !self.reachable => "unreachable",
-            _ if self.ready => "ok",
+            _ if self.ready && self.error.is_empty() => "ok",
+            _ if self.ready => "degraded",
             _ if self.is_primary() => "not serving",
             _ if self.replicating => "catching up",
             _ => "not replicating",

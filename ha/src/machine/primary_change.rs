@@ -2,16 +2,21 @@
 
 use super::{FailoverMachine, NextStep, ServerAction};
 use crate::diagnosis::{
-    PrimaryDiagnosis, diagnose_primary, members, risk_of_loss, select_candidate,
+    PrimaryDiagnosis, describe_failure, diagnose_primary, members, risk_of_loss, select_candidate,
 };
 use crate::observation::{ReceiverState, ReplicaSet, ServerStatus};
-use catalog::Instance;
 use catalog::replication::{LeaderStep, PrimaryChange, PrimaryChangeKind, PrimaryChangePhase};
+use catalog::{Instance, InstanceId};
 use shard::TermMarker;
+use std::cmp::Reverse;
 use std::time::Duration;
 
 /// How long a switchover waits for a replica to catch up, before it buffers any statement.
-const PREPARE_LIMIT: Duration = Duration::from_secs(30);
+const PREPARE_LIMIT: Duration = Duration::from_secs(600);
+/// How long that replica may apply nothing.
+const STANDSTILL_LIMIT: Duration = Duration::from_secs(30);
+/// How long a switchover waits for a moment without any lag, which sustained load may never offer.
+const EXACT_LIMIT: Duration = Duration::from_secs(1);
 /// How long transactions that are open on other shards may still join the old primary.
 const JOIN_LIMIT: Duration = Duration::from_millis(500);
 /// How long a server may fail to do what a phase needs.
@@ -27,10 +32,7 @@ impl FailoverMachine {
         let step = match (change.phase, change.kind) {
             (PrimaryChangePhase::Promoting, _) => self.promote(set, change),
             (_, PrimaryChangeKind::Switchover { force }) => self.switch_over(set, change, force),
-            (_, PrimaryChangeKind::Failover { accept_data_loss }) => {
-                self.fail_over(set, change, accept_data_loss)
-            }
-            (_, PrimaryChangeKind::Automatic { .. }) => self.fail_over(set, change, false),
+            _ => self.fail_over(set, change),
         };
         step.unwrap_or_else(|why| {
             let text = format!(
@@ -42,6 +44,11 @@ impl FailoverMachine {
         })
     }
 
+    fn phase_age(&self, set: &ReplicaSet<'_>) -> Duration {
+        let began = self.phase.map_or(set.now(), |(_, began)| began);
+        set.now().saturating_sub(began)
+    }
+
     /// Returns `step`, or fails with `why` once the phase has taken longer than `limit`.
     fn within(
         &self,
@@ -50,19 +57,14 @@ impl FailoverMachine {
         step: NextStep,
         why: &str,
     ) -> Result<NextStep, String> {
-        let began = self.phase.map_or(set.now(), |(_, began)| began);
-        if set.now().saturating_sub(began) > limit {
+        if self.phase_age(set) > limit {
             return Err(format!("{why} within {} ms", limit.as_millis()));
         }
         Ok(step)
     }
 
-    fn fail_over(
-        &self,
-        set: &ReplicaSet<'_>,
-        change: PrimaryChange,
-        accept_data_loss: bool,
-    ) -> Result<NextStep, String> {
+    fn fail_over(&self, set: &ReplicaSet<'_>, change: PrimaryChange) -> Result<NextStep, String> {
+        let accept_data_loss = change.kind.accepts_data_loss();
         let primary = set.shard.primary();
         if matches!(
             diagnose_primary(set),
@@ -105,18 +107,26 @@ impl FailoverMachine {
             // No limit: giving up would leave the shard without a primary.
             return Ok(NextStep::Wait);
         };
-        Ok(new_term(set, (candidate, status)))
+        let is_lossless_replacement = !accept_data_loss && candidate.id != primary.id;
+        let note = self
+            .note_failed_primary(set)
+            .filter(|_| is_lossless_replacement);
+        Ok(note.unwrap_or_else(|| new_term(set, (candidate, status))))
     }
 
     fn switch_over(
-        &self,
+        &mut self,
         set: &ReplicaSet<'_>,
         change: PrimaryChange,
         force: bool,
     ) -> Result<NextStep, String> {
         let (shard, primary) = (set.shard, set.shard.primary());
         let (PrimaryDiagnosis::Working | PrimaryDiagnosis::Demoted) = diagnose_primary(set) else {
-            let why = format!("primary {} does not respond or has restarted", primary.name);
+            let why = format!(
+                "primary {} {}, which needs a failover",
+                primary.name,
+                describe_failure(set)
+            );
             let is_brief = set.primary().is_none() && !set.has_failed(primary);
             return if is_brief {
                 Ok(NextStep::Wait)
@@ -151,7 +161,7 @@ impl FailoverMachine {
     }
 
     fn prepare_switchover(
-        &self,
+        &mut self,
         set: &ReplicaSet<'_>,
         wanted: Option<&Instance>,
     ) -> Result<NextStep, String> {
@@ -161,8 +171,11 @@ impl FailoverMachine {
             is_allowed && r.is_active() && status.replicates_from(primary)
         };
         let eligible = set.reachable_replicas().filter(is_eligible);
-        let Some((best, status)) = eligible.min_by_key(|(r, _)| (r.zone != primary.zone, r.id))
-        else {
+        let rank = |(replica, status): &(&Instance, &ServerStatus)| {
+            let is_preferred = set.is_close(replica) && replica.zone == primary.zone;
+            (!is_preferred, Reverse(status.executed.count()), replica.id)
+        };
+        let Some((best, status)) = eligible.min_by_key(rank) else {
             let which = wanted.map_or("no replica".to_string(), |r| {
                 format!("{} no longer", r.name)
             });
@@ -176,9 +189,28 @@ impl FailoverMachine {
         let is_current = set
             .earlier(primary)
             .is_some_and(|p| status.executed.contains(&p.executed));
-        if !is_current || set.errant(best).is_none_or(|errant| !errant.is_empty()) {
+        let is_ready = is_current || (set.is_close(best) && self.phase_age(set) > EXACT_LIMIT);
+        if set
+            .earlier(best)
+            .is_some_and(|before| before.executed != status.executed)
+        {
+            self.candidate_moved_at = set.now();
+        }
+        let is_clean = set.errant(best).map(|errant| errant.is_empty());
+        if !is_ready || is_clean != Some(true) {
+            let is_moving = set.now() < self.candidate_moved_at + STANDSTILL_LIMIT;
+            // Commits that lack an acknowledgement need the repairs that a switchover suspends.
+            let has_acknowledger = set
+                .primary()
+                .is_some_and(|p| !p.requires_ack || p.ack_clients > 0);
+            let is_promising = is_moving && is_clean != Some(false) && has_acknowledger;
+            let limit = if is_promising {
+                PREPARE_LIMIT
+            } else {
+                STANDSTILL_LIMIT
+            };
             let why = format!("{} did not catch up", best.name);
-            return self.within(set, PREPARE_LIMIT, NextStep::Wait, &why);
+            return self.within(set, limit, NextStep::Wait, &why);
         }
         let step = LeaderStep::Advance(PrimaryChangePhase::Draining, best.id);
         Ok(NextStep::Record(step, String::new()))
@@ -286,10 +318,17 @@ fn new_term(set: &ReplicaSet<'_>, (to, status): (&Instance, &ServerStatus)) -> N
     let mut others = members(set);
     others.extend(set.primary().map(|status| (old, status)));
     others.retain(|(i, s)| i.id != to.id && i.is_active() && status.executed.contains(&s.executed));
+    others.retain(|(i, s)| set.status(i).is_some() && !s.cannot_write_relay_log());
     let others = Vec::from_iter(others.into_iter().map(|(instance, _)| instance));
+    let mut acknowledgers = set.select_acknowledgers(to, &others);
+    // Statements wait while the acknowledgers are attached, and a busy applier is slow to stop.
+    let is_close = |id: &InstanceId| shard.instance(*id).is_some_and(|i| set.is_close(i));
+    if acknowledgers.iter().any(is_close) {
+        acknowledgers.retain(is_close);
+    }
     let step = LeaderStep::Promote {
         primary: to.id,
-        acknowledgers: set.select_acknowledgers(to, &others),
+        acknowledgers,
     };
     let position = status.executed.position();
     let what = if to.id == old.id {

@@ -109,12 +109,14 @@ impl FailoverMachine {
         acknowledge: bool,
     ) -> Vec<ServerAction> {
         let start = ServerAction::StartReplication { acknowledge };
-        if !set.is_attached(replica) || self.disconnected.contains(&replica.id) {
+        let is_stopped = status.source.as_ref().is_some_and(|s| !s.is_applying);
+        let is_damaged = is_stopped && self.resets.contains_key(&replica.id);
+        if is_damaged || !set.is_attached(replica) || self.disconnected.contains(&replica.id) {
             let is_final = set.earlier(replica).is_some_and(is_fenced);
             let is_clean = is_final && set.errant(replica).is_some_and(|errant| errant.is_empty());
             return Vec::from_iter(is_clean.then_some(ServerAction::Attach { acknowledge }));
         }
-        if status.source.as_ref().is_some_and(|s| !s.is_applying) {
+        if is_stopped {
             // The restart may discard the relay log.
             return vec![ServerAction::Mark(TermMarker::None), start];
         }

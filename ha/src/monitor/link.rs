@@ -113,7 +113,10 @@ impl Link {
         };
         self.failure = probe.is_err().then(|| probe.clone());
         match &self.lock_refusal {
-            Some(why) if probe.is_ok() => Err((ProbeFailure::Rejected, why.clone())),
+            // A stalled disk may be what holds up the earlier change, and must still be detected.
+            Some(why) if probe.as_ref().is_ok_and(|s| s.slow_commit.is_none()) => {
+                Err((ProbeFailure::Rejected, why.clone()))
+            }
             _ => probe,
         }
     }
@@ -132,6 +135,7 @@ impl Link {
             let (login, (host, port)) = (login.clone(), self.address.clone());
             tokio::task::spawn_local(within(CONNECT_TIMEOUT, async move {
                 let mut server = InstanceConn::connect(&login, (&host, port)).await?;
+                server.check_no_probe_hangs().await?;
                 server.status().await.map(|_| server)
             }))
         });

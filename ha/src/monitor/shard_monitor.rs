@@ -1,14 +1,17 @@
 //! The loop of one shard: probe, publish, and act if this proxy is the failover leader.
 
+mod saving;
 mod stalls;
 
+use super::errant_binlog::ErrantBinlog;
 use super::link::{Link, within};
 use super::{AUDIT_USER, Monitor};
 use crate::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
 use crate::observation::{FailoverPolicy, Observations, ProbeFailure, ReceiverState, ReplicaSet};
 use crate::server::{InstanceError, ReplicationLogin};
+use crate::throttle::Throttle;
 use crate::topology::{PositionHistory, SyncPoint};
-use catalog::replication::{LeaderCommand, LeaderStep};
+use catalog::replication::{LeaderCommand, LeaderStep, PrimaryChangePhase};
 use catalog::{Catalog, Change, Command, InstanceId, Shard, ShardId};
 use futures_util::future::join_all;
 use meta_client::clock::now_ms;
@@ -33,7 +36,9 @@ pub(super) struct ShardMonitor {
     links: BTreeMap<InstanceId, Link>,
     seen: Observations,
     positions: PositionHistory,
+    throttle: Throttle,
     machine: FailoverMachine,
+    saving: saving::Saving,
     /// The leader and the shard's term and version in the last round.
     last_round: (u64, u16, u64),
     /// When this proxy last reached an instance, or was not the leader.
@@ -49,7 +54,9 @@ impl ShardMonitor {
             links: BTreeMap::new(),
             seen: Observations::default(),
             positions: PositionHistory::default(),
+            throttle: Throttle::default(),
             machine: FailoverMachine::default(),
+            saving: saving::Saving::default(),
             last_round: (0, 0, 0),
             last_contact: Instant::now(),
         }
@@ -85,28 +92,35 @@ impl ShardMonitor {
             at: Instant::now(),
             epoch: catalog.epoch,
         };
-        self.probe(shard, point.at).await;
         let policy = FailoverPolicy::of(catalog);
+        self.probe(shard, &policy, point.at).await;
         let set = ReplicaSet {
             shard,
             policy: &policy,
             seen: &self.seen,
             now_ms: now_ms(),
         };
-        self.monitor
-            .publish(shard, self.positions.report(&set, point));
+        let mut report = self.positions.report(&set, point);
+        report.throttle = self.throttle.adjust(&set);
+        self.monitor.publish(shard, report);
         let step = self.machine.next(&set);
         let has_contact = shard.instances().iter().any(|i| set.status(i).is_some());
         let is_term_witnessed = is_term_witnessed(&set);
         if leader.is_some() && shard.is_managed() {
             let stalls = stalls::Stalls::of(&set);
+            let unsaved = self
+                .machine
+                .next_to_save(&set)
+                .and_then(|replica| ErrantBinlog::of(&set, replica));
             self.end_stalls(shard, stalls).await;
+            self.save_errant_transactions(shard, unsaved);
         }
         if has_contact || leader.is_none() {
             self.last_contact = point.at;
         }
         self.verify_term(shard, is_term_witnessed).await;
-        let is_changing = shard.replication.change.is_some();
+        let change = shard.replication.change;
+        let is_buffering = change.is_some_and(|c| c.phase > PrimaryChangePhase::Preparing);
         match (leader, step) {
             (Some(leader), _) if self.last_contact.elapsed() > RESIGN_AFTER => {
                 self.monitor.set_leader(0, leader).await;
@@ -119,7 +133,7 @@ impl ShardMonitor {
                 }
                 IDLE_PAUSE
             }
-            (_, NextStep::Wait) if is_changing => CHANGE_PAUSE,
+            (_, NextStep::Wait) if is_buffering => CHANGE_PAUSE,
             (_, NextStep::Wait) => PENDING_PAUSE,
             (Some(leader), step) => {
                 self.take_step((catalog, shard, leader), &policy, step)
@@ -161,14 +175,15 @@ impl ShardMonitor {
         }
     }
 
-    async fn probe(&mut self, shard: &Shard, began: Instant) {
+    async fn probe(&mut self, shard: &Shard, policy: &FailoverPolicy, began: Instant) {
         let login = &(self.monitor.logins)(&shard.name);
         let probes = self.links.iter_mut().map(async |(id, link)| match login {
             Ok(login) => (*id, link.probe(login).await),
             Err(why) => (*id, Err((ProbeFailure::Rejected, why.clone()))),
         });
         let probes = join_all(probes).await.into_iter().collect();
-        self.seen.record(shard, probes, began - self.started);
+        self.seen
+            .record(shard, policy, probes, began - self.started);
     }
 
     /// Takes the leader lock of each connected server, then confirms that this proxy is still the leader.
@@ -246,6 +261,7 @@ impl ShardMonitor {
         if !why.is_empty() {
             tracing::warn!(shard = shard.name, "{why}");
         }
+        let is_optional = step.is_optional();
         let command = Command::Leader(LeaderCommand::Step {
             leader,
             shard: self.id,
@@ -260,6 +276,9 @@ impl ShardMonitor {
             Err(_) => "the metadata service does not respond".to_string(),
         };
         tracing::warn!(shard = shard.name, %error, "cannot record a replication step");
+        if is_optional {
+            self.machine.record_refusal(self.started.elapsed());
+        }
         IDLE_PAUSE
     }
 
@@ -349,5 +368,5 @@ fn is_term_witnessed(set: &ReplicaSet<'_>) -> bool {
         .any(|(_, s)| s.source_if(primary).is_some() && s.receiver() == ReceiverState::Running)
         || shard.acknowledgers().next().is_none()
         || shard.replication.change.is_some()
-        || set.primary().is_none()
+        || set.reported(primary).is_none()
 }

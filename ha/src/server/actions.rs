@@ -17,7 +17,9 @@ const CLIENTS: &str = "USER NOT IN ('system user', 'event_scheduler') \
 const READERS: &str = "USER LIKE 'shardwright\\_%' \
     AND ID IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)";
 /// How far an applier may fall behind while it waits for the proxies' readers, in seconds.
-const READER_GRACE_S: u32 = 30;
+const READER_GRACE_S: u64 = 30;
+/// The number of applier threads for a MariaDB server that configures none. It is MySQL's default.
+const APPLIER_THREADS: u32 = 4;
 
 /// What a replica needs to connect to the primary.
 pub(crate) struct ReplicationLogin {
@@ -145,11 +147,7 @@ impl InstanceConn {
             Some(PrimaryChangeKind::Switchover { .. }) => (0, READERS),
             Some(_) => (0, CLIENTS),
         };
-        let waiting = format!(
-            "SELECT 1 FROM information_schema.PROCESSLIST WHERE USER = 'system user' \
-             AND STATE LIKE 'Waiting for % lock' AND GREATEST(TIME, 0) >= {grace_s}"
-        );
-        Ok(!self.rows(&waiting).await?.is_empty() && self.kill_matching(victims).await? > 0)
+        Ok(self.is_applier_blocked(grace_s).await? && self.kill_matching(victims).await? > 0)
     }
 
     /// Prepares a server for being overwritten: only the management account can write to it afterwards.
@@ -233,6 +231,7 @@ impl InstanceConn {
     }
 
     async fn stop_receiver(&mut self) -> Result<(), InstanceError> {
+        self.kill_receiver_without_space().await?;
         self.run("STOP REPLICA IO_THREAD").await
     }
 
@@ -280,6 +279,20 @@ impl InstanceConn {
         changed.map_err(|e| InstanceError::Unexpected(e.to_string().replace(password, "***")))
     }
 
+    /// Gives MariaDB several applier threads. That discards the relay log, so a confirmed replica keeps its
+    /// single thread until it restarts or gets a new source.
+    async fn apply_in_parallel(&mut self) -> Result<(), InstanceError> {
+        let sql = "SELECT @@global.rpl_semi_sync_master_timeout FROM DUAL \
+            WHERE @@global.slave_parallel_threads = 0";
+        let timeout: Option<u64> = self.conn.query_first(sql).await?;
+        if timeout.map(TermMarker::from_timeout_ms) != Some(TermMarker::None) {
+            return Ok(());
+        }
+        self.run("STOP REPLICA").await?;
+        let threads = format!("replica_parallel_threads = {APPLIER_THREADS}");
+        self.set_globals(&[&threads]).await
+    }
+
     async fn start_replication(
         &mut self,
         acknowledge: bool,
@@ -291,6 +304,7 @@ impl InstanceConn {
         if self.mariadb {
             // A stopping receiver connects to its source once more, which may be frozen.
             settings.push("rpl_semi_sync_replica_kill_conn_timeout = 1");
+            self.apply_in_parallel().await?;
         }
         self.set_globals(&settings).await?;
         self.run("START REPLICA").await

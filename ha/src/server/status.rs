@@ -1,19 +1,19 @@
 //! The probe: reads a server's replication state.
 
 use super::{InstanceConn, InstanceError, NamedValues};
-use crate::observation::{ReceiverState, ServerStatus, SourceStatus};
+use crate::observation::{BusyReceiver, ReceiverState, ServerStatus, SourceStatus};
 use shard::{GtidSet, TermMarker};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
     OR Variable_name IN ('read_only', 'super_read_only', 'server_uuid', 'slave_net_timeout', \
-    'replica_net_timeout')";
+    'replica_net_timeout', 'server_id', 'sync_binlog', 'innodb_flush_log_at_trx_commit')";
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
-fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
+pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
     values.get(name).map_or("", String::as_str)
 }
 
-fn number<T: std::str::FromStr + Default>(values: &NamedValues, name: &str) -> T {
+pub(super) fn number<T: std::str::FromStr + Default>(values: &NamedValues, name: &str) -> T {
     text(values, name).parse().unwrap_or_default()
 }
 
@@ -24,6 +24,18 @@ fn is_on(values: &NamedValues, name: &str) -> bool {
 fn gtids(text: &str) -> Result<GtidSet, InstanceError> {
     let parsed = text.parse::<GtidSet>();
     parsed.map_err(|e| InstanceError::Unexpected(e.to_string()))
+}
+
+/// A receiver that listens hears from its source, or else reconnects after `replica_net_timeout`.
+fn busy_receiver(row: &NamedValues) -> Option<BusyReceiver> {
+    let state = text(row, "replica_io_state").to_lowercase();
+    // `relay_log_space_limit` pauses a receiver on purpose.
+    let is_writing =
+        state.starts_with("queueing") || (state.contains("space") && !state.contains("relay"));
+    is_writing.then(|| BusyReceiver {
+        state,
+        position: number(row, "read_source_log_pos"),
+    })
 }
 
 fn source_status(row: &NamedValues) -> SourceStatus {
@@ -40,7 +52,9 @@ fn source_status(row: &NamedValues) -> SourceStatus {
             _ => ReceiverState::Connecting,
         },
         receiver_errno: number(row, "last_io_errno"),
+        busy_receiver: busy_receiver(row),
         is_applying: text(row, "replica_sql_running") == "Yes",
+        applier_errno: number(row, "last_sql_errno"),
         error: errors
             .find(|e| !e.is_empty())
             .unwrap_or_default()
@@ -82,14 +96,28 @@ impl InstanceConn {
         let read_only = is_on(&variables, "read_only");
         let is_lossless = text(&variables, "rpl_semi_sync_source_wait_point") == "AFTER_SYNC"
             && is_on(&variables, "rpl_semi_sync_source_wait_no_replica");
+        let waiting_commits = number(&counters, "rpl_semi_sync_source_wait_sessions");
+        // Behind one that waits for an acknowledgement, all commits look as if they were writing.
+        let slow_commit = match waiting_commits {
+            0 => self.slow_commit(&executed).await?,
+            _ => None,
+        };
+        let identity = if self.mariadb {
+            "server_id"
+        } else {
+            "server_uuid"
+        };
         Ok(ServerStatus {
-            uuid: text(&variables, "server_uuid").to_string(),
+            identity: text(&variables, identity).to_string(),
+            is_durable: text(&variables, "sync_binlog") == "1"
+                && ["1", "3"].contains(&text(&variables, "innodb_flush_log_at_trx_commit")),
+            slow_commit,
             marker: TermMarker::from_timeout_ms(number(&variables, "rpl_semi_sync_source_timeout")),
             is_writable: !read_only,
             is_protected: read_only && (self.mariadb || is_on(&variables, "super_read_only")),
             requires_ack: is_lossless && is_on(&counters, "rpl_semi_sync_source_status"),
             ack_clients: number(&counters, "rpl_semi_sync_source_clients"),
-            waiting_commits: number(&counters, "rpl_semi_sync_source_wait_sessions"),
+            waiting_commits,
             acknowledged_commits: number(&counters, "rpl_semi_sync_source_yes_tx"),
             may_acknowledge: is_on(&variables, "rpl_semi_sync_replica_enabled")
                 || (is_semi_sync && receiver != ReceiverState::Stopped),

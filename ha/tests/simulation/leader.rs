@@ -19,6 +19,7 @@ pub(crate) struct Leader {
 impl World {
     /// Probes all servers and takes the next step.
     pub(crate) fn leader_round(&mut self, has_faults: bool) {
+        self.run_provisioning_jobs();
         let (shard, policy) = (self.shard().clone(), FailoverPolicy::of(&self.catalog));
         let now = Some((shard.term, shard.replication.version));
         if std::mem::replace(&mut self.leader.last_round, now) != now {
@@ -34,13 +35,23 @@ impl World {
         if self.leader.last_round.is_none() {
             return;
         }
-        self.leader.seen.record(&shard, probes, began);
-        let step = self.leader.machine.next(&ReplicaSet {
+        self.leader.seen.record(&shard, &policy, probes, began);
+        let set = ReplicaSet {
             shard: &shard,
             policy: &policy,
             seen: &self.leader.seen,
             now_ms: began.as_millis() as u64,
-        });
+        };
+        let step = self.leader.machine.next(&set);
+        if let Some(replica) = self
+            .leader
+            .machine
+            .next_to_save(&set)
+            .filter(|_| self.can_save)
+        {
+            let position = set.status(replica).unwrap().executed.clone();
+            self.leader.machine.record_saved(replica.id, position);
+        }
         match step {
             NextStep::Idle | NextStep::Wait => {}
             NextStep::Run(tasks) => self.run_tasks(&tasks, has_faults),
@@ -52,6 +63,23 @@ impl World {
                     step,
                     why: String::new(),
                 }));
+            }
+        }
+    }
+
+    fn run_provisioning_jobs(&mut self) {
+        let shard = self.shard().clone();
+        let primary = self.primary();
+        if shard.replication.change.is_some()
+            || !self.servers.all[primary].is_primary_of(shard.term)
+        {
+            return;
+        }
+        for replica in shard.replicas() {
+            if let Some(lease) = replica.provisioning_lease() {
+                self.servers.rebuild(replica.port.into(), primary);
+                self.apply(Command::FinishProvisioning { job: lease.id });
+                self.rebuilds += 1;
             }
         }
     }

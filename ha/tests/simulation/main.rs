@@ -1,5 +1,5 @@
 //! Simulates one shard on model servers with the real catalog and the real [`ha::machine`], while clients
-//! write, servers crash and freeze, links are cut, operators switch over, and the leader is replaced.
+//! write, servers and disks fail, links are cut, operators switch over, and the leader is replaced.
 //! `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it
 //! alone.
 #![allow(clippy::unwrap_used, clippy::panic)]
@@ -23,6 +23,10 @@ struct World {
     catalog: Catalog,
     servers: Servers,
     leader: Leader,
+    /// False while errant transactions cannot be saved.
+    can_save: bool,
+    /// The number of rebuilds that the leader has started.
+    rebuilds: u32,
     is_verbose: bool,
 }
 
@@ -39,6 +43,8 @@ impl World {
             catalog: Catalog::default(),
             servers: Servers::new(zones.len(), bug),
             leader: Leader::default(),
+            can_save: true,
+            rebuilds: 0,
             is_verbose: std::env::var_os("SHARDWRIGHT_SEED").is_some(),
         };
         let (name, host) = ("s1".to_string(), String::new());
@@ -108,7 +114,7 @@ impl World {
         let count = self.servers.all.len();
         let any = self.rng.usize(..count);
         let victim = if self.rng.bool() { self.primary() } else { any };
-        let fault = self.rng.u32(..12);
+        let fault = self.rng.u32(..15);
         self.log(format_args!("fault {fault} on {victim} and {any}"));
         match fault {
             0 => self.servers.crash(victim),
@@ -131,6 +137,8 @@ impl World {
                 to: None,
             })),
             7 => self.servers.revive(victim),
+            8 => self.servers.all[victim].is_disk_stalled = true,
+            9 => self.servers.lose_power(victim, 1),
             _ => self.repair(),
         }
     }

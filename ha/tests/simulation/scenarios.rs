@@ -2,6 +2,8 @@
 //! also check that the shard recovers without the failed server.
 
 use crate::World;
+use crate::leader::Leader;
+use crate::servers::PROXY;
 use catalog::Command;
 use catalog::replication::{InstanceCommand, PrimaryChangeKind};
 
@@ -30,10 +32,18 @@ impl World {
     fn survives_loss_of_primary(&mut self) -> bool {
         let lost = self.primary();
         self.servers.crash(lost);
+        self.commits_resume() && self.primary() != lost
+    }
+
+    fn set(&mut self, name: &str, value: &str) {
+        self.catalog.settings.insert(name.into(), value.into());
+    }
+
+    fn commits_resume(&mut self) -> bool {
         self.run_rounds(ROUNDS);
         let commits = self.servers.acknowledged.len();
         self.run_rounds(ROUNDS);
-        self.primary() != lost && self.servers.acknowledged.len() > commits
+        self.servers.acknowledged.len() > commits
     }
 }
 
@@ -74,13 +84,102 @@ fn a_joining_replica_does_not_block_a_failover() {
 #[test]
 fn a_primary_that_ends_with_stranded_commits_is_not_replaced() {
     let mut world = World::protected(0);
-    world
-        .catalog
-        .settings
-        .insert("without_replica".into(), "wait".into());
+    world.set("without_replica", "wait");
     (1..3).for_each(|replica| world.servers.cut(0, replica));
     world.run_rounds(ROUNDS);
     // A shutdown reports the waiting commits as done, which `check` would then miss on a new primary.
     world.servers.release(0, usize::MAX);
     assert!(!world.survives_loss_of_primary());
+}
+
+#[test]
+fn a_primary_with_a_stalled_disk_is_replaced() {
+    let mut world = World::protected(0);
+    world.servers.all[0].is_disk_stalled = true;
+    assert!(world.commits_resume());
+}
+
+#[test]
+fn a_replica_with_a_stalled_disk_is_no_witness() {
+    for moment in 5..MOMENTS {
+        let mut world = World::protected(moment.into());
+        world.servers.all[1].is_disk_stalled = true;
+        world.run_rounds(moment);
+        world.servers.freeze(0);
+        assert!(
+            world.commits_resume(),
+            "round {moment}: {:?}",
+            world.shard()
+        );
+    }
+}
+
+#[test]
+fn a_restarted_primary_resumes_without_its_replicas_only_if_it_has_lost_nothing() {
+    let resumes = |lacked_durability: bool, lost: usize| {
+        let mut world = World::protected(0);
+        world.servers.all[0].lacks_durability = lacked_durability;
+        world.run_rounds(MOMENTS);
+        (0..3).for_each(|server| world.servers.crash(server));
+        world.servers.lose_transactions(0, lost);
+        if lost == 0 {
+            world.leader = Leader::default();
+        }
+        world.servers.all[0].lacks_durability = false;
+        world.servers.revive(0);
+        world.commits_resume()
+    };
+    assert!(resumes(false, 0));
+    assert!(!resumes(true, 0));
+    assert!(!resumes(false, 10));
+}
+
+#[test]
+fn damaged_replication_is_reset_and_else_rebuilt() {
+    for (resets, rebuilds) in [(1, 0), (u32::MAX, 1)] {
+        let mut world = World::protected(0);
+        world.servers.lose_power(1, resets);
+        world.servers.revive(1);
+        world.run_rounds(ROUNDS);
+        assert!(world.is_protected(), "{:?}", world.shard());
+        assert_eq!(world.rebuilds, rebuilds);
+    }
+}
+
+#[test]
+fn a_failed_primary_is_rebuilt_only_after_a_lossless_failover_and_once_saved() {
+    let rebuilds = |prepare: fn(&mut World)| {
+        let mut world = World::protected(0);
+        for other in [1, 2, PROXY] {
+            world.servers.cut(0, other);
+        }
+        prepare(&mut world);
+        assert!(world.commits_resume());
+        world.servers.heal();
+        world.run_rounds(ROUNDS);
+        world.rebuilds
+    };
+    assert_eq!(rebuilds(|_| {}), 1);
+    assert_eq!(rebuilds(|world| world.can_save = false), 0);
+    assert_eq!(rebuilds(|world| world.set("auto_rebuild", "off")), 0);
+    let accept_loss = |world: &mut World| {
+        world.apply(Command::Instance(InstanceCommand::ChangePrimary {
+            shard: "s1".to_string(),
+            kind: PrimaryChangeKind::Failover {
+                accept_data_loss: true,
+            },
+            to: None,
+        }));
+    };
+    assert_eq!(rebuilds(accept_loss), 0);
+}
+
+#[test]
+fn the_interval_holds_back_only_a_doubtful_failover() {
+    let mut world = World::protected(0);
+    assert!(world.survives_loss_of_primary());
+    world.set("failover_interval_s", "86400");
+    world.servers.freeze(world.primary());
+    assert!(!world.commits_resume());
+    assert!(world.survives_loss_of_primary());
 }

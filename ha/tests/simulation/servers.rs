@@ -4,7 +4,8 @@ use catalog::InstanceId;
 use fastrand::Rng;
 use ha::machine::ServerAction;
 use ha::observation::{
-    Probe, ProbeFailure, ReceiverState, ServerStatus, SourceStatus, replication_user,
+    BusyReceiver, Probe, ProbeFailure, ReceiverState, ServerStatus, SlowCommit, SourceStatus,
+    replication_user,
 };
 use shard::{GtidSet, TermMarker};
 use std::collections::BTreeSet;
@@ -55,6 +56,11 @@ pub(crate) enum Life {
 pub(crate) struct Server {
     pub life: Life,
     pub marker: TermMarker,
+    /// True while it responds and sends heartbeats, but writes nothing.
+    pub is_disk_stalled: bool,
+    pub lacks_durability: bool,
+    /// The number of resets that its replication files need before it can replicate.
+    pub damage: u32,
     /// The binlog, then the relay log.
     log: Vec<Gtid>,
     applied: usize,
@@ -88,12 +94,16 @@ impl Server {
         self.log.truncate(self.applied);
     }
 
-    fn start_replication(&mut self, acknowledge: bool) {
+    fn start_replication(&mut self, acknowledge: bool) -> bool {
+        if self.damage > 0 {
+            return false;
+        }
         if !self.is_applying {
             self.discard_relay_log();
         }
         (self.acknowledges, self.is_reported_stopped) = (acknowledge, false);
         (self.is_receiving, self.is_applying) = (true, true);
+        true
     }
 
     fn detach(&mut self) {
@@ -159,6 +169,22 @@ impl Servers {
 
     pub(crate) fn revive(&mut self, n: usize) {
         self.all[n].life = Life::Up;
+        self.all[n].is_disk_stalled = false;
+    }
+
+    /// A crash that leaves the replication files unusable until they are reset so often.
+    pub(crate) fn lose_power(&mut self, n: usize, resets: u32) {
+        self.crash(n);
+        let server = &mut self.all[n];
+        server.is_receiving = false;
+        server.is_applying = false;
+        server.damage = resets;
+    }
+
+    /// Drops the last transactions of a crashed server, as a disk that ignores flushes does.
+    pub(crate) fn lose_transactions(&mut self, n: usize, count: usize) {
+        self.all[n].applied -= count;
+        self.all[n].discard_relay_log();
     }
 
     pub(crate) fn heal(&mut self) {
@@ -210,7 +236,7 @@ impl Servers {
         for n in 0..self.all.len() {
             if let Some(source) = self.connection(n) {
                 self.all[n].last_heard = self.now;
-                if rng.bool() {
+                if rng.bool() && !self.all[n].is_disk_stalled {
                     let (known, logged) = (self.all[n].log.len(), self.all[source].applied);
                     let new = self.all[source].log[known..logged].to_vec();
                     self.all[n].log.extend(new);
@@ -218,7 +244,7 @@ impl Servers {
                 }
             }
             let server = &mut self.all[n];
-            if server.life != Life::Up {
+            if server.life != Life::Up || server.is_disk_stalled {
                 continue;
             }
             if server.is_applying && rng.u32(..4) == 0 {
@@ -253,7 +279,11 @@ impl Servers {
             .is_some_and(|s| s.receiver == ReceiverState::Running);
         let is_client = |r: &usize| self.all[*r].acknowledges && self.connection(*r) == Some(n);
         let sees_relay_log = self.bug != Some(Bug::IgnoresRelayLog);
+        let is_committing = server.has_session && server.waiting.is_empty();
         Ok(ServerStatus {
+            identity: n.to_string(),
+            is_durable: !server.lacks_durability,
+            slow_commit: (server.is_disk_stalled && is_committing).then(SlowCommit::default),
             marker: server.marker,
             is_writable: !server.is_read_only,
             is_protected: server.is_read_only,
@@ -286,6 +316,8 @@ impl Servers {
             user: replication_user(InstanceId(n as u32 + 1)),
             receiver: if !replica.is_receiving || replica.is_reported_stopped {
                 ReceiverState::Stopped
+            } else if replica.is_disk_stalled {
+                ReceiverState::Running
             } else if is_denied || is_silent || self.all[source].life == Life::Dead {
                 ReceiverState::Connecting
             } else {
@@ -293,6 +325,8 @@ impl Servers {
             },
             receiver_errno: if is_denied { 1045 } else { 0 },
             is_applying: replica.is_applying,
+            busy_receiver: (replica.is_disk_stalled && replica.is_receiving)
+                .then(BusyReceiver::default),
             ..SourceStatus::default()
         }
     }
@@ -339,10 +373,13 @@ impl Servers {
                 server.detach();
                 (server.marker, server.source) = (TermMarker::None, Some(primary));
                 (server.requires_ack, server.is_read_only) = (false, true);
-                server.start_replication(acknowledge);
+                server.damage = server.damage.saturating_sub(1);
+                return server.start_replication(acknowledge);
             }
             ServerAction::Detach => server.detach(),
-            ServerAction::StartReplication { acknowledge } => server.start_replication(acknowledge),
+            ServerAction::StartReplication { acknowledge } => {
+                return server.start_replication(acknowledge);
+            }
             ServerAction::StopReceiver if bug == Some(Bug::ReceiverKeepsRunning) => {
                 server.is_reported_stopped = true;
             }

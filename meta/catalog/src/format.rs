@@ -4,12 +4,13 @@
 //! every node and proxy supports that format, and the catalog then records it. Until then, the catalog must
 //! serialize as the older versions expect: a new field is skipped while it has its default value.
 
+use crate::replication::LeaderCommand;
 use crate::{Catalog, Change, Command, NewJobKind};
 
 /// The format that every version supports.
 pub const FIRST_FORMAT: u32 = 1;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 4;
+pub const LATEST_FORMAT: u32 = 5;
 /// The format of the oldest version that this version can run beside.
 pub const OLDEST_FORMAT: u32 = 1;
 
@@ -43,6 +44,8 @@ impl Command {
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::Leader(LeaderCommand::Step { step, .. }) if step.is_optional() => 5,
+            Command::Set { name, .. } if name == "auto_rebuild" => 5,
             Command::PutPostgresShard(_) => 4,
             _ if self.manages_partitions() => 3,
             Command::Accounts(_) => 2,

@@ -61,6 +61,11 @@ pub enum PrimaryChangeKind {
 }
 
 impl PrimaryChangeKind {
+    /// Returns true if the new primary may lack acknowledged commits.
+    pub fn accepts_data_loss(self) -> bool {
+        matches!(self, Self::Failover { accept_data_loss } if accept_data_loss)
+    }
+
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
         match self {
@@ -178,6 +183,7 @@ impl Shard {
             };
         }
         self.term = self.term.wrapping_add(1);
+        self.replication.lacks_durability = false;
     }
 
     fn check_no_change(&self) -> Result<(), Rejected> {

@@ -97,7 +97,8 @@ const SETTINGS: &[Setting] = &[
         0,
         86_400,
         "300",
-        "Minimum time between two automatic failovers of one shard, which prevents flapping.",
+        "Minimum time between two automatic failovers of one shard, which prevents flapping. It does not \
+         apply to a primary that refuses connections.",
     ),
     integer(
         "failover_buffer_ms",
@@ -144,6 +145,12 @@ const SETTINGS: &[Setting] = &[
         "without_replica",
         &["continue", "wait"],
         "What commits do when no replica can acknowledge them: continue unprotected, or wait for one.",
+    ),
+    choice(
+        "auto_rebuild",
+        &["on", "off"],
+        "Whether the cluster rebuilds replicas that a lossless failover has left with errant transactions, \
+         or whose replication cannot be reset.",
     ),
     integer(
         "online_ddl_rows_min",

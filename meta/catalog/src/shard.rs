@@ -5,6 +5,7 @@ use crate::job::JobId;
 use crate::model::ShardId;
 use crate::replication::{FailoverMode, PrimaryChange, PrimaryChangeOutcome};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Instance id. It is unique in the catalog and does not change with the instance's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -169,6 +170,13 @@ pub struct ReplicationState {
     pub last_outcome: Option<PrimaryChangeOutcome>,
     /// When the last automatic failover that replaced the primary began, in Unix milliseconds.
     pub last_failover_ms: u64,
+    /// The `server_uuid`, or on MariaDB the `server_id`, of primaries that were replaced without loss. Their
+    /// errant transactions were never acknowledged. Kept until all instances have rejoined.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failed_primaries: BTreeSet<String>,
+    /// True if the primary of this term was seen to commit without flushing its logs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lacks_durability: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

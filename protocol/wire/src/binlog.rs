@@ -39,6 +39,7 @@ mod kind {
     pub(super) const EXECUTE_LOAD_QUERY: u8 = 18;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const INCIDENT: u8 = 26;
+    pub(super) const HEARTBEATS: [u8; 2] = [27, 41];
     pub(super) const MYSQL_GTID: u8 = 33;
     pub(super) const XA_PREPARE: u8 = 38;
     /// Version 1 row events, also used by MariaDB: write, update, delete.
@@ -180,6 +181,13 @@ pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]
     head.extend_from_slice(&u64::from(FIRST_EVENT_OFFSET).to_le_bytes());
     head.extend_from_slice(&(set.len() as u32).to_le_bytes());
     put_packet_parts(out, &mut 0, &[&head], &[&set]);
+}
+
+/// Returns true for the event that a server sends between transactions when it has no other.
+pub fn is_heartbeat(event: &[u8]) -> bool {
+    const KIND_OFFSET: usize = 4;
+    let kind = event.get(KIND_OFFSET);
+    kind.is_some_and(|kind| kind::HEARTBEATS.contains(kind))
 }
 
 /// Parses an event. If `checksummed`, the trailing checksum is skipped unverified, since TCP already checks

@@ -54,6 +54,18 @@ impl Worker {
         change.is_some_and(|change| change.phase >= from) || !self.pool(shard).is_ok_and(is_usable)
     }
 
+    /// Returns how long a transaction waits so that the candidate of a switchover can catch up.
+    pub(crate) fn throttle_delay(&self, shard: ShardId) -> Option<Duration> {
+        self.catalog
+            .borrow()
+            .shards
+            .get(&shard)?
+            .replication
+            .change?;
+        let report = self.shared.topology.report(shard)?;
+        report.throttle.delay(meta_client::clock::now_ms())
+    }
+
     /// Registers that a session uses a shard's primary, or all primaries, until the guard is dropped.
     pub(crate) fn use_primary(
         &self,

@@ -1,6 +1,7 @@
 //! A cluster in the shape of production: two shards with replicas, two proxies and metadata nodes,
 //! each on a host of its own, set up with `shardctl` as the manual describes.
 
+use super::disk::Disk;
 use super::hosts::{Host, MANAGER, network};
 use crate::distributed_txn::atomic::ledger::Ledger;
 use crate::distributed_txn::atomic::testbed::keys_of;
@@ -11,6 +12,7 @@ use crate::harness::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -45,11 +47,27 @@ impl Deployment {
         mysql: Option<&Path>,
         meta_nodes: usize,
     ) -> Deployment {
+        let server = |dir: &Path, n| Host::with_server(dir, n, mysql);
+        Self::with_servers(name, zones, meta_nodes, server).await
+    }
+
+    /// Like [`Self::start`], with each server on a disk of its own.
+    pub async fn with_disks(name: &str, zones: [&[&str]; 2], mysql: Option<&Path>) -> Deployment {
+        let server = |dir: &Path, n| Host::with_server_on_disk(dir, n, mysql);
+        Self::with_servers(name, zones, 1, server).await
+    }
+
+    async fn with_servers(
+        name: &str,
+        zones: [&[&str]; 2],
+        meta_nodes: usize,
+        server: impl Fn(&Path, usize) -> Host,
+    ) -> Deployment {
         network(&["router"]);
         let dir = TestDir::new(name);
         let token = secret_file(&dir, "token", &"0123456789abcdef".repeat(4));
         let count = zones.iter().map(|z| z.len()).sum();
-        let servers = Vec::from_iter((0..count).map(|n| Host::with_server(&dir, 10 + n, mysql)));
+        let servers = Vec::from_iter((0..count).map(|n| server(&dir, 10 + n)));
         let mut meta = Vec::from_iter((1..=meta_nodes).map(|n| Host::new(&dir, n)));
         for (node, id) in meta.iter_mut().zip(1..) {
             let role = if id == 1 {
@@ -144,6 +162,26 @@ impl Deployment {
             .unwrap_or_else(|why| panic!("{args:?}: {why}"))
     }
 
+    /// Waits until the output of a shardctl command contains `text`.
+    pub async fn until_output(&self, command: &[&str], text: &str) {
+        let has_text = async || {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            self.try_ctl(command)
+                .await
+                .unwrap_or_else(|out| out)
+                .contains(text)
+        };
+        eventually(&format!("{command:?} says: {text}"), has_text).await;
+    }
+
+    /// Cuts a server off from all other servers and the proxies.
+    pub fn isolate(&self, server: usize) {
+        let alone = &self.servers[server].address;
+        let hosts = self.servers.iter().chain(&self.proxies);
+        let others = Vec::from_iter(hosts.map(|h| h.address.as_str()).filter(|a| a != alone));
+        network(&["cut", alone, &others.join(" ")]);
+    }
+
     async fn try_json(&self, args: &[&str]) -> Option<Value> {
         let text = self.try_ctl(&[args, &["--output", "json"]].concat()).await;
         serde_json::from_str(&text.ok()?).ok()
@@ -188,28 +226,24 @@ impl Deployment {
         instances.iter().map(|i| index(i).unwrap()).collect()
     }
 
-    /// Ends all faults, rebuilds quarantined instances, and waits until every shard is fully protected.
-    /// Returns the number of rebuilds.
+    /// Ends all faults, and waits until every shard is fully protected again, without any command. Returns
+    /// the number of instances that were seen in quarantine or being rebuilt.
     pub async fn repair(&mut self) -> usize {
         network(&["heal"]);
-        self.servers
-            .iter()
-            .for_each(|server| server.signal("-CONT"));
-        let (until, mut rebuilt, mut healthy_polls) = (Instant::now() + DEADLINE * 2, 0, 0);
+        for host in self.servers.iter().chain(&self.proxies) {
+            host.disk.iter().for_each(Disk::repair);
+            host.signal("-CONT");
+        }
+        let until = Instant::now() + DEADLINE * 2;
+        let mut rebuilt = BTreeSet::new();
+        let mut healthy_polls = 0;
         // The first reports may be from before the repair.
         while healthy_polls < 3 {
             let hosts = [&mut self.meta, &mut self.servers, &mut self.proxies];
             hosts.into_iter().flatten().for_each(Host::revive);
             let instances = self.instances().await;
-            for quarantined in instances.iter().filter(|i| i["state"] == "quarantined") {
-                let rebuild = [
-                    "instance",
-                    "rebuild",
-                    quarantined["name"].as_str().unwrap(),
-                    "--no-wait",
-                ];
-                rebuilt += usize::from(self.try_ctl(&rebuild).await.is_ok());
-            }
+            let inactive = instances.iter().filter(|i| i["state"] != "active");
+            rebuilt.extend(inactive.map(|i| i["name"].to_string()));
             let is_healthy =
                 !instances.is_empty() && instances.iter().all(|i| is_healthy(i, &instances));
             healthy_polls = if is_healthy { healthy_polls + 1 } else { 0 };
@@ -219,7 +253,7 @@ impl Deployment {
             );
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        rebuilt
+        rebuilt.len()
     }
 
     /// Asserts that the primaries have every acknowledged transfer, and none in part.

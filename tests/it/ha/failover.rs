@@ -1,7 +1,6 @@
 //! Automatic failover under cross-shard transfers: writes resume unaided, and none is lost or partial.
 
 use super::deployment::{Deployment, SHARDS};
-use super::hosts::network;
 use super::transfers::Transfers;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
 use crate::harness::tier::count;
@@ -34,12 +33,7 @@ async fn inject(cluster: &mut Deployment, members: &[usize], fault: Fault) {
     match fault {
         Fault::Kill | Fault::KillWithLeader => primary.kill(),
         Fault::Freeze => primary.signal("-STOP"),
-        Fault::Partition => {
-            let alone = primary.address.clone();
-            let hosts = cluster.servers.iter().chain(&cluster.proxies);
-            let others = Vec::from_iter(hosts.map(|h| h.address.as_str()).filter(|a| *a != alone));
-            network(&["cut", &alone, &others.join(" ")]);
-        }
+        Fault::Partition => cluster.isolate(members[0]),
     }
     if fault == Fault::KillWithLeader {
         let (leader, mut replica) = (

@@ -9,17 +9,6 @@ use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 use std::time::Instant;
 
-async fn until_output(cluster: &Deployment, command: &[&str], text: &str) {
-    let has_text = async || {
-        cluster
-            .try_ctl(command)
-            .await
-            .unwrap_or_else(|out| out)
-            .contains(text)
-    };
-    eventually(&format!("{command:?} says: {text}"), has_text).await;
-}
-
 async fn settings_are_corrected(cluster: &mut Deployment) {
     let members = cluster.members("s1").await;
     for (member, damage, repaired, record) in [
@@ -50,13 +39,24 @@ async fn settings_are_corrected(cluster: &mut Deployment) {
             server.query_first(&check).await.unwrap() == Some(1)
         })
         .await;
-        until_output(cluster, &["audit", "--limit", "8"], record).await;
+        cluster
+            .until_output(&["audit", "--limit", "8"], record)
+            .await;
         assert_eq!(cluster.repair().await, 0);
     }
     let mut replica = cluster.servers[members[1]].connect().await;
     run(&mut replica, &["CREATE DATABASE errant"]).await;
-    until_output(cluster, &["audit", "--limit", "8"], "quarantined instance").await;
-    assert_eq!(cluster.repair().await, 1);
+    cluster
+        .until_output(&["audit", "--limit", "8"], "quarantined instance")
+        .await;
+    // No failover explains this transaction, so an operator decides.
+    cluster
+        .until_output(&["instance", "list"], "run shardctl instance rebuild s1-2")
+        .await;
+    cluster
+        .ctl(&["instance", "rebuild", "s1-2", "--no-wait"])
+        .await;
+    cluster.repair().await;
     assert_eq!(cluster.members("s1").await, members);
 }
 
@@ -78,7 +78,9 @@ async fn a_failover_that_may_lose_commits_needs_an_operator(cluster: &mut Deploy
     let members = cluster.members("s1").await;
     cluster.servers[members[0]].kill();
     cluster.servers[members[1]].kill();
-    until_output(cluster, &["inspect"], "--accept-data-loss").await;
+    cluster
+        .until_output(&["inspect"], "--accept-data-loss")
+        .await;
     let refusal = cluster
         .try_ctl(&["shard", "failover", "s1"])
         .await
@@ -103,7 +105,9 @@ async fn replicas_are_dispensable(cluster: &mut Deployment) {
     // The remaining replica proves that nothing is lost, and then goes on alone.
     cluster.servers[members[0]].kill();
     transfers.resume(Instant::now(), None).await;
-    until_output(cluster, &["inspect"], "no replica acknowledges").await;
+    cluster
+        .until_output(&["inspect"], "no replica acknowledges")
+        .await;
     cluster.repair().await;
     // A primary that restarts at once keeps its role, or is replaced.
     cluster.servers[members[2]].kill();

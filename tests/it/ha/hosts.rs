@@ -1,5 +1,6 @@
 //! Processes on hosts of their own: network namespaces joined by a router that can drop their packets.
 
+use super::disk::Disk;
 use crate::harness::cluster::cached_install_env;
 use crate::harness::wait::eventually;
 use crate::operation::peers::signal;
@@ -26,6 +27,8 @@ pub struct Host {
     pub dir: PathBuf,
     /// The command line of its process.
     pub command: Vec<String>,
+    /// The disk of its server, if it has one of its own.
+    pub disk: Option<Disk>,
     namespace: Child,
     process: Option<Child>,
 }
@@ -52,6 +55,7 @@ impl Host {
             address,
             dir,
             command: Vec::new(),
+            disk: None,
             namespace,
             process: None,
         }
@@ -60,14 +64,37 @@ impl Host {
     /// Installs and starts a database server with default replication settings. `mysql` is the directory of
     /// a MySQL installation, or `None` for MariaDB.
     pub fn with_server(dir: &Path, n: usize, mysql: Option<&Path>) -> Host {
+        Self::install_server(Host::new(dir, n), n, mysql)
+    }
+
+    /// Like [`Self::with_server`], on a disk of its own.
+    pub fn with_server_on_disk(dir: &Path, n: usize, mysql: Option<&Path>) -> Host {
         let mut host = Host::new(dir, n);
+        host.disk = Some(Disk::mount(&host.dir).unwrap());
+        Self::install_server(host, n, mysql)
+    }
+
+    /// Returns the data directory of the host's server.
+    pub fn data_dir(&self) -> PathBuf {
+        self.disk
+            .as_ref()
+            .map_or(&self.dir, |disk| &disk.path)
+            .join("data")
+    }
+
+    fn install_server(mut host: Host, n: usize, mysql: Option<&Path>) -> Host {
         let (at, (user, password)) = (host.dir.display().to_string(), MANAGER);
         let accounts = format!(
             "SET sql_log_bin = 0;\nCREATE USER IF NOT EXISTS {user}@'%' IDENTIFIED BY '{password}';\n\
              GRANT ALL ON *.* TO {user}@'%' WITH GRANT OPTION;\n"
         );
         std::fs::write(host.dir.join("init.sql"), accounts).unwrap();
-        let files = format!("--datadir={at}/data --tmpdir={at}");
+        let data = host.data_dir();
+        let files = format!(
+            "--datadir={} --tmpdir={}",
+            data.display(),
+            data.parent().unwrap().display()
+        );
         let (mut install, program) = match mysql {
             None => {
                 let mut install = Command::new("mariadb-install-db");
@@ -78,7 +105,7 @@ impl Host {
             }
             Some(root) => {
                 let mut install = Command::new(format!("{SERVERS}/mysql.sh"));
-                install.arg("install").args([root, &host.dir.join("data")]);
+                install.arg("install").args([root, &data]);
                 let program = format!(
                     "{}/root/bin/mysqld --no-defaults {files} --innodb-redo-log-capacity=16M --mysqlx=OFF \
                      --gtid-mode=ON --enforce-gtid-consistency=ON --innodb-log-writer-threads=OFF \
@@ -170,6 +197,8 @@ pub async fn try_connect(address: &str) -> Result<Conn, mysql_async::Error> {
 
 impl Drop for Host {
     fn drop(&mut self) {
+        // Not even `kill -9` ends a write to a frozen disk.
+        self.disk.iter().for_each(Disk::repair);
         self.kill();
         let _ = self.namespace.kill();
         let _ = self.namespace.wait();

@@ -47,7 +47,7 @@ impl Evaluator {
         self.responding = counters.proxies.iter().map(|p| p.incarnation).collect();
         let mut out = Vec::new();
         shards(cluster, &mut out);
-        replication(cluster, config, &mut out);
+        replication(cluster, &mut out);
         load(cluster, config, &mut out).await;
         in_doubt(&counters, config, &mut out);
         pools(&counters, &mut out);
@@ -106,8 +106,8 @@ fn shards(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
     }
 }
 
-/// Reports the problems that the replication monitor sees, and replicas that lag.
-fn replication(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+/// Reports the problems that the replication monitor sees.
+fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
     for shard in cluster.catalog().shards.values() {
         let Some(report) = cluster.topology.report(shard.id) else {
             continue;
@@ -120,17 +120,6 @@ fn replication(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCond
                 kind.is_critical(),
                 &problem.text,
             ));
-        }
-        for replica in shard.replicas() {
-            let lag = report.instances.get(&replica.id).and_then(|seen| seen.lag);
-            let lag_s = lag.map_or(0, |lag| lag.as_secs());
-            if config.replica_lag_s.get() > 0 && lag_s >= config.replica_lag_s.get() {
-                let subject = format!("instance {}", replica.name);
-                let text = format!(
-                    "the replica is {lag_s} s behind its primary, which delays a failover; check its load"
-                );
-                out.push(condition("ReplicaLagging", subject, false, text));
-            }
         }
     }
 }

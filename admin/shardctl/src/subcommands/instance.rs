@@ -256,7 +256,7 @@ async fn wait_until_ready(client: &Client, name: &str) -> Result<(), CliError> {
             return Ok(());
         }
         if view.errant.is_some() {
-            return Err(format!("{status}; run `shardctl instance rebuild {}`", view.name).into());
+            return Err(status.into());
         }
         bar.set_prefix(view.name.clone());
         if let Some(progress) = &view.provisioning {

@@ -79,11 +79,7 @@ impl InstanceCommand {
                 format!("set the failover mode of shard {shard} to {}", mode.name())
             }
             Self::ChangePrimary { shard, kind, .. } => {
-                let accepts_loss = *kind
-                    == PrimaryChangeKind::Failover {
-                        accept_data_loss: true,
-                    };
-                let loss = if accepts_loss {
+                let loss = if kind.accepts_data_loss() {
                     ", accepting data loss"
                 } else {
                     ""
@@ -316,6 +312,7 @@ impl Shard {
         self.replication.failover = mode;
         if mode == FailoverMode::External {
             self.replication.is_marked = false;
+            self.replication.failed_primaries.clear();
             self.instances.retain(|i| i.state != InstanceState::Leaving);
             self.instances
                 .iter_mut()

@@ -1,6 +1,9 @@
 //! What the failover leader records while it manages a shard's replica set.
 
-use super::{PrimaryChange, PrimaryChangeKind, PrimaryChangeOutcome, PrimaryChangePhase, invalid};
+use super::{
+    InstanceCommand, PrimaryChange, PrimaryChangeKind, PrimaryChangeOutcome, PrimaryChangePhase,
+    invalid,
+};
 use crate::shard::{InstanceId, InstanceState, Shard};
 use crate::{Catalog, Rejected, ShardId};
 use serde::{Deserialize, Serialize};
@@ -32,6 +35,22 @@ pub enum LeaderStep {
     },
     /// Ends the failover or switchover, with the reason if it is given up.
     Finish(Option<String>),
+    /// Replaces [`ReplicationState::failed_primaries`](crate::shard::ReplicationState::failed_primaries).
+    SetFailedPrimaries(BTreeSet<String>),
+    /// The primary commits without flushing its logs.
+    LacksDurability,
+    /// Starts the job that rebuilds the replica with this name.
+    Rebuild(String),
+}
+
+impl LeaderStep {
+    /// Returns true for a step that is refused during a rolling upgrade, and that nothing may wait for.
+    pub fn is_optional(&self) -> bool {
+        matches!(
+            self,
+            Self::SetFailedPrimaries(_) | Self::LacksDurability | Self::Rebuild(_)
+        )
+    }
 }
 
 /// A change that a proxy makes as the failover leader, or to become it.
@@ -92,6 +111,12 @@ impl Catalog {
                         shard.name
                     ));
                 }
+                if let LeaderStep::Rebuild(instance) = step {
+                    return self.change_instances(&InstanceCommand::Rebuild {
+                        instance: instance.clone(),
+                        force: false,
+                    });
+                }
                 shard.replication.version += 1;
                 shard.apply_leader_step(step, epoch)
             }
@@ -135,8 +160,12 @@ impl Shard {
                 let is_replaced = *primary != self.primary().id;
                 let change = self.change_mut()?;
                 (change.phase, change.to) = (PrimaryChangePhase::Promoting, Some(*primary));
-                if let (PrimaryChangeKind::Automatic { at_ms }, true) = (change.kind, is_replaced) {
+                let kind = change.kind;
+                if let (PrimaryChangeKind::Automatic { at_ms }, true) = (kind, is_replaced) {
                     self.replication.last_failover_ms = at_ms;
+                }
+                if kind.accepts_data_loss() {
+                    self.replication.failed_primaries.clear();
                 }
                 self.promote(*primary);
                 self.set_acknowledgers(acknowledgers);
@@ -147,6 +176,12 @@ impl Shard {
                 self.replication.last_outcome = Some(PrimaryChangeOutcome { epoch, error });
                 self.replication.change = None;
             }
+            LeaderStep::SetFailedPrimaries(servers) => {
+                self.replication.failed_primaries.clone_from(servers);
+            }
+            LeaderStep::LacksDurability => self.replication.lacks_durability = true,
+            // The catalog applies it, because it allocates a job id.
+            LeaderStep::Rebuild(_) => {}
         }
         Ok(())
     }

@@ -39,6 +39,9 @@ impl Branches {
         if self.is_admitted(shard) {
             return Ok(None);
         }
+        if let Some(delay) = worker.throttle_delay(shard) {
+            tokio::time::sleep(delay).await;
+        }
         match worker
             .wait_for_primary(shard, self.progress(), Some(&client.info))
             .await

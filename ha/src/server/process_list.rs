@@ -1,0 +1,166 @@
+//! Finds the threads that wait for a server's disk or for a lock.
+//!
+//! `information_schema.PROCESSLIST` is no use here: its temporary table needs a working disk.
+
+use super::status::{number, text};
+use super::{InstanceConn, InstanceError, NamedValues};
+use crate::observation::SlowCommit;
+use shard::GtidSet;
+use std::time::{Duration, Instant};
+
+/// How often the threads of a server that commits nothing are listed.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The age from which a statement is slow, in seconds.
+const SLOW_S: u64 = 2;
+/// The states of a thread whose disk is full, on MariaDB and on MySQL.
+const WAITING_FOR_SPACE: [&str; 2] = [
+    "waiting for someone to free space",
+    "waiting for disk space",
+];
+/// The states in which a thread writes a commit.
+const COMMITTING: [&str; 4] = [
+    "commit",
+    "waiting for handler commit",
+    "writing to binlog",
+    "query end",
+];
+/// The statements that write a commit while their state still says `starting`.
+const COMMIT_STATEMENTS: [&str; 3] = ["commit", "xa prepare", "xa commit"];
+
+/// The last look at a server's commits.
+pub(super) struct CommitSample {
+    at: Instant,
+    executed: GtidSet,
+    slow_commit: Option<SlowCommit>,
+}
+
+/// A row of the process list, in lower case.
+struct Thread {
+    id: u64,
+    is_system: bool,
+    age_s: u64,
+    state: String,
+    statement: String,
+}
+
+impl Thread {
+    fn read(row: &NamedValues) -> Self {
+        Self {
+            id: number(row, "id"),
+            is_system: text(row, "user") == "system user",
+            age_s: number(row, "time"),
+            state: text(row, "state").to_lowercase(),
+            statement: text(row, "info").to_lowercase(),
+        }
+    }
+
+    fn waits_for_space(&self) -> bool {
+        WAITING_FOR_SPACE.contains(&self.state.as_str())
+    }
+
+    fn runs_commit_statement(&self) -> bool {
+        COMMIT_STATEMENTS
+            .iter()
+            .any(|verb| self.statement.starts_with(verb))
+    }
+
+    fn may_be_committing(&self) -> bool {
+        self.waits_for_space()
+            || COMMITTING.contains(&self.state.as_str())
+            || (self.state == "starting" && self.runs_commit_statement())
+    }
+
+    fn writes_relay_log(&self) -> bool {
+        self.is_system && (self.waits_for_space() || self.state.starts_with("queueing"))
+    }
+}
+
+impl InstanceConn {
+    async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
+        let rows = self.rows("SHOW PROCESSLIST").await?;
+        Ok(rows.iter().map(Thread::read).collect())
+    }
+
+    /// Returns the commits that wait for the disk. It costs no request while `executed` advances.
+    pub(super) async fn slow_commit(
+        &mut self,
+        executed: &GtidSet,
+    ) -> Result<Option<SlowCommit>, InstanceError> {
+        let slow_commit = match self
+            .commit_sample
+            .as_ref()
+            .filter(|s| s.executed == *executed)
+        {
+            None => None,
+            Some(sample) if sample.at.elapsed() < SAMPLE_INTERVAL => return Ok(sample.slow_commit),
+            Some(_) => self.find_slow_commit().await?,
+        };
+        self.commit_sample = Some(CommitSample {
+            at: Instant::now(),
+            executed: executed.clone(),
+            slow_commit,
+        });
+        Ok(slow_commit)
+    }
+
+    async fn find_slow_commit(&mut self) -> Result<Option<SlowCommit>, InstanceError> {
+        let mut threads = self.threads().await?;
+        threads.retain(|thread| thread.age_s >= SLOW_S && thread.may_be_committing());
+        if threads.is_empty() {
+            return Ok(None);
+        }
+        let sql = "SELECT trx_mysql_thread_id AS id, trx_rows_modified AS changed \
+            FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0";
+        let writers = self.rows(sql).await?;
+        let changed_rows = |thread: &Thread| {
+            let own = writers
+                .iter()
+                .find(|row| number::<u64>(row, "id") == thread.id);
+            own.map(|row| number::<u64>(row, "changed"))
+        };
+        // DDL and large sorts pass through the same states, and may take any time.
+        threads.retain(|thread| thread.runs_commit_statement() || changed_rows(thread).is_some());
+        Ok((!threads.is_empty()).then(|| SlowCommit {
+            rows: threads.iter().filter_map(changed_rows).sum(),
+            waits_for_space: threads.iter().any(Thread::waits_for_space),
+        }))
+    }
+
+    /// Fails if an earlier probe still waits for a receiver that cannot write. Each further one would hang
+    /// too, until the server has no connections left.
+    pub(crate) async fn check_no_probe_hangs(&mut self) -> Result<(), InstanceError> {
+        let threads = self.threads().await?;
+        let hangs = threads
+            .iter()
+            .any(|t| t.age_s >= SLOW_S && t.statement == "show replica status");
+        match threads.into_iter().find(Thread::writes_relay_log) {
+            Some(receiver) if hangs => Err(InstanceError::RelayLogStalled(receiver.state)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns true if an applier waits for a table, and is at least `behind_s` seconds behind.
+    pub(super) async fn is_applier_blocked(
+        &mut self,
+        behind_s: u64,
+    ) -> Result<bool, InstanceError> {
+        let waits = |t: &Thread| t.state.starts_with("waiting for ") && t.state.ends_with(" lock");
+        let threads = self.threads().await?;
+        Ok(threads
+            .iter()
+            .any(|t| t.is_system && waits(t) && t.age_s >= behind_s))
+    }
+
+    /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for.
+    pub(super) async fn kill_receiver_without_space(&mut self) -> Result<(), InstanceError> {
+        if self.mariadb {
+            return Ok(());
+        }
+        for thread in self.threads().await? {
+            if thread.is_system && thread.waits_for_space() {
+                self.kill(thread.id).await?;
+            }
+        }
+        Ok(())
+    }
+}
