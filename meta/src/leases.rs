@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// A leader that has not checked its leases for this long was suspended, and could receive no heartbeat.
+const SUSPENDED_AFTER: Duration = Duration::from_secs(3);
+
 #[derive(Debug, Clone, Copy)]
 struct Heartbeat {
     at: Instant,
@@ -21,6 +24,7 @@ struct Heartbeat {
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     heartbeats: BTreeMap<u64, Heartbeat>,
+    checked_at: Option<Instant>,
 }
 
 impl Leases {
@@ -40,7 +44,17 @@ impl Leases {
         self.heartbeats.get(&incarnation)?.format
     }
 
-    /// Clears all heartbeats when this node is not the leader, because they would become stale.
+    /// Grants every proxy a full lease if this node was suspended since the last call.
+    pub(crate) fn renew_after_suspension(&mut self, now: Instant) {
+        let last = self.checked_at.replace(now);
+        if last.is_some_and(|at| now.saturating_duration_since(at) > SUSPENDED_AFTER) {
+            for heartbeat in self.heartbeats.values_mut() {
+                heartbeat.at = now;
+            }
+        }
+    }
+
+    /// Clears all heartbeats when this node accepts none, because they would become stale.
     pub(crate) fn forget(&mut self) {
         self.heartbeats.clear();
     }
@@ -132,5 +146,24 @@ mod tests {
         assert_eq!(l.overdue(&registered, at(131), limit), [1, 2]);
         let seen = l.view(&registered, at(131));
         assert_eq!((seen[0].epoch, seen[0].silent_ms), (None, Some(31_000)));
+    }
+
+    #[test]
+    fn a_suspension_of_the_leader_is_not_silence_of_the_proxies() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let heartbeat = Renew {
+            incarnation: 1,
+            epoch: 5,
+            format: 0,
+        };
+        let mut leases = Leases::default();
+        leases.renew(&heartbeat, start);
+        for seconds in 0..10 {
+            leases.renew_after_suspension(at(seconds));
+        }
+        assert_eq!(leases.heartbeats[&1].at, start);
+        leases.renew_after_suspension(at(60));
+        assert_eq!(leases.heartbeats[&1].at, at(60));
     }
 }

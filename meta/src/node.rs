@@ -390,6 +390,12 @@ impl MetaNode {
                 "this node is not the leader".to_string(),
             )),
             None => {
+                // A new leader may not have applied the registration yet.
+                let applied = self.0.machine.with_state(|s| s.last_incarnation);
+                if r.incarnation > applied && self.sequence_generation().await.is_none() {
+                    let why = "the leader has not applied its log yet";
+                    return Err(MetaError::Unavailable(why.to_string()));
+                }
                 let known = self.0.machine.with_state(|s| {
                     let found = s.incarnations.get(&r.incarnation);
                     found.map(|i| (lease_ms(s), i.draining))
@@ -430,7 +436,9 @@ impl MetaNode {
                     Err(_) => return,
                 },
             }
-            if metrics.borrow_and_update().current_leader != Some(self.0.id) {
+            let is_leader = metrics.borrow_and_update().current_leader == Some(self.0.id);
+            // A leader without a quorum refuses heartbeats.
+            if !is_leader || !self.is_current() {
                 self.leases().forget();
                 continue;
             }
@@ -441,7 +449,9 @@ impl MetaNode {
                     Duration::from_millis(ms.unwrap_or(30_000)),
                 )
             });
-            let overdue = self.leases().overdue(&registered, Instant::now(), silence);
+            let now = Instant::now();
+            self.leases().renew_after_suspension(now);
+            let overdue = self.leases().overdue(&registered, now, silence);
             supervisor::succeeded();
             for incarnation in overdue {
                 let why = format!("no heartbeat for more than {} ms", silence.as_millis());
@@ -504,8 +514,10 @@ impl MetaNode {
     pub(crate) async fn proxy_list(&self, forward: bool) -> Result<Vec<ProxyView>, MetaError> {
         match self.leader().await? {
             None => {
-                let leases = self.leases();
-                let view = |s: &State| leases.view(&s.incarnations, Instant::now());
+                let mut leases = self.leases();
+                let now = Instant::now();
+                leases.renew_after_suspension(now);
+                let view = |s: &State| leases.view(&s.incarnations, now);
                 Ok(self.0.machine.with_state(view))
             }
             Some(address) if forward => {
