@@ -128,7 +128,7 @@ impl Shared {
             sent.ok().map(|()| response)
         };
         let pending: Vec<_> = self.worker_queues.iter().filter_map(ask).collect();
-        let until = Instant::now() + WORKER_TIMEOUT;
+        let until = Instant::now() + self.peers.step_timeout(WORKER_TIMEOUT);
         let mut out = Vec::new();
         for response in pending {
             if let Ok(Ok(response)) = timeout_at(until, response).await {

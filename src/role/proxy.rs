@@ -437,6 +437,7 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
     });
     let shared = proxy.clone();
     supervisor::spawn_local("proxy_count", async move || shared.count_proxies().await);
+    proxy.peers.start_monitor();
     start_recovery(proxy);
     start_job_runner(proxy, cluster, is_reshard_worker)?;
     Ok(())

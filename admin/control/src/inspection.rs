@@ -56,6 +56,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
         proxies(&list, epoch, &mut out);
         peer_channel(cluster, &mut out).await;
     }
+    out.extend(crate::responsiveness::overload(cluster));
     Report::new(out)
 }
 

@@ -40,6 +40,7 @@ pub mod proxies;
 mod random;
 mod refusal;
 mod reshard;
+mod responsiveness;
 mod shard_config;
 mod shard_tables;
 mod shard_tasks;

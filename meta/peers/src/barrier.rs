@@ -35,7 +35,7 @@ pub struct BarrierTarget {
 pub struct BarrierTimeouts {
     /// Timeout for running statements (lock_wait_timeout).
     pub statements: Duration,
-    /// Timeout for proxies that do not reply or whose workers lag (peers.catalog_sync_timeout_ms).
+    /// Minimum timeout for proxies that do not reply or whose workers lag (peers.catalog_sync_timeout_ms).
     pub unresponsive: Duration,
 }
 
@@ -101,7 +101,15 @@ impl Peers {
                 except,
                 wait_ms: wait.as_millis() as u64,
             });
-            match barrier.round(replies.await, Instant::now()) {
+            let replies = replies.await;
+            let is_dead = |reply: &PeerOutcome<EpochLag>| {
+                reply.result.as_ref().is_err_and(PeerError::is_dead)
+            };
+            // More time helps only proxies that are slow.
+            if !replies.per_proxy.iter().any(is_dead) {
+                barrier.timeouts.unresponsive = self.retry_time(timeouts.unresponsive);
+            }
+            match barrier.round(replies, Instant::now()) {
                 Round::Reached => return Ok(()),
                 Round::Failed(why) => return Err(why),
                 Round::Again { pause: false } => {}

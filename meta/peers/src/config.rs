@@ -13,7 +13,8 @@ pub struct PeersConfig {
     pub listen: Option<SocketAddr>,
     /// Host and port that other proxies connect to, if different from `listen`.
     pub advertise: Option<String>,
-    /// A proxy that does not reply within this time is reported as unresponsive.
+    /// A proxy that does not reply within this time is reported as unresponsive. This timeout and the next
+    /// grow with the measured latency.
     pub call_timeout_ms: u64,
     /// A schema change is aborted if a proxy has not replied for this long, or one of its workers has not
     /// loaded the new catalog.

@@ -1,5 +1,7 @@
 //! Calls to all proxies, or to one proxy by its number or incarnation.
 
+mod monitor;
+
 use crate::call::{PeerCall, PeerReply, Rpc};
 use crate::client::{Outgoing, OutgoingCall};
 use crate::config::PeersConfig;
@@ -7,6 +9,7 @@ use crate::error::{CallRefused, PeerError};
 use crate::identity::Identity;
 use crate::port::{OwnPort, PeerPortError};
 use crate::proxy_list::{ProxySnapshot, Roster};
+use crate::responsiveness::Responsiveness;
 use crate::server::{self, Reply, Request};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
@@ -16,6 +19,9 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+
+/// Delay before a broadcast is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Fetches the list of registered proxies.
 pub type ProxyListFn =
@@ -89,6 +95,7 @@ pub(crate) struct Inner {
     pub(crate) incoming_permits: Semaphore,
     outgoing: Outgoing,
     outgoing_permits: Semaphore,
+    responsiveness: Mutex<Responsiveness>,
     /// The runtime that owns the connections, regardless of the calling thread.
     runtime: Handle,
 }
@@ -112,6 +119,7 @@ impl Peers {
             incoming_permits: Semaphore::new(config.calls_max),
             outgoing: Outgoing::new(identity.clone(), config.reply_bytes_max),
             outgoing_permits: Semaphore::new(config.calls_max),
+            responsiveness: Mutex::default(),
             runtime: Handle::current(),
             config,
             identity,
@@ -189,12 +197,37 @@ impl Peers {
         replies.await.unwrap_or_else(|| self.shutting_down())
     }
 
-    /// Calls every registered proxy, including this one. Takes at most 1.5 times `peers.call_timeout_ms` plus
+    /// Calls every registered proxy, including this one. Takes at most 1.5 times [`Self::call_timeout`] plus
     /// the call's deliberate wait, or a multiple of that with more than `peers.calls_max` proxies.
     pub async fn call_all<A: Rpc>(&self, rpc: A) -> PeerReplies<A::Reply> {
         let inner = self.0.clone();
         let replies = self.on_runtime(async move { inner.call_all(&rpc).await });
         replies.await.unwrap_or_else(|| self.shutting_down())
+    }
+
+    /// Like [`Self::call_all`], for an idempotent call that every proxy must acknowledge. While the metadata
+    /// service or a proxy is late, it retries for as long as the epoch barrier would.
+    pub async fn call_all_with_retries<A: Rpc>(&self, rpc: A) -> PeerReplies<A::Reply> {
+        let began = tokio::time::Instant::now();
+        let usual = self.config().catalog_sync_timeout();
+        let may_retry = || A::IDEMPOTENT && began.elapsed() < self.retry_time(usual);
+        let is_late =
+            |reply: &PeerOutcome<A::Reply>| matches!(reply.result, Err(PeerError::TimedOut(_)));
+        loop {
+            let listed = self.current_proxies().await;
+            if listed.stale.is_none() {
+                let replies = self.call_with(&listed.proxies, rpc.clone()).await;
+                if !replies.per_proxy.iter().any(is_late) || !may_retry() {
+                    return replies;
+                }
+            } else if !may_retry() {
+                return PeerReplies {
+                    per_proxy: Vec::new(),
+                    stale: listed.stale,
+                };
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Calls the proxy whose session ids start with `number`. The result is empty if none is registered.
@@ -310,15 +343,23 @@ impl Inner {
 
     async fn call_local<A: Rpc>(&self, rpc: A) -> Result<A::Reply, PeerError> {
         let handler = self.handler.get().ok_or(CallRefused::Starting)?;
-        let limit = self.config.call_timeout() + rpc.wait();
+        let limit = self.call_timeout() + rpc.wait();
         let reply = tokio::time::timeout(limit, handler.handle(rpc.into())).await;
         typed_reply::<A>(reply.map_err(|_| self.late(limit))?)
     }
 
     async fn call_remote<A: Rpc>(&self, proxy: &ProxyView, rpc: A) -> Result<A::Reply, PeerError> {
+        // The semaphore is never closed. The timeout starts once a permit is acquired.
+        let _permit = self.outgoing_permits.acquire().await;
+        let limit = self.call_timeout() + rpc.wait();
+        let reply = tokio::time::timeout(limit, self.exchange(proxy, rpc)).await;
+        reply.map_err(|_| self.late(limit))?
+    }
+
+    /// Sends a call to another proxy and reads the reply. The caller applies the timeout.
+    async fn exchange<A: Rpc>(&self, proxy: &ProxyView, rpc: A) -> Result<A::Reply, PeerError> {
         let no_port = || PeerError::NoPort(proxy.version.clone());
         let port = proxy.peer.as_ref().ok_or_else(no_port)?;
-        let limit = self.config.call_timeout() + rpc.wait();
         let invalid = |e: serde_json::Error| PeerError::InvalidReply(e.to_string());
         let request = Request {
             from: self.me.registered().incarnation,
@@ -333,10 +374,7 @@ impl Inner {
             request: &request,
             idempotent: A::IDEMPOTENT,
         };
-        // The semaphore is never closed. The timeout starts once a permit is acquired.
-        let _permit = self.outgoing_permits.acquire().await;
-        let reply = tokio::time::timeout(limit, self.outgoing.run(&outgoing)).await;
-        let reply = reply.map_err(|_| self.late(limit))??;
+        let reply = self.outgoing.run(&outgoing).await?;
         match serde_json::from_slice::<Reply<PeerReply>>(&reply).map_err(invalid)? {
             Reply::Success(reply) => typed_reply::<A>(reply),
             Reply::Refused(why) => Err(why.into()),

@@ -1,6 +1,7 @@
 //! The cached list of registered proxies. While the metadata service is down, the last list is used and
 //! marked stale.
 
+use crate::latency::{DelayHistory, Delays};
 use crate::peers::ProxyListFn;
 use meta_client::ProxyView;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,8 +36,9 @@ struct Cache {
 /// Caches the proxy list and refreshes it on demand.
 pub(crate) struct Roster {
     listing: ProxyListFn,
-    /// Timeout of a refresh.
+    /// Minimum timeout of a refresh.
     time: Duration,
+    history: Arc<Mutex<DelayHistory>>,
     cache: Mutex<Cache>,
     /// Serializes refreshes; waiters reuse the result.
     reading: tokio::sync::Mutex<()>,
@@ -47,6 +49,7 @@ impl Roster {
         Self {
             listing,
             time,
+            history: Arc::default(),
             cache: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
         }
@@ -54,6 +57,42 @@ impl Roster {
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the recent delays of the metadata service.
+    pub(crate) fn delays(&self) -> Delays {
+        let history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        history.delays(Instant::now())
+    }
+
+    /// The timeout of a refresh. It is half that of a call, whose callee may have to refresh its list.
+    fn timeout(&self) -> Duration {
+        self.time.max(self.delays().timeout() / 2)
+    }
+
+    /// Reads the list in a task of its own, so that a response after the timeout is still measured. The
+    /// service's client bounds that task.
+    async fn read(&self) -> Result<Vec<ProxyView>, String> {
+        let request = (self.listing)();
+        let history = self.history.clone();
+        let measured = tokio::spawn(async move {
+            let sent = Instant::now();
+            let listed = request.await;
+            if listed.is_ok() {
+                let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
+                history.record(sent, Instant::now());
+            }
+            listed
+        });
+        let limit = self.timeout();
+        match tokio::time::timeout(limit, measured).await {
+            Ok(Ok(listed)) => listed.map_err(|error| error.to_string()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err(format!(
+                "no response within {} ms, see peers.call_timeout_ms",
+                limit.as_millis()
+            )),
+        }
     }
 
     /// Returns the cached list, whatever its age.
@@ -86,7 +125,7 @@ impl Roster {
     /// ids are on the path of statements, which must not wait for every retry.
     pub(crate) async fn for_caller(self: &Arc<Self>) -> ProxySnapshot {
         let failed = self.cache().failed.as_ref().map(|(at, _)| at.elapsed());
-        let Some(failed) = failed.filter(|ago| *ago < RETRY_DELAY * 2 + self.time) else {
+        let Some(failed) = failed.filter(|ago| *ago < RETRY_DELAY * 2 + self.timeout()) else {
             return self.recent().await;
         };
         if failed >= RETRY_DELAY && self.reading.try_lock().is_ok() {
@@ -117,21 +156,17 @@ impl Roster {
             return listed;
         }
         let sent = Instant::now();
-        let read = tokio::time::timeout(self.time, (self.listing)()).await;
+        let read = self.read().await;
         let mut cache = self.cache();
         match read {
-            Ok(Ok(proxies)) => {
+            Ok(proxies) => {
                 *cache = Cache {
                     proxies: Arc::new(proxies),
                     at: Some(sent),
                     failed: None,
                 };
             }
-            Ok(Err(e)) => cache.failed = Some((Instant::now(), e.to_string())),
-            Err(_) => {
-                let why = format!("no response within {} ms", self.time.as_millis());
-                cache.failed = Some((Instant::now(), why));
-            }
+            Err(why) => cache.failed = Some((Instant::now(), why)),
         }
         cache.listed(since)
     }

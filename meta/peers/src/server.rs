@@ -114,14 +114,15 @@ async fn connection(
     }
 }
 
-fn has_key(listed: &ProxySnapshot, key: &str) -> bool {
+fn has_key(proxies: &[ProxyView], key: &str) -> bool {
     let own = |p: &ProxyView| p.peer.as_ref().is_some_and(|peer| peer.key == key);
-    listed.proxies.iter().any(own)
+    proxies.iter().any(own)
 }
 
-/// True if a registered proxy has this certificate.
+/// True if a listed proxy has this certificate. The cached list suffices, because each request is checked
+/// against a recent one; waiting for a slow metadata service could outlast the handshake.
 async fn is_known(inner: &Inner, key: &str) -> bool {
-    has_key(&inner.roster.recent().await, key) || has_key(&inner.roster.for_unknown().await, key)
+    has_key(&inner.roster.last(), key) || has_key(&inner.roster.for_unknown().await.proxies, key)
 }
 
 /// True if the incarnation is registered with this certificate.

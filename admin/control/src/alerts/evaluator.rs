@@ -51,6 +51,7 @@ impl Evaluator {
         load(cluster, config, &mut out).await;
         in_doubt(&counters, config, &mut out);
         pools(&counters, &mut out);
+        out.extend(overload(cluster));
         jobs(cluster, config, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
         for t in &mut out {
@@ -122,6 +123,16 @@ fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             ));
         }
     }
+}
+
+fn overload(cluster: &Cluster) -> Option<AlertCondition> {
+    let found = crate::responsiveness::overload(cluster)?;
+    let text = format!("{}; {}", found.text, found.advice);
+    Some(AlertCondition {
+        // Even a brief overload is remembered for this long.
+        pending_ms: peers::LATENCY_WINDOW.as_millis() as u64,
+        ..condition("ClusterOverloaded", found.subject, false, text)
+    })
 }
 
 /// Reports shards for which statements are waiting for a pooled connection.

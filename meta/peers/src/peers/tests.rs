@@ -449,3 +449,26 @@ async fn a_standalone_proxy_handles_its_own_calls() {
     assert!(replies.per_proxy[0].result.is_ok());
     assert!(peers.call_by_number(5, kill()).await.per_proxy.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_timeout_follows_a_slow_service_and_a_broadcast_waits_for_that() {
+    let listing: ProxyListFn = Arc::new(|| {
+        Box::pin(async {
+            tokio::time::sleep(Duration::from_millis(1_200)).await;
+            Ok(Vec::new())
+        })
+    });
+    let port = OwnPort {
+        identity: Identity::generate().unwrap(),
+        listener: None,
+    };
+    let peers = Peers::new(PeersConfig::default(), port, me(1), listing);
+    peers.set_handler(Arc::new(Fake::default()));
+    peers.start_monitor();
+    assert!(peers.call_all(sessions()).await.stale.is_some());
+    assert!(only(peers.call_all_with_retries(sessions()).await).is_ok());
+    assert_eq!(peers.call_all(sessions()).await.stale, None);
+    assert!(peers.call_timeout() > Duration::from_secs(4));
+    let overload = peers.overload().unwrap();
+    assert_eq!(overload.part, crate::SlowPart::MetadataService);
+}

@@ -55,7 +55,7 @@ impl Shared {
                 sent.ok().map(|()| response)
             })
             .collect();
-        let until = Instant::now() + WORKER_TIMEOUT;
+        let until = Instant::now() + self.peers.step_timeout(WORKER_TIMEOUT);
         let mut out = EpochLag::default();
         for (worker, response) in pending.into_iter().enumerate() {
             let response = match response {

@@ -2,11 +2,9 @@
 
 use super::{Claim, Condition, Corpus, Line};
 use crate::harness::cluster::{connect, plain, shared, transaction_mode};
-use crate::harness::wait::DEADLINE;
 use crate::postgres::{NOT_ON_POSTGRES, ON_PG1};
 use crate::query::compare::{Pair, Seen, see};
 use mysql_async::{Conn, Params};
-use std::time::{Duration, Instant};
 
 /// The code with which the proxy refuses a statement.
 const NOT_SUPPORTED: u16 = 1235;
@@ -87,14 +85,7 @@ impl Checker {
         });
         let sorted = execution.in_any_order || claims.contains(&Claim::Sorted);
         let params = execution.params.unwrap_or(Params::Empty);
-        let deadline = Instant::now() + DEADLINE;
-        let ours = loop {
-            let seen = see(execution.ours, &line.sql, prepared, params.clone(), sorted).await;
-            if !asks_for_retry(&seen) || Instant::now() > deadline {
-                break seen;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        };
+        let ours = see(execution.ours, &line.sql, prepared, params.clone(), sorted).await;
         self.was_refused = self.is_refusal(&ours) && ours.error() != marked_error;
         let mut problems = Vec::new();
         match (self.was_refused, claims.contains(&Claim::Refused)) {
@@ -150,16 +141,6 @@ impl Checker {
         assert_none(&self.violations);
         assert!(self.compared > at_least, "{} compared", self.compared);
     }
-}
-
-/// Whether a statement changed nothing because a proxy or the metadata service was slow, as on a busy
-/// machine.
-fn asks_for_retry(seen: &Seen) -> bool {
-    let advice = [
-        "nothing was changed. Retry the statement when that proxy has caught up",
-        "retry the transaction when all proxies are reachable or fenced",
-    ];
-    matches!(seen, Seen::Error(_, _, text) if advice.iter().any(|part| text.contains(part)))
 }
 
 /// Fails with all `violations`, if there are any.

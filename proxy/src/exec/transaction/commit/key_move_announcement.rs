@@ -67,8 +67,8 @@ pub(super) async fn announce(
         gid: key_move.gid.clone(),
         _own: s.worker.shared.key_moves.commit(key_move.clone()),
     };
-    // The peer RPC timeout bounds this wait.
-    let replies = s.worker.shared.peers.call_all(key_move).await;
+    // Boxed, so that the future of an ordinary COMMIT stays small.
+    let replies = Box::pin(s.worker.shared.peers.call_all_with_retries(key_move)).await;
     let unconfirmed = replies.per_proxy.iter().find_map(|reply| {
         let silent = reply.result.as_ref().err();
         let silent = silent.filter(|silent| !silent.has_no_key_moves())?;

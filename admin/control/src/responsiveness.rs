@@ -1,0 +1,24 @@
+//! Findings about processes that respond late or not at all, for the inspection and for alerts.
+
+use crate::Cluster;
+use admin_types::report::{Finding, Severity};
+use peers::SlowPart;
+
+/// Reports the part of the cluster that this proxy has measured to be slow.
+pub(crate) fn overload(cluster: &Cluster) -> Option<Finding> {
+    let peers = &cluster.proxies.0;
+    let overload = peers.overload()?;
+    let step = match overload.part {
+        SlowPart::ThisProxy => format!("background tasks of proxy {}", peers.me().name),
+        SlowPart::MetadataService => "reads from the metadata service".to_string(),
+        SlowPart::OtherProxy(name) => format!("calls to proxy {name}"),
+    };
+    let text = format!(
+        "{step} are repeatedly delayed by {} ms, which slows schema changes, cutovers and cross-shard \
+         totals; calls between proxies now time out after {} ms (at least peers.call_timeout_ms)",
+        overload.delay.as_millis(),
+        peers.call_timeout().as_millis()
+    );
+    let advice = "check CPU, memory, disk and network there, and reduce the load or add capacity";
+    Some(Finding::new(Severity::Warning, "latency", text, advice))
+}
