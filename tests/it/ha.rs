@@ -4,6 +4,7 @@ pub mod deployment;
 mod disk;
 pub mod failover;
 pub mod faults;
+pub mod frozen_proxy;
 mod healing;
 pub mod hosts;
 mod instances;

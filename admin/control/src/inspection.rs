@@ -57,6 +57,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
         peer_channel(cluster, &mut out).await;
     }
     out.extend(crate::responsiveness::overload(cluster));
+    out.extend(crate::responsiveness::lost_proxies(cluster));
     Report::new(out)
 }
 
@@ -246,8 +247,8 @@ fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
         match p.silent_ms {
             Some(ms) if ms > PROXY_SILENCE_MS_MAX => {
                 let text = format!("no heartbeat for {ms} ms");
-                let advice =
-                    "the proxy will be fenced after fence_after_ms (shardctl settings list)";
+                let advice = "check its host; it will be fenced after fence_after_ms, or sooner if it \
+                    blocks consistent reads";
                 out.push(Finding::new(Severity::Warning, subject, text, advice));
             }
             _ if is_behind(p, epoch) => {

@@ -22,3 +22,15 @@ pub(crate) fn overload(cluster: &Cluster) -> Option<Finding> {
     let advice = "check CPU, memory, disk and network there, and reduce the load or add capacity";
     Some(Finding::new(Severity::Warning, "latency", text, advice))
 }
+
+/// Reports the proxies that were fenced because they fell silent, and so are no longer in the proxy list.
+pub(crate) fn lost_proxies(cluster: &Cluster) -> Vec<Finding> {
+    let finding = |name: String| {
+        let text =
+            "the proxy stopped responding and was fenced: it is frozen, cut off or has crashed";
+        let advice = "it rejoins by itself if it resumes; otherwise check its host and restart it";
+        Finding::new(Severity::Warning, format!("proxy {name}"), text, advice)
+    };
+    let lost = cluster.proxies.0.lost_proxies();
+    lost.into_iter().map(finding).collect()
+}

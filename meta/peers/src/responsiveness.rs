@@ -12,6 +12,14 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Recurring delays of this length are reported as overload.
 const OVERLOAD_FROM: Duration = Duration::from_secs(1);
+/// On slow machines, a proxy counts as frozen only after this multiple of the recurring delay.
+const FROZEN_FACTOR: u32 = 4;
+/// A proxy that leaves the list after this much silence has not shut down cleanly.
+const LOST_AFTER: Duration = Duration::from_secs(2);
+/// How long a lost proxy is remembered.
+const LOST_RETENTION: Duration = Duration::from_secs(3_600);
+/// Maximum number of lost proxies that are remembered.
+const LOST_MAX: usize = 1_024;
 
 /// The part of the cluster that responds late.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +49,14 @@ struct WatchedProxy {
     is_being_probed: bool,
 }
 
+impl WatchedProxy {
+    /// For how long neither this proxy nor, according to `view`, the metadata service has heard from it.
+    fn confirmed_silence(&self, view: &ProxyView) -> Duration {
+        let without_heartbeat = Duration::from_millis(view.silent_ms.unwrap_or(0));
+        self.silence.min(without_heartbeat)
+    }
+}
+
 /// The measurements of one proxy.
 #[derive(Default)]
 pub(crate) struct Responsiveness {
@@ -52,6 +68,8 @@ pub(crate) struct Responsiveness {
     pub(crate) worst: Delays,
     /// The other registered proxies, by incarnation.
     proxies: BTreeMap<u64, WatchedProxy>,
+    /// The names of the proxies that were fenced while silent and have not returned, and when they left.
+    pub(crate) lost: BTreeMap<String, Instant>,
 }
 
 impl Responsiveness {
@@ -78,7 +96,27 @@ impl Responsiveness {
             self.worst = self.worst.combine(proxy.replies.delays(now));
             self.proxies.insert(proxy.view.incarnation, proxy);
         }
+        self.update_lost(before, now);
         due
+    }
+
+    fn update_lost(&mut self, departed: BTreeMap<u64, WatchedProxy>, now: Instant) {
+        for proxy in departed.into_values() {
+            if proxy.confirmed_silence(&proxy.view) >= LOST_AFTER && self.lost.len() < LOST_MAX {
+                self.lost.insert(proxy.view.name, now);
+            }
+        }
+        for proxy in self.proxies.values() {
+            self.lost.remove(&proxy.view.name);
+        }
+        self.lost.retain(|_, left| *left + LOST_RETENTION > now);
+    }
+
+    /// See [`crate::Peers::is_frozen`].
+    pub(crate) fn is_frozen(&self, view: &ProxyView, at_least: Duration) -> bool {
+        let limit = at_least.max(self.worst.recurring * FROZEN_FACTOR);
+        let proxy = self.proxies.get(&view.incarnation);
+        proxy.is_some_and(|proxy| proxy.confirmed_silence(view) >= limit)
     }
 
     /// Records the end of a probe, and when its reply arrived if there was one.
@@ -154,6 +192,10 @@ mod tests {
             probes
         }
 
+        fn is_frozen(&self) -> bool {
+            self.seen.is_frozen(&self.other, Duration::from_secs(5))
+        }
+
         fn reply_after(&mut self, seconds: u64) {
             let sent = self.now;
             assert_eq!(self.stall(seconds), 1);
@@ -173,5 +215,46 @@ mod tests {
         world.seen.metadata.recurring = OVERLOAD_FROM;
         let overload = world.seen.overload(world.now).unwrap();
         assert_eq!(overload.part, SlowPart::MetadataService);
+    }
+
+    #[test]
+    fn a_frozen_proxy_is_silent_to_both_its_peer_and_the_service() {
+        let mut world = Simulation::new();
+        world.stall(4);
+        assert!(!world.is_frozen());
+        world.stall(1);
+        assert!(world.is_frozen());
+        for silent_ms in [None, Some(900)] {
+            world.other.silent_ms = silent_ms;
+            assert!(!world.is_frozen());
+        }
+        world.seen.end_probe(2, world.now, Some(world.now));
+        world.other.silent_ms = Some(20_000);
+        assert!(!world.is_frozen());
+    }
+
+    #[test]
+    fn a_starved_proxy_gets_more_time() {
+        let mut world = Simulation::new();
+        world.reply_after(3);
+        world.reply_after(3);
+        world.stall(11);
+        assert!(!world.is_frozen());
+        world.stall(1);
+        assert!(world.is_frozen());
+    }
+
+    #[test]
+    fn a_proxy_that_left_silently_is_lost_until_it_returns() {
+        let mut world = Simulation::new();
+        world.stall(1);
+        world.seen.tick(Vec::new(), world.now);
+        assert!(world.seen.lost.is_empty());
+        world.stall(5);
+        world.seen.tick(Vec::new(), world.now);
+        assert!(world.seen.lost.contains_key("other"));
+        world.other.incarnation = 3;
+        world.stall(1);
+        assert!(world.seen.lost.is_empty());
     }
 }

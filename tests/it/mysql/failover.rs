@@ -20,3 +20,11 @@ async fn clone_and_replica_verify_the_primary() {
         crate::ha::replication_tls::check_verification(Some(&root)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn totals_resume_beside_a_frozen_proxy() {
+    if enter_namespace(module_path!(), "totals_resume_beside_a_frozen_proxy") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::frozen_proxy::freeze_proxy(Some(&root)).await;
+    }
+}

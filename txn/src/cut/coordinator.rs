@@ -149,7 +149,7 @@ impl CutCoordinator {
             .entry(scope.clone())
             .or_insert_with(|| round.clone());
         if matches!(error, CutError::SilentProxy { .. }) {
-            self.membership.deregister_dead().await;
+            self.membership.deregister_silent(&scope.shards).await;
         }
         tokio::time::sleep(round.held.get().min(self.hold) * BACKOFF_FACTOR).await;
         self.stop_joining(&scope, &round);

@@ -22,6 +22,10 @@ use std::time::{Duration, Instant};
 const LIST_VALIDITY: Duration = Duration::from_secs(2);
 /// A proxy whose port is closed is deregistered after this time without a heartbeat.
 const DEAD_AFTER_MS: u64 = 3_000;
+/// A frozen proxy is deregistered after `fence_after_ms` divided by this, so that one setting governs both.
+const FROZEN_DIVISOR: u64 = 6;
+/// The minimum for that time, which is also the minimum of `fence_after_ms`.
+const FROZEN_AFTER_MS_MIN: u64 = 5_000;
 /// How long a commit waits for this proxy to register.
 const REGISTRATION_WAIT: Duration = Duration::from_secs(2);
 /// Poll interval during that wait.
@@ -207,25 +211,70 @@ impl ProxyMembership {
         Ok(all)
     }
 
-    /// Deregisters the proxies that are known to be dead, without waiting for `fence_after_ms`. Also
-    /// refreshes the proxy list, which a silent proxy may have left.
-    pub(super) async fn deregister_dead(&self) {
+    /// Deregisters the dead and frozen proxies that block a cut of `shards`, without waiting for
+    /// `fence_after_ms`. Also refreshes the proxy list, which a silent proxy may have left.
+    pub(super) async fn deregister_silent(&self, shards: &[ShardId]) {
         let listed = self.peers.current_proxies().await;
         let is_silent = |p: &&ProxyView| p.silent_ms.is_some_and(|ms| ms >= DEAD_AFTER_MS);
         let silent: Vec<_> = listed.proxies.iter().filter(is_silent).cloned().collect();
         if listed.stale.is_some() || silent.is_empty() {
             return;
         }
-        for reply in self.peers.call_with(&silent, probe()).await.per_proxy {
+        let mut doubtful = Vec::new();
+        for proxy in silent {
+            if self.is_frozen_and_fenceable(&proxy, shards).await {
+                let why = "it blocks consistent reads, replies to no call and sends no heartbeat";
+                self.deregister(&proxy, why).await;
+            } else {
+                doubtful.push(proxy);
+            }
+        }
+        for reply in self.peers.call_with(&doubtful, probe()).await.per_proxy {
             if reply.result.is_err_and(|e| e.is_dead()) {
                 let why = "its peer port is closed and it sends no heartbeat";
-                let fence = Change::Fence(Fence::new(reply.proxy.incarnation, why));
-                // Another proxy may be faster, and the next cut retries.
-                let _ = tokio::time::timeout(FENCE_TIMEOUT, self.meta.submit("proxy", fence, None))
-                    .await;
+                self.deregister(&reply.proxy, why).await;
             }
         }
         self.peers.current_proxies().await;
+    }
+
+    async fn deregister(&self, proxy: &ProxyView, why: &str) {
+        tracing::warn!(name = %proxy.name, why, "fencing a proxy");
+        let fence = Change::Fence(Fence::new(proxy.incarnation, why));
+        // Another proxy may be faster, and the next cut retries.
+        let _ = tokio::time::timeout(FENCE_TIMEOUT, self.meta.submit("proxy", fence, None)).await;
+    }
+
+    /// A frozen proxy may resume. Unless it has accounts that can be dropped, deregistering it would only
+    /// skip it.
+    async fn is_frozen_and_fenceable(&self, proxy: &ProxyView, shards: &[ShardId]) -> bool {
+        let catalog = self.meta.watch().borrow().clone();
+        let limit_ms = catalog.integer_setting("fence_after_ms") / FROZEN_DIVISOR;
+        let limit = Duration::from_millis(limit_ms.max(FROZEN_AFTER_MS_MIN));
+        let is_managed = self.shards.all().values().all(|h| h.manager.is_some());
+        if proxy.resharding_worker || !is_managed || !self.peers.is_frozen(proxy, limit) {
+            return false;
+        }
+        let checks = shards
+            .iter()
+            .map(|shard| self.has_accounts(&catalog, *shard, proxy.incarnation));
+        let checked = tokio::time::timeout(FENCE_TIMEOUT, try_join_all(checks)).await;
+        let has_accounts = matches!(checked, Ok(Ok(found)) if !found.contains(&false));
+        // It may have replied meanwhile.
+        has_accounts && self.peers.is_frozen(proxy, limit)
+    }
+
+    async fn has_accounts(
+        &self,
+        catalog: &Catalog,
+        shard: ShardId,
+        incarnation: u64,
+    ) -> Result<bool, CutError> {
+        let Some(manager) = primary(&self.shards, catalog, shard)?.manager else {
+            return Ok(false);
+        };
+        let accounts = ManagementConn::connect(&manager).await?.list().await?;
+        Ok(accounts.iter().any(|a| a.incarnation == incarnation))
     }
 
     fn fenced(&self) -> MutexGuard<'_, BTreeMap<ShardId, (Incarnations, Instant)>> {

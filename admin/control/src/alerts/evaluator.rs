@@ -65,7 +65,14 @@ impl Evaluator {
             condition("InspectionCritical", f.subject.clone(), true, text)
         }));
         // No pending period: the proxy has failed several polls already and soon leaves the list.
-        out.extend(self.unresponsive_proxies(&counters, now_ms));
+        let mut silent = self.unresponsive_proxies(&counters, now_ms);
+        // A proxy can be fenced between two polls.
+        for lost in crate::responsiveness::lost_proxies(cluster) {
+            silent.retain(|known| known.subject != lost.subject);
+            let text = format!("{}; {}", lost.text, lost.advice);
+            silent.push(condition("ProxySilent", lost.subject, true, text));
+        }
+        out.extend(silent);
         out
     }
 
@@ -84,7 +91,7 @@ impl Evaluator {
         let text = |name: &String| {
             let why = counters.unreachable.iter().find(|s| s.proxy == *name);
             match why {
-                Some(s) => format!("the proxy {}", s.error),
+                Some(s) => format!("the proxy {}; check its host and its peer port", s.error),
                 None => "the proxy stopped responding and was removed from the cluster: restart it"
                     .to_string(),
             }

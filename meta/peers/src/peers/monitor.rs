@@ -40,6 +40,17 @@ impl Peers {
         usual.max(self.0.responsiveness().worst.retry_time())
     }
 
+    /// True if a proxy has neither replied to probes nor sent a heartbeat for `at_least`, and for longer than
+    /// the measured latency explains. `proxy` must come from a fresh list.
+    pub fn is_frozen(&self, proxy: &ProxyView, at_least: Duration) -> bool {
+        self.0.responsiveness().is_frozen(proxy, at_least)
+    }
+
+    /// Names the proxies that fell silent and were fenced in the last hour, and have not registered again.
+    pub fn lost_proxies(&self) -> Vec<String> {
+        self.0.responsiveness().lost.keys().cloned().collect()
+    }
+
     /// Returns the part of the cluster that keeps responding late, if any.
     pub fn overload(&self) -> Option<Overload> {
         self.0.responsiveness().overload(Instant::now())
