@@ -118,7 +118,7 @@ pub(crate) struct AdminConfig {
     /// Host names for which /metrics and the OpenAPI description are served, besides localhost and IP
     /// addresses.
     pub(crate) hosts: Vec<String>,
-    /// Maximum concurrent connections; further ones wait to be accepted.
+    /// Maximum concurrent connections; a further one displaces another, preferably anonymous.
     pub(crate) connections_max: usize,
     /// Timeout for receiving the headers of a request; also closes idle connections.
     pub(crate) header_timeout_ms: u64,

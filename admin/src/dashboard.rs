@@ -37,6 +37,7 @@ use crate::login_log::LoginLog;
 use crate::passwords::Passwords;
 use access::Logins;
 use axum::Router;
+use axum::extract::DefaultBodyLimit;
 use axum::http::{HeaderValue, header};
 use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::response::Response;
@@ -131,6 +132,8 @@ pub(crate) fn routes(
         .route("/login", get(access::form).post(access::log_in))
         .route("/assets/page.css", get(assets::style))
         .route("/assets/page.js", get(assets::script))
+        // Anonymous clients can send the login form.
+        .layer(DefaultBodyLimit::max(access::FORM_BYTES_MAX))
         .layer(map_response(with_policy))
         .with_state(dashboard)
 }

@@ -54,7 +54,7 @@ pub struct AdminPort {
     pub tls: Option<Arc<rustls::ServerConfig>>,
     /// Host names that the port accepts in addition to localhost and IP addresses.
     pub hosts: Vec<String>,
-    /// Maximum number of concurrent connections; further ones wait to be accepted.
+    /// Maximum number of concurrent connections; a further one displaces another, preferably anonymous.
     pub connections_max: usize,
     /// Timeout for reading the headers of a request.
     pub head_time: Duration,

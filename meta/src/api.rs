@@ -82,6 +82,7 @@ async fn authorize(State(app): State<App>, request: Request, next: Next) -> Resp
         .get(header::AUTHORIZATION)
         .and_then(|v| v.to_str().ok());
     if has_bearer_token(sent, &app.token) {
+        http_listener::mark_authenticated(&request);
         return next.run(request).await;
     }
     error_response(&MetaError::Unauthorized)

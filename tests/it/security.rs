@@ -6,6 +6,7 @@ pub mod administrators;
 pub mod attacks;
 pub mod dml_audit;
 mod file_modes;
+mod floods;
 pub mod internal_privileges;
 pub mod login_options;
 pub mod logins;

@@ -50,6 +50,7 @@ pub(super) async fn authorize(
     let identity = authenticate(&app, request.headers(), client).await?;
     let caller = identity.resolve(&app.catalog());
     let caller: Caller = caller.ok_or_else(|| api_error(MetaError::Unauthorized))?;
+    http_listener::mark_authenticated(&request);
     let needed = required_for_request(request.method(), request.uri().path());
     if caller.role < needed {
         return Err(forbidden(caller.role, needed));

@@ -31,7 +31,7 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(12 * 3_600);
 /// Maximum number of login sessions; the oldest is evicted.
 const LOGINS_MAX: usize = 1_000;
 /// Maximum size of a form body.
-const FORM_BYTES_MAX: usize = 64 << 10;
+pub(super) const FORM_BYTES_MAX: usize = 64 << 10;
 const COOKIE: &str = "shardwright";
 
 tokio::task_local! {
@@ -179,6 +179,7 @@ pub(super) async fn check(
             StatusCode::UNAUTHORIZED.into_response()
         };
     };
+    http_listener::mark_authenticated(&request);
     let needed = required_for_request(request.method(), request.uri().path());
     if caller.role < needed {
         let (role, needed) = (caller.role.name(), needed.name());

@@ -3,12 +3,14 @@
 //!
 //! Layer 1. Independent of routes and tokens.
 
+mod eviction;
 pub mod metrics;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
 use axum::middleware::map_request;
+use eviction::ConnectedClient;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -20,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use tower_http::timeout::TimeoutBody;
 
@@ -32,13 +34,20 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// Limits that apply to unauthenticated clients.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Maximum concurrent connections; further ones wait to be accepted.
+    /// Maximum concurrent connections; a further one displaces another, preferably anonymous.
     pub connections: usize,
     /// TLS handshake timeout.
     pub handshake: Duration,
     /// Timeout for a request header, measured from the end of the previous request. It also closes idle
     /// connections (clients reconnect) and applies to each chunk of a body.
     pub head: Duration,
+}
+
+/// Records that a request has valid credentials, so that anonymous clients do not displace its connection.
+pub fn mark_authenticated(request: &Request) {
+    if let Some(client) = request.extensions().get::<Arc<ConnectedClient>>() {
+        client.mark_authenticated();
+    }
 }
 
 /// Serves until `stopping` completes, then gives in-flight requests a short grace period. Each request
@@ -54,26 +63,25 @@ pub async fn serve(
     let routes = routes.layer(map_request(move |request: Request| async move {
         request.map(|body| Body::new(TimeoutBody::new(limits.head, body)))
     }));
-    let permits = Arc::new(Semaphore::new(limits.connections));
     let graceful = GracefulShutdown::new();
     let accepting = async {
+        let mut open = Vec::new();
         loop {
-            // The semaphore is never closed.
-            let Ok(permit) = permits.clone().acquire_owned().await else {
-                return;
-            };
             let Ok((stream, peer)) = listener.accept().await else {
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             };
+            make_room(&mut open, limits.connections).await;
+            let client = Arc::new(ConnectedClient::new(peer.ip()));
             let accepted = Accepted {
                 peer,
                 routes: routes.clone(),
                 watcher: graceful.watcher(),
                 limits,
-                _permit: permit,
+                client: client.clone(),
             };
-            tokio::spawn(accepted.serve(stream, acceptor.clone()));
+            let task = tokio::spawn(accepted.serve(stream, acceptor.clone()));
+            open.push(OpenConnection { client, task });
         }
     };
     tokio::select! {
@@ -84,13 +92,35 @@ pub async fn serve(
     let _ = tokio::time::timeout(SHUTDOWN_GRACE, graceful.shutdown()).await;
 }
 
+/// The listener's handle to a connection that is being served.
+struct OpenConnection {
+    client: Arc<ConnectedClient>,
+    task: JoinHandle<()>,
+}
+
+/// Closes a connection if `limit` of them are open.
+async fn make_room(open: &mut Vec<OpenConnection>, limit: usize) {
+    open.retain(|connection| !connection.task.is_finished());
+    if open.len() < limit {
+        return;
+    }
+    let Some(index) = eviction::victim(open.iter().map(|connection| &*connection.client)) else {
+        return;
+    };
+    let victim = open.remove(index);
+    tracing::debug!(client = ?victim.client, "closing an HTTP connection, because the port is full");
+    victim.task.abort();
+    // Waiting also lets earlier connections be served before a flood displaces them.
+    let _ = victim.task.await;
+}
+
 /// An accepted connection.
 struct Accepted {
     peer: SocketAddr,
     routes: Router,
     watcher: Watcher,
     limits: Limits,
-    _permit: OwnedSemaphorePermit,
+    client: Arc<ConnectedClient>,
 }
 
 impl Accepted {
@@ -111,8 +141,10 @@ impl Accepted {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let (routes, peer) = (TowerToHyperService::new(self.routes.clone()), self.peer);
+        let client = self.client.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(peer));
+            request.extensions_mut().insert(client.clone());
             routes.call(request)
         });
         let served = http1::Builder::new()
@@ -198,18 +230,20 @@ mod tests {
     }
 
     #[test]
-    fn connections_over_the_limit_wait() {
-        let (_runtime, at) = start(LIMITS);
-        let idle = [half_a_request(at), half_a_request(at)];
-        let mut third = half_a_request(at);
-        third.write_all(b"Connection: close\r\n\r\n").unwrap();
-        let mut response = String::new();
-        third.read_to_string(&mut response).unwrap();
-        assert!(response.ends_with("here"), "{response}");
-        let is_closed = |mut stream: TcpStream| {
-            stream.set_nonblocking(true).unwrap();
-            stream.read_to_end(&mut Vec::new()).is_ok()
-        };
-        assert!(idle.into_iter().any(is_closed));
+    fn a_connection_over_the_limit_displaces_the_oldest() {
+        let head = Duration::from_secs(600);
+        let (_runtime, at) = start(Limits { head, ..LIMITS });
+        let mut oldest = TcpStream::connect(at).unwrap();
+        let later = [half_a_request(at), half_a_request(at)];
+        oldest
+            .set_read_timeout(Some(Duration::from_secs(120)))
+            .unwrap();
+        oldest.read_to_end(&mut Vec::new()).unwrap();
+        for mut stream in later {
+            stream.write_all(b"Connection: close\r\n\r\n").unwrap();
+            let mut response = String::new();
+            stream.read_to_string(&mut response).unwrap();
+            assert!(response.ends_with("here"), "{response}");
+        }
     }
 }

@@ -87,29 +87,6 @@ fn metrics_match_the_documentation() {
     assert_eq!(shown, named);
 }
 
-/// Incomplete requests are closed. Exceeding the connection limit only delays the next request.
-#[test]
-fn incomplete_requests_do_not_block_the_port() {
-    let servers = crate::harness::configured::servers_of(shared(), 1);
-    let users = crate::security::logins::users();
-    let own = crate::harness::configured::ProxyProcess::start("halves", &servers, &users);
-    let half = || {
-        let mut s = TcpStream::connect(("127.0.0.1", own.admin)).unwrap();
-        s.write_all(b"GET /healthz HTTP/1.1\r\nHost: loc").unwrap();
-        s
-    };
-    let mut halves: Vec<_> = (0..50).map(|_| half()).collect();
-    assert!(get(own.admin, "/healthz").ends_with("ok\n"));
-    let is_closed = |s: &mut TcpStream| {
-        s.set_nonblocking(true).unwrap();
-        s.read_to_end(&mut Vec::new()).is_ok()
-    };
-    assert!(
-        halves.iter_mut().any(is_closed),
-        "the connection limit was exceeded"
-    );
-}
-
 #[test]
 fn health_and_metrics_endpoints_respond() {
     let port = shared().admin;

@@ -1,0 +1,86 @@
+//! One client that sends many requests takes nothing from the others.
+
+use super::logins::{PASSWORD, users};
+use crate::harness::cluster::{connect_as, shared};
+use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::temp_dir::{TestDir, secret_file};
+use crate::harness::wait::{DEADLINE, within_deadline};
+use mysql_async::prelude::Queryable;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+const ONE_WORKER: (&str, &str) = ("SHARDWRIGHT_PROXY__WORKERS", "1");
+
+/// Connects to the admin port and sends `text`.
+fn send(proxy: &ProxyProcess, text: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(("127.0.0.1", proxy.admin)).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream.write_all(text.as_bytes()).unwrap();
+    stream
+}
+
+fn assert_status_ok(stream: &mut TcpStream) {
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).unwrap();
+    assert_eq!(String::from_utf8_lossy(&status), "HTTP/1.1 200");
+}
+
+/// Asserts that the probes and a SQL client get responses, and that the proxy has never used 1 GiB.
+async fn assert_serves_others(proxy: &ProxyProcess) {
+    let began = Instant::now();
+    for path in ["/healthz", "/readyz"] {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        assert_status_ok(&mut send(proxy, &request));
+    }
+    let query = async {
+        let mut other = connect_as(proxy.port, "native", PASSWORD).await;
+        other.query_drop("SELECT 1").await.unwrap();
+    };
+    within_deadline("another client", query).await;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", proxy.pid())).unwrap();
+    let peak = status.split("VmHWM:").nth(1).unwrap();
+    let peak_kib: u64 = peak.split_whitespace().next().unwrap().parse().unwrap();
+    println!(
+        "served in {:?}; peak memory {peak_kib} KiB",
+        began.elapsed()
+    );
+    assert!(peak_kib < 1 << 20, "{peak_kib} KiB");
+}
+
+#[tokio::test]
+async fn slow_requests_block_neither_probes_nor_administrators() {
+    const TOKEN: &str = "a-token-for-the-flood";
+    let dir = TestDir::new("slow-requests-token");
+    let token_file = secret_file(&dir, "token", TOKEN);
+    let settings = [
+        ONE_WORKER,
+        ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token_file.as_str()),
+        ("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "256"),
+        // As if the clients sent one more byte before each timeout.
+        ("SHARDWRIGHT_ADMIN__HEADER_TIMEOUT_MS", "3600000"),
+    ];
+    let servers = servers_of(shared(), 1);
+    let proxy = ProxyProcess::start_with_env("slow-requests", &servers, &users(), &settings);
+    connect_as(proxy.port, "native", PASSWORD).await;
+    let head =
+        format!("GET /v1/version HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {TOKEN}\r\n");
+    let mut administrator = send(&proxy, &format!("{head}\r\n"));
+    assert_status_ok(&mut administrator);
+
+    let incomplete = [
+        "",
+        "GET /healthz HTTP/1.1\r\nHost: loc",
+        "POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9999\r\n\
+         Content-Type: application/x-www-form-urlencoded\r\n\r\ntoken=",
+    ];
+    let requests = incomplete.into_iter().cycle().take(300);
+    let mut slow = Vec::from_iter(requests.map(|text| send(&proxy, text)));
+    assert_serves_others(&proxy).await;
+    assert_eq!(slow[0].read_to_end(&mut Vec::new()).unwrap(), 0);
+
+    write!(administrator, "{head}Connection: close\r\n\r\n").unwrap();
+    let mut rest = String::new();
+    administrator.read_to_string(&mut rest).unwrap();
+    assert!(rest.contains("HTTP/1.1 200"), "{rest}");
+}
