@@ -46,7 +46,7 @@ proxy:
     targetCPUUtilization: 60
   # Used only without autoscaling.
   replicas: 2
-  # Storage for the statement history that the dashboard shows.
+  # Storage for the statement history that the dashboard shows, and for the audit log.
   persistence:
     # true: a StatefulSet with a volume per proxy. false: a Deployment, whose pods lose their history when they
     # are replaced.

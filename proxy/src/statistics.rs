@@ -130,7 +130,7 @@ impl Statistics {
         let audit = match &audit.file {
             None => None,
             Some(path) => {
-                let opened = AuditLog::open(path);
+                let opened = AuditLog::open(path, audit.file_bytes_max);
                 Some(opened.map_err(|e| cannot_write("audit.file", path, e))?)
             }
         };

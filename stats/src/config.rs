@@ -54,6 +54,8 @@ impl Default for HistoryConfig {
 pub struct AuditConfig {
     /// File that receives one JSON object per event and line. `shardctl audit verify` checks it.
     pub file: Option<PathBuf>,
+    /// Size in bytes at which the file is rotated to `.1`. 0 leaves rotation to external tools.
+    pub file_bytes_max: u64,
 }
 
 /// `[tracing]`: export of statement traces.

@@ -38,6 +38,9 @@ meta:
 history:
   dir: /var/lib/shardwright-history/proxy
   disk_bytes: {{ include "shardwright.historyBytes" . }}
+audit:
+  file: /var/lib/shardwright-history/audit.log
+  file_bytes_max: {{ div (include "shardwright.historyBytes" . | atoi) 8 }}
 peers:
   listen: 0.0.0.0:3308
 admin:

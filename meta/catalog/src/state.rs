@@ -1,6 +1,8 @@
 //! The replicated state machine of the metadata service. It is deterministic: timestamps and user names are
 //! part of each proposal, so that every node computes the same state.
 
+mod audit_retention;
+
 use crate::command::{Command, Rejected};
 use crate::incarnation::is_none;
 pub use crate::incarnation::{Fence, Incarnation, Registration};
@@ -16,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use utoipa::ToSchema;
 
-/// Maximum number of audit records. The oldest are dropped.
+/// Maximum number of audit records.
 pub(crate) const AUDIT_MAX: usize = 10_000;
 /// Maximum number of results cached to deduplicate retried requests.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
@@ -247,7 +249,7 @@ impl State {
                 epoch: self.catalog.epoch,
             });
             if self.audit.len() > AUDIT_MAX {
-                self.audit.pop_front();
+                audit_retention::drop_one(&mut self.audit);
             }
         }
         self.requests.push_back((p.request.clone(), result.clone()));

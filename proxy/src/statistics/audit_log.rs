@@ -22,7 +22,7 @@ pub(super) struct AuditLog {
 
 impl AuditLog {
     /// Opens or creates the file and continues its hash chain.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(super) fn open(path: &Path, bytes_max: u64) -> io::Result<Self> {
         let ((chain, complete_len), file) = (end_of(path)?, open(path)?);
         if file.metadata()?.len() > complete_len {
             file.set_len(complete_len)?;
@@ -31,6 +31,7 @@ impl AuditLog {
             chain,
             file,
             path: path.to_path_buf(),
+            bytes_max,
             dropped: Arc::default(),
         };
         let dropped = out.dropped.clone();
@@ -77,6 +78,8 @@ struct Output {
     chain: AuditChain,
     file: File,
     path: PathBuf,
+    /// Size at which the file is rotated; 0 for never.
+    bytes_max: u64,
     dropped: Arc<AtomicU64>,
 }
 
@@ -122,6 +125,11 @@ impl Output {
         let there = std::fs::metadata(&self.path).ok();
         if there.is_none_or(|t| (t.dev(), t.ino()) != (ours.dev(), ours.ino())) {
             // The file was moved away, for example by logrotate.
+            self.file = open(&self.path)?;
+        } else if self.bytes_max > 0 && ours.len() >= self.bytes_max {
+            let mut previous = self.path.clone().into_os_string();
+            previous.push(".1");
+            std::fs::rename(&self.path, previous)?;
             self.file = open(&self.path)?;
         }
         let before = self.file.metadata()?.len();

@@ -341,6 +341,7 @@ def a_reinstallation_with_existing_secrets_finds_its_data():
 def proxies_with_persistence_keep_their_names_and_history_volumes():
     for pod in node.ready("proxy"):
         wait_for("the history in the emptyDir", (pod.dir / "history/proxy").is_dir)
+        wait_for("the audit log in the emptyDir", (pod.dir / "history/audit.log").is_file)
     VALUES["proxy"]["persistence"] = {"enabled": True}
     deploy("upgrade")
     names = {"shardwright-proxy-0", "shardwright-proxy-1"}

@@ -2,9 +2,13 @@
 
 use super::logins::{PASSWORD, users};
 use crate::harness::cluster::{connect_as, shared};
-use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::configured::{Netns, ProxyProcess, servers_of};
+use crate::harness::meta_node::{MetaNodes, ctl_in};
 use crate::harness::temp_dir::{TestDir, secret_file};
-use crate::harness::wait::{DEADLINE, within_deadline};
+use crate::harness::wait::{DEADLINE, eventually, within_deadline};
+use catalog::state::AuditRecord;
+use catalog::{Change, ChangeResult, State};
+use meta_client::request::proposal;
 use mysql_async::prelude::Queryable;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -83,4 +87,94 @@ async fn slow_requests_block_neither_probes_nor_administrators() {
     let mut rest = String::new();
     administrator.read_to_string(&mut rest).unwrap();
     assert!(rest.contains("HTTP/1.1 200"), "{rest}");
+}
+
+/// Starts a metadata node whose audit log is full: one record of ann, and then those of eve. Running that
+/// many statements would take too long.
+async fn node_with_full_audit_log() -> MetaNodes {
+    let mut nodes = MetaNodes::new(1, false);
+    nodes.start(1).await;
+    nodes.init(&[1]);
+    let record = |number: u64| AuditRecord {
+        number,
+        at_ms: 0,
+        who: if number == 1 { "ann" } else { "eve" }.to_string(),
+        what: "changed".to_string(),
+        epoch: 0,
+    };
+    let state = State {
+        changes: 10_000,
+        audit: (1..=10_000).map(record).collect(),
+        ..State::default()
+    };
+    let import = proposal("test", Change::Import(state.into()), None).unwrap();
+    let http = nodes.http();
+    eventually("the state is imported", async || {
+        let result = http
+            .submit(nodes.address(1), &import, false, DEADLINE)
+            .await;
+        matches!(result, Ok(ChangeResult::Done { .. }))
+    })
+    .await;
+    nodes
+}
+
+#[tokio::test]
+async fn a_user_neither_flushes_the_audit_log_nor_fills_the_disk() {
+    let nodes = node_with_full_audit_log().await;
+    let dir = nodes.dir.display();
+    let meta = format!(
+        "endpoints = ['{}']\ntoken_file = '{dir}/cluster.token'\ndir = '{dir}/proxy'\n",
+        nodes.address(1)
+    );
+    let sections = format!(
+        "{}[audit]\nfile = '{dir}/audit.log'\nfile_bytes_max = 1000\n",
+        users()
+    );
+    let servers = servers_of(shared(), 1);
+    let proxy = ProxyProcess::start_at(
+        &Netns::LOCAL,
+        "audit-flood",
+        &servers,
+        &sections,
+        &meta,
+        &[ONE_WORKER],
+    );
+    let mut superuser = connect_as(proxy.port, "native", PASSWORD).await;
+    superuser
+        .query_drop("CREATE USER eve IDENTIFIED BY 'p'")
+        .await
+        .unwrap();
+    let mut eve = connect_as(proxy.port, "eve", "p").await;
+    let flood = async {
+        for _ in 0..10 {
+            eve.query_drop("SET PASSWORD = PASSWORD('p')")
+                .await
+                .unwrap();
+        }
+    };
+    tokio::join!(flood, assert_serves_others(&proxy));
+
+    let http = nodes.http();
+    let state: State = http
+        .get(nodes.address(1), "/v1/state", DEADLINE)
+        .await
+        .unwrap();
+    assert_eq!(state.audit.len(), 10_000);
+    assert_eq!(state.audit[0].who, "ann");
+    let is_new = |record: &&AuditRecord| record.who == "eve" && record.number > 10_000;
+    assert_eq!(state.audit.iter().filter(is_new).count(), 10);
+
+    let read = |name: &str| std::fs::read_to_string(nodes.dir.join(name));
+    eventually(
+        "the rotated file and the new one form a chain",
+        async || {
+            let (Ok(previous), Ok(current)) = (read("audit.log.1"), read("audit.log")) else {
+                return false;
+            };
+            std::fs::write(nodes.dir.join("both"), previous + &current).unwrap();
+            ctl_in(&nodes.dir, "audit verify both").0 == 0
+        },
+    )
+    .await;
 }

@@ -41,6 +41,9 @@ sw_proxy_config:
     dir: /var/lib/shardwright/proxy
   history:
     dir: /var/lib/shardwright/proxy/history
+  audit:
+    file: /var/log/shardwright/audit.log
+    file_bytes_max: 268435456
   peers:
     listen: 0.0.0.0:{{ shardwright_peer_port }}
     advertise: "{{ sw_address }}:{{ shardwright_peer_port }}"
