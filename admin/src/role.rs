@@ -110,7 +110,7 @@ impl Tokens {
     /// Creates the token list. Fails if two roles share a token, because its role would be ambiguous.
     pub fn new(list: Vec<(AccessRole, String)>) -> Result<Self, SharedToken> {
         for (i, (role, token)) in list.iter().enumerate() {
-            if let Some((other, _)) = list[..i].iter().find(|(_, t)| t == token) {
+            if let Some((other, _)) = list[..i].iter().find(|(r, t)| t == token && r != role) {
                 return Err(SharedToken(other.name(), role.name()));
             }
         }

@@ -36,7 +36,7 @@ async fn start(what: &str) -> Nodes {
             .await
             .unwrap();
         let port = meta::serve::Port {
-            token: TOKEN.to_string(),
+            tokens: vec![TOKEN.to_string()],
             address: address.clone(),
             tls: None,
         };

@@ -31,15 +31,15 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 struct App {
     node: MetaNode,
     address: Arc<str>,
-    token: Arc<str>,
+    tokens: Arc<[String]>,
 }
 
 /// Builds a node's routes. `address` is where the other nodes reach it.
-pub(crate) fn routes(node: MetaNode, token: &str, address: &str) -> Router {
+pub(crate) fn routes(node: MetaNode, tokens: &[String], address: &str) -> Router {
     let app = App {
         node,
         address: address.into(),
-        token: token.into(),
+        tokens: tokens.into(),
     };
     let raft = |path: &'static str| {
         post(move |State(app): State<App>, body: Bytes| async move {
@@ -81,7 +81,7 @@ async fn authorize(State(app): State<App>, request: Request, next: Next) -> Resp
         .headers()
         .get(header::AUTHORIZATION)
         .and_then(|v| v.to_str().ok());
-    if has_bearer_token(sent, &app.token) {
+    if app.tokens.iter().any(|token| has_bearer_token(sent, token)) {
         http_listener::mark_authenticated(&request);
         return next.run(request).await;
     }

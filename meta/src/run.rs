@@ -3,6 +3,7 @@
 use crate::serve::{Port, serve};
 use crate::{MetaNode, NodeStartError};
 use meta_client::http::{Http, HttpSetupError};
+use meta_client::token::TokenFile;
 use meta_client::{MemberChange, MetaError};
 use std::io;
 use std::net::SocketAddr;
@@ -27,8 +28,8 @@ pub struct NodeConfig {
     pub listen: SocketAddr,
     /// The host and port at which other nodes reach this one, if different from `listen`.
     pub advertise: Option<String>,
-    /// The cluster's token.
-    pub token: String,
+    /// The cluster's tokens.
+    pub tokens: TokenFile,
     /// Bootstrap a new service, unless the node already belongs to one.
     pub init: bool,
     /// Join the service of the node at this host and port, unless this node already belongs to one.
@@ -91,7 +92,7 @@ async fn run_node(
     config: NodeConfig,
     ended: impl Future<Output = io::Result<()>>,
 ) -> Result<(), NodeRunError> {
-    let http = Http::new(&config.token, config.client_tls)?;
+    let http = Http::new(&config.tokens.sent, config.client_tls)?;
     let listener = tokio::net::TcpListener::bind(config.listen).await;
     let listener = listener.map_err(|e| NodeRunError::Listen(config.listen, e))?;
     let address = config
@@ -99,7 +100,7 @@ async fn run_node(
         .unwrap_or_else(|| config.listen.to_string());
     let node = MetaNode::start(config.id, &config.dir, Some(http.clone())).await?;
     let port = Port {
-        token: config.token,
+        tokens: config.tokens.accepted,
         address: address.clone(),
         tls: config.server_tls,
     };

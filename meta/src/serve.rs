@@ -17,8 +17,8 @@ const LIMITS: Limits = Limits {
 /// The configuration of a node's listener.
 #[derive(Clone)]
 pub struct Port {
-    /// The cluster's token.
-    pub token: String,
+    /// The cluster tokens that the node accepts.
+    pub tokens: Vec<String>,
     /// The host and port at which other nodes reach this one.
     pub address: String,
     /// The TLS configuration. Without it, only loopback is safe.
@@ -27,7 +27,7 @@ pub struct Port {
 
 /// Serves a node's API until the node stops.
 pub async fn serve(node: MetaNode, listener: TcpListener, port: Port) {
-    let routes = api::routes(node.clone(), &port.token, &port.address);
+    let routes = api::routes(node.clone(), &port.tokens, &port.address);
     let routes = routes.merge(probes::routes(node.clone()));
     http_listener::serve(listener, routes, port.tls, LIMITS, node.stopping()).await;
 }

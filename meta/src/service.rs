@@ -81,7 +81,7 @@ impl MetaConfig {
 
     fn token(&self) -> Result<String, ServiceOpenError> {
         let file = self.token_file.as_ref();
-        Ok(token::read(file.ok_or(ServiceOpenError::NoTokenFile)?)?)
+        Ok(token::read_all(file.ok_or(ServiceOpenError::NoTokenFile)?)?.sent)
     }
 }
 

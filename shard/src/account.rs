@@ -11,6 +11,7 @@ mod half_open;
 mod name;
 mod privileges;
 mod registry;
+mod role_admin;
 mod routine_grants;
 mod system_tables;
 mod user_variables_view;

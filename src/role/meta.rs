@@ -16,7 +16,7 @@ pub(crate) fn run(args: &MetaArgs) -> Result<()> {
         dir: args.dir.clone(),
         listen: args.listen,
         advertise: args.advertise.clone(),
-        token: token::read(&args.token_file)?,
+        tokens: token::read_all(&args.token_file)?,
         init: args.init,
         join: args.join.clone(),
         server_tls,

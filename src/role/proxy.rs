@@ -545,7 +545,9 @@ async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener> 
 fn admin_port(config: &AdminConfig) -> Result<AdminPort> {
     let mut tokens = Vec::new();
     for (role, file) in config.token_files() {
-        tokens.push((role, token::read(file)?));
+        for accepted in token::read_all(file)?.accepted {
+            tokens.push((role, accepted));
+        }
     }
     let access = if !tokens.is_empty() {
         ApiAccess::Tokens(Tokens::new(tokens)?)

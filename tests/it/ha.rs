@@ -14,6 +14,7 @@ mod provisioning;
 mod replica_reads;
 pub mod replication_tls;
 mod resharding;
+pub mod rotation;
 mod schema_changes;
 mod stalled_commits;
 mod switchover;

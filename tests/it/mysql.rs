@@ -25,6 +25,7 @@ mod postgres;
 mod privileges;
 mod recovery;
 mod resharding;
+mod rotation;
 mod server_options;
 mod shutdown;
 mod smoke;

@@ -15,6 +15,7 @@ pub mod privileges;
 pub mod random_grants;
 mod reviewed_accounts;
 pub mod revoke_in_session;
+mod rotation;
 pub mod shard_accounts;
 pub mod shared_accounts;
 pub mod users;

@@ -86,13 +86,13 @@ fn address(endpoint: &str, has_tls: bool) -> Result<&str, String> {
 
 impl Client {
     pub(crate) fn new(cli: &Cli) -> Result<Self, CliError> {
-        let token = match &cli.token_file {
-            Some(path) => std::fs::read_to_string(path)
-                .map_err(|e| format!("{}: {e}", path.display()))?
-                .trim()
-                .to_string(),
+        let tokens = match &cli.token_file {
+            Some(path) => {
+                std::fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?
+            }
             None => String::new(),
         };
+        let token = meta_client::token::first_in(&tokens);
         let user = std::env::var("USER").unwrap_or_else(|_| "shardctl".to_string());
         let user: String = user.chars().filter(char::is_ascii_graphic).collect();
         let login = match &cli.user {
@@ -105,7 +105,7 @@ impl Client {
         let endpoints = cli.endpoint.iter().map(|e| address(e.trim(), has_tls));
         let endpoints: Result<_, _> = endpoints.map(|at| at.map(String::from)).collect();
         Ok(Self {
-            http: Http::with_connect_timeout(&token, tls, CONNECT_TIMEOUT)
+            http: Http::with_connect_timeout(token, tls, CONNECT_TIMEOUT)
                 .map_err(|e| e.to_string())?
                 .on_behalf_of(&user)
                 .with_login(login),

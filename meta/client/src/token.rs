@@ -29,13 +29,42 @@ pub enum TokenError {
     Generate(#[from] crate::MetaError),
 }
 
-/// Reads a token file. Fails if the token is malformed, or if anyone but the owner and the group can read the
-/// file. Containers that do not run as root get their secrets through the group.
+/// The tokens of a file, one per line. There are several during a rotation.
+pub struct TokenFile {
+    /// The token to send: the first.
+    pub sent: String,
+    /// The tokens to accept: all.
+    pub accepted: Vec<String>,
+}
+
+fn tokens_in(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty())
+}
+
+/// Returns the token that a client sends, given the content of a token file.
+pub fn first_in(text: &str) -> &str {
+    tokens_in(text).next().unwrap_or_default()
+}
+
+/// Like [`read_all`], for a file that must have exactly one secret.
 pub fn read(path: &Path) -> Result<String, TokenError> {
+    let file = read_all(path)?;
+    if file.accepted.len() > 1 {
+        return Err(TokenError::Malformed(path.into()));
+    }
+    Ok(file.sent)
+}
+
+/// Reads a token file. Fails if a token is malformed, or if anyone but the owner and the group can read the
+/// file. Containers that do not run as root get their secrets through the group.
+pub fn read_all(path: &Path) -> Result<TokenFile, TokenError> {
     let failed = |e| TokenError::Io(path.into(), e);
     let text = std::fs::read_to_string(path).map_err(failed)?;
-    let token = text.trim();
-    if token.len() < TOKEN_CHARS_MIN || !token.bytes().all(|b| b.is_ascii_graphic()) {
+    let accepted = Vec::from_iter(tokens_in(&text).map(String::from));
+    let is_valid = |token: &String| {
+        token.len() >= TOKEN_CHARS_MIN && token.bytes().all(|b| b.is_ascii_graphic())
+    };
+    if accepted.is_empty() || !accepted.iter().all(is_valid) {
         return Err(TokenError::Malformed(path.into()));
     }
     let mode = std::fs::metadata(path)
@@ -45,7 +74,8 @@ pub fn read(path: &Path) -> Result<String, TokenError> {
     if mode & 0o027 != 0 {
         return Err(TokenError::Exposed(path.into()));
     }
-    Ok(token.to_string())
+    let sent = first_in(&text).to_string();
+    Ok(TokenFile { sent, accepted })
 }
 
 /// Returns a new random token.

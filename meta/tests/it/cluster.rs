@@ -17,7 +17,7 @@ const TOKEN: &str = "the-token-of-the-test";
 
 fn port(address: &str, tls: Option<Arc<rustls::ServerConfig>>) -> meta::serve::Port {
     meta::serve::Port {
-        token: TOKEN.to_string(),
+        tokens: vec![TOKEN.to_string()],
         address: address.to_string(),
         tls,
     }

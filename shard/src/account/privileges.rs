@@ -169,11 +169,10 @@ impl ManagementConn {
         for sql in [
             format!("CREATE ROLE IF NOT EXISTS {TEMPORARY_ROLE}"),
             format!("GRANT CREATE TEMPORARY TABLES ON *.* TO {TEMPORARY_ROLE}"),
-            format!("GRANT {TEMPORARY_ROLE} TO {}", account(name)),
         ] {
             self.conn.run_write(&sql).await?;
         }
-        Ok(())
+        self.grant_role(TEMPORARY_ROLE, &account(name)).await
     }
 
     /// Gives an account the internal roles of a database that its users, who have `grants`, need.
@@ -198,7 +197,11 @@ impl ManagementConn {
                 role.privileges(),
             )
             .await?;
-            self.grant_if_supported(&name, &account(grantee)).await?;
+            match self.grant_role(&name, &account(grantee)).await {
+                // The account may have been dropped concurrently.
+                Err(ShardError::Server { .. }) => {}
+                other => other?,
+            }
         }
         Ok(())
     }

@@ -203,8 +203,7 @@ impl ManagementConn {
     ) -> Result<(), ShardError> {
         let account = account(name);
         if name.id != super::AccountId::OWN {
-            let sql = format!("GRANT {COMMIT_ROLE} TO {account}");
-            return self.conn.run(&sql).await.map(drop);
+            return self.grant_role(COMMIT_ROLE, &account).await;
         }
         for (privileges, table) in [
             ("SELECT, INSERT, DELETE", "branch"),

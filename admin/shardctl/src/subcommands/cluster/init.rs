@@ -169,10 +169,11 @@ fn client(args: &InitArgs, ca: Option<&Path>) -> Result<Http, CliError> {
         }
     }
     let file = &args.cluster_token_file;
-    let token = std::fs::read_to_string(file).map_err(|e| format!("{}: {e}", file.display()))?;
+    let tokens = std::fs::read_to_string(file).map_err(|e| format!("{}: {e}", file.display()))?;
     let tls = ca.map(tls::client_config);
     let tls = tls.transpose().map_err(|e| e.to_string())?;
-    Ok(Http::new(token.trim(), tls).map_err(|e| e.to_string())?)
+    let token = meta_client::token::first_in(&tokens);
+    Ok(Http::new(token, tls).map_err(|e| e.to_string())?)
 }
 
 impl<'a> Initializer<'a> {

@@ -16,7 +16,7 @@ BINARY = "/usr/bin/shardwright"
 CONFIG = "/etc/shardwright"
 SYSTEM_DATABASES = {"mysql", "performance_schema", "sys", "test", "lost+found"}
 # A proxy reloads its own certificate, but must be restarted for these.
-PROXY_FILES = ["proxy.toml", "admin.token", "manager.password", "shard-ca.pem"]
+PROXY_FILES = ["proxy.toml", "admin.token", "cluster.token", "manager.password", "shard-ca.pem"]
 
 
 def compatibility(module, program):
@@ -70,7 +70,7 @@ def main():
         "build": compatibility(module, BINARY) if is_installed else None,
         "ca": module.sha256(f"{CONFIG}/ca.pem"),
         "node": node_identity(),
-        "meta": service(module, "meta", module.params["metadata_port"], []),
+        "meta": service(module, "meta", module.params["metadata_port"], ["cluster.token"]),
         "proxy": service(module, "proxy", module.params["admin_port"], PROXY_FILES),
         "has_mariadb": os.path.exists("/usr/sbin/mariadbd"),
         "is_prepared": os.path.exists(module.params["mariadb_marker"]),
