@@ -6,6 +6,7 @@ pub mod bootstrap;
 pub mod catalog_format;
 pub mod console;
 pub mod dashboard;
+mod data_risks;
 pub mod dba_tools;
 pub mod demo_workload;
 pub mod diagnosis;

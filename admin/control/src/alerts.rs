@@ -3,6 +3,7 @@
 //! responds sends the notifications.
 
 mod config;
+mod disk_watch;
 mod evaluator;
 mod inspections;
 mod outbox;

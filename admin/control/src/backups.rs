@@ -21,6 +21,11 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default for the maximum age of the last restore point, in seconds.
 pub(crate) const RESTORE_POINT_S: u64 = 120;
 
+/// The default for the maximum age of the last backup without a schedule, in days.
+pub(crate) const BACKUP_DAYS: u64 = 7;
+
+const DAY_MS: u64 = 86_400_000;
+
 /// The open repository, which caches what it has read.
 #[derive(Default)]
 pub struct RepositoryCache(Mutex<Option<(BackupDestination, Arc<Repository>)>>);
@@ -110,9 +115,38 @@ pub(crate) async fn problems(
     limits.into_iter().filter_map(check).collect()
 }
 
-/// Reports a failing schedule. These findings are warnings, because they have critical alerts of their own.
+/// Reports a cluster that has tables, but neither a schedule nor a backup from the last `days`; 0 for never.
+pub(crate) async fn missing(cluster: &Cluster, days: u64, now_ms: u64) -> Option<Finding> {
+    let catalog = cluster.catalog();
+    if days == 0 || catalog.tables.is_empty() || catalog.backups.schedule().is_some() {
+        return None;
+    }
+    let read = tokio::time::timeout(CHECK_TIMEOUT, overview(cluster)).await;
+    let overview = match read.unwrap_or_else(|_| Err(invalid("the storage is not responding"))) {
+        Ok(overview) => overview,
+        Err(error) => {
+            let text = format!("cannot tell whether the cluster has a backup: {error}");
+            let advice = "make the backup location readable from every proxy";
+            return Some(Finding::new(Severity::Unknown, "backups", text, advice));
+        }
+    };
+    let last = overview.backups.last();
+    let text = match last.map(|backup| now_ms.saturating_sub(backup.point_ms) / DAY_MS) {
+        Some(age_days) if age_days < days => return None,
+        Some(age_days) => format!("the last backup is {age_days} days old, and none is scheduled"),
+        None => "the cluster has no backup".to_string(),
+    };
+    let advice = "run shardctl backup schedule --to DIRECTORY";
+    Some(Finding::new(Severity::Warning, "backups", text, advice))
+}
+
+/// Reports a missing backup or a failing schedule. No finding is critical, because each has its own alert.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
-    let problems = problems(cluster, RESTORE_POINT_S, meta_client::clock::now_ms()).await;
+    let now_ms = meta_client::clock::now_ms();
+    if let Some(finding) = missing(cluster, BACKUP_DAYS, now_ms).await {
+        return vec![finding];
+    }
+    let problems = problems(cluster, RESTORE_POINT_S, now_ms).await;
     let advice = "recent data may not be restorable; compare shardctl backup list";
     let finding = |(_, text)| Finding::new(Severity::Warning, "backups", text, advice);
     problems.into_iter().map(finding).collect()

@@ -1,12 +1,9 @@
 //! Inspects a server's disk space and replication topology.
 
+use crate::disks::DiskReading;
 use admin_types::report::{Finding, Severity};
 use shard::{ServerConn, ShardError};
 
-/// Disk usage that raises a warning.
-const USED_PERCENT_WARNING: u64 = 80;
-/// Disk usage that is critical, because writes will soon fail.
-const USED_PERCENT_CRITICAL: u64 = 95;
 /// With a shorter timeout, replication silently turns asynchronous while a replica is repaired.
 const SEMI_SYNC_TIMEOUT_MS_MIN: u64 = 3_600_000;
 
@@ -20,7 +17,7 @@ pub(crate) async fn inspect(
     subject: &str,
     conn: &mut ServerConn,
 ) -> Result<Vec<Finding>, ShardError> {
-    let mut out = vec![disk(subject, conn).await?];
+    let mut out = vec![DiskReading::take(conn).await?.finding(subject)];
     out.extend(replication_source(subject, conn).await?);
     let replicas = replica_count(conn).await?;
     if replicas.is_some_and(|n| n > 0) {
@@ -33,9 +30,11 @@ pub(crate) async fn inspect(
             "the server has no replica",
             "its data is lost if the machine fails: add a replica with shardctl instance add",
         ),
-        None => Finding::ok(
+        None => Finding::new(
+            Severity::Unknown,
             subject,
             "listing replicas requires the REPLICATION SLAVE privilege",
+            "grant it to the proxy's account",
         ),
         Some(n) => Finding::ok(subject, format!("connected replicas: {n}")),
     });
@@ -98,24 +97,6 @@ pub(crate) async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>
         }
     }
     Ok(None)
-}
-
-async fn disk(subject: &str, conn: &mut ServerConn) -> Result<Finding, ShardError> {
-    let Some(disk) = conn.disk_space().await? else {
-        let text = "free disk space is unknown (on MariaDB: INSTALL SONAME 'disks')";
-        return Ok(Finding::ok(subject, text));
-    };
-    let all_bytes = disk.used_bytes.saturating_add(disk.free_bytes);
-    let percent = disk.used_bytes.saturating_mul(100) / all_bytes.max(1);
-    let free_gib = disk.free_bytes as f64 / f64::from(1 << 30);
-    let text = format!("the disk is {percent} % full, {free_gib:.1} GiB free");
-    let severity = match percent {
-        p if p >= USED_PERCENT_CRITICAL => Severity::Critical,
-        p if p >= USED_PERCENT_WARNING => Severity::Warning,
-        _ => return Ok(Finding::ok(subject, text)),
-    };
-    let advice = "free up disk space: a full disk stops all writes to the shard";
-    Ok(Finding::new(severity, subject, text, advice))
 }
 
 /// Warns if the primary is itself a replica, because it then receives writes that bypass the proxy.

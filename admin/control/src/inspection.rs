@@ -26,11 +26,12 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     shards(cluster, &mut out).await;
     out.extend(crate::transaction_mode::inspect(cluster).await);
     // Concurrently, because each may use up its time limit.
-    let (orphans, misplaced) = tokio::join!(
+    let (orphans, misplaced, disks) = tokio::join!(
         crate::orphans::inspect(cluster),
-        crate::misplaced_rows::inspect(cluster)
+        crate::misplaced_rows::inspect(cluster),
+        crate::disks::inspect(cluster)
     );
-    out.extend(orphans.into_iter().chain(misplaced));
+    out.extend(orphans.into_iter().chain(misplaced).chain(disks));
     out.extend(crate::backups::inspect(cluster).await);
     out.extend(certificates::inspect_proxies(cluster).await);
     match cluster.meta.cluster().await {
@@ -113,7 +114,8 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     };
     if is_changing {
         let text = "a schema change is in progress: tables were not compared";
-        out.push(Finding::ok("schema", text));
+        let advice = "run the inspection again";
+        out.push(Finding::new(Severity::Unknown, "schema", text, advice));
     } else if drifted.is_empty() {
         let text = format!("{} tables match the catalog", catalog.tables.len());
         out.push(Finding::ok("schema", text));

@@ -15,6 +15,7 @@ mod cluster;
 mod connection;
 mod controller;
 mod definers;
+mod disks;
 mod drift;
 mod external_servers;
 mod gauges;

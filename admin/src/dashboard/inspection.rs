@@ -75,6 +75,7 @@ fn groups(report: &Report) -> Vec<FindingGroup> {
     vec![
         group(Severity::Critical, "Critical", "critical"),
         group(Severity::Warning, "Warnings", "warning"),
+        group(Severity::Unknown, "Unknown", "unknown"),
         group(Severity::Ok, "Passed", "good"),
     ]
 }

@@ -10,6 +10,8 @@ use utoipa::ToSchema;
 pub enum Severity {
     /// The check passed.
     Ok,
+    /// The check could not be made.
+    Unknown,
     /// The finding needs attention.
     Warning,
     /// Something is not working, or data is at risk.
@@ -20,6 +22,7 @@ impl std::fmt::Display for Severity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Severity::Ok => "ok",
+            Severity::Unknown => "unknown",
             Severity::Warning => "warning",
             Severity::Critical => "critical",
         })
@@ -83,7 +86,12 @@ impl Report {
     /// Renders the report as Markdown.
     pub fn markdown(&self) -> String {
         let mut out = format!("# Shardwright: {}\n", self.severity());
-        for severity in [Severity::Critical, Severity::Warning, Severity::Ok] {
+        for severity in [
+            Severity::Critical,
+            Severity::Warning,
+            Severity::Unknown,
+            Severity::Ok,
+        ] {
             let list: Vec<_> = self
                 .findings
                 .iter()

@@ -75,6 +75,7 @@ async fn webhook_is_called_when_an_alert_fires_and_resolves() {
             ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
             ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
             ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
+            ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
         ],
     );
     let mut c = client(&proxy).await;
@@ -166,6 +167,7 @@ async fn alerts_are_emailed_unless_silenced() {
         ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
+        ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
         ("SHARDWRIGHT_ALERTS__INSPECT_MINUTES", "0"),
     ];
     let proxy =
@@ -236,6 +238,7 @@ async fn hanging_alert_receiver_does_not_delay_the_others() {
         ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
+        ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
     ];
     let proxy =
         ProxyProcess::start_with_env("hanging", &servers_of(shared(), 2), &email, &settings);

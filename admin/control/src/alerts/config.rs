@@ -28,6 +28,10 @@ pub struct AlertsConfig {
     pub replica_lag_s: OnlineValue,
     /// Threshold for the age of the last restore point, while binlogs are archived.
     pub restore_point_s: OnlineValue,
+    /// Threshold for the age of the last backup of a cluster without a backup schedule.
+    pub backup_days: u64,
+    /// Threshold for the usage of an instance's disk.
+    pub disk_percent: u64,
     /// Interval between inspections, whose critical findings (full disks, lagging nodes) raise alerts.
     pub inspect_minutes: u64,
 }
@@ -45,6 +49,8 @@ impl Default for AlertsConfig {
             job_minutes: 60.into(),
             replica_lag_s: 30.into(),
             restore_point_s: crate::backups::RESTORE_POINT_S.into(),
+            backup_days: crate::backups::BACKUP_DAYS,
+            disk_percent: crate::disks::USED_PERCENT_WARNING,
             inspect_minutes: 10,
         }
     }

@@ -1,6 +1,7 @@
 //! Evaluates the alert conditions against the current state of the cluster.
 
 use super::config::AlertsConfig;
+use super::disk_watch::DiskWatch;
 use super::inspections::Inspections;
 use crate::Cluster;
 use crate::alert_state::AlertCondition;
@@ -33,6 +34,7 @@ pub(super) struct Evaluator {
     /// Incarnations that responded to the last poll.
     pub(super) responding: Vec<u64>,
     inspections: Inspections,
+    disks: DiskWatch,
 }
 
 impl Evaluator {
@@ -54,6 +56,7 @@ impl Evaluator {
         out.extend(overload(cluster));
         jobs(cluster, config, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
+        out.extend(self.disks.conditions(cluster, config).await);
         for t in &mut out {
             t.pending_ms += config.pending_period_s.get() * 1_000;
         }
@@ -253,6 +256,10 @@ async fn backups(
     now_ms: u64,
     out: &mut Vec<AlertCondition>,
 ) {
+    if let Some(missing) = crate::backups::missing(cluster, config.backup_days, now_ms).await {
+        let text = format!("{}; {}", missing.text, missing.advice);
+        out.push(condition("BackupMissing", missing.subject, false, text));
+    }
     let problems = crate::backups::problems(cluster, config.restore_point_s.get(), now_ms).await;
     out.extend(
         problems

@@ -49,7 +49,7 @@ impl Controller {
                 first.subject, first.text, first.advice
             )));
         }
-        let noted = found.iter().filter(|f| f.severity > Severity::Ok);
+        let noted = found.iter().filter(|f| f.severity >= Severity::Warning);
         Ok(noted
             .map(|f| {
                 if f.advice.is_empty() {

@@ -29,7 +29,8 @@ pub(crate) async fn run(client: &Client, markdown: bool) -> CliResult {
         table(&["severity", "subject", "finding", "advice"], rows);
     }
     Ok(match report.severity() {
-        Severity::Ok => 0,
+        // Some checks can never be made on MySQL; a constant 10 would hide the warnings.
+        Severity::Ok | Severity::Unknown => 0,
         Severity::Warning => 10,
         Severity::Critical => 20,
     })

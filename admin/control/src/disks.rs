@@ -1,0 +1,140 @@
+//! Measures the free disk space of the shards' instances, for inspections and alerts.
+
+use crate::Cluster;
+use crate::connection::connect;
+use admin_types::report::{Finding, Severity};
+use catalog::{Instance, Shard};
+use futures_util::future::join_all;
+use shard::{DiskSpace, Login, ServerConn, ShardError};
+use std::time::Duration;
+
+/// Disk usage that raises a warning.
+pub(crate) const USED_PERCENT_WARNING: u64 = 80;
+/// Disk usage that is critical, because writes will soon fail.
+const USED_PERCENT_CRITICAL: u64 = 95;
+/// Timeout for measuring one instance.
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What to do about a disk that is filling.
+pub(crate) const FILLING_ADVICE: &str =
+    "free up disk space: a full disk stops all writes to the server";
+/// What to do about a server that does not report its disk space.
+pub(crate) const UNREPORTED_ADVICE: &str =
+    "monitor it on the host, or on MariaDB set plugin_load_add = disks";
+
+/// The result of asking a server about its data disk.
+pub(crate) enum DiskReading {
+    Measured(DiskSpace),
+    /// The server cannot tell: MySQL, PostgreSQL, or MariaDB without its plugin.
+    Unreported,
+    /// The server could not be asked, for this reason.
+    Failed(String),
+}
+
+/// The data disk of one instance.
+pub(crate) struct InstanceDisk {
+    /// The instance's name.
+    pub(crate) name: String,
+    pub(crate) reading: DiskReading,
+}
+
+/// Returns how full a disk is, rounded up as by `df`.
+pub(crate) fn used_percent(disk: DiskSpace) -> u64 {
+    let all_bytes = disk.used_bytes.saturating_add(disk.free_bytes);
+    disk.used_bytes
+        .saturating_mul(100)
+        .div_ceil(all_bytes.max(1))
+}
+
+/// Describes a disk's usage.
+pub(crate) fn describe(disk: DiskSpace) -> String {
+    let percent = used_percent(disk);
+    let free_gib = disk.free_bytes as f64 / f64::from(1 << 30);
+    format!("the disk is {percent} % full, {free_gib:.1} GiB free")
+}
+
+impl DiskReading {
+    /// Asks the server of a connection.
+    pub(crate) async fn take(conn: &mut ServerConn) -> Result<Self, ShardError> {
+        let space = conn.disk_space().await?;
+        Ok(space.map_or(Self::Unreported, Self::Measured))
+    }
+
+    /// Returns the finding of an inspection.
+    pub(crate) fn finding(&self, subject: &str) -> Finding {
+        let unknown = |why: &str, advice: &str| {
+            let text = format!("free disk space is unknown: {why}");
+            Finding::new(Severity::Unknown, subject, text, advice)
+        };
+        let disk = match self {
+            Self::Measured(disk) => *disk,
+            Self::Unreported => return unknown("the server does not report it", UNREPORTED_ADVICE),
+            Self::Failed(why) => return unknown(why, "check the server"),
+        };
+        let severity = match used_percent(disk) {
+            percent if percent >= USED_PERCENT_CRITICAL => Severity::Critical,
+            percent if percent >= USED_PERCENT_WARNING => Severity::Warning,
+            _ => return Finding::ok(subject, describe(disk)),
+        };
+        Finding::new(severity, subject, describe(disk), FILLING_ADVICE)
+    }
+}
+
+/// Measures in parallel the instances that `select` returns for each shard.
+pub(crate) async fn measure(
+    cluster: &Cluster,
+    select: fn(&Shard) -> &[Instance],
+) -> Vec<InstanceDisk> {
+    let catalog = cluster.catalog();
+    let handles = cluster.shards.all();
+    let mut measurements = Vec::new();
+    for shard in catalog.shards.values() {
+        // A shard without an account has a finding of its own.
+        let Some(handle) = handles.get(&shard.name) else {
+            continue;
+        };
+        for instance in select(shard) {
+            let name = instance.name.clone();
+            let login = Login {
+                host: instance.host.as_str().into(),
+                port: instance.port,
+                // Only the primary accepts a login that has a term.
+                term: Default::default(),
+                ..handle.privileged_login().clone()
+            };
+            measurements.push(async move {
+                let reading = read(&login).await;
+                InstanceDisk { name, reading }
+            });
+        }
+    }
+    join_all(measurements).await
+}
+
+async fn read(login: &Login) -> DiskReading {
+    if !login.engine().is_native() {
+        return DiskReading::Unreported;
+    }
+    let reading = async { DiskReading::take(&mut connect(login).await?).await };
+    match tokio::time::timeout(MEASURE_TIMEOUT, reading).await {
+        Ok(Ok(reading)) => reading,
+        Ok(Err(error)) => DiskReading::Failed(error.to_string()),
+        Err(_) => DiskReading::Failed("the server does not respond".to_string()),
+    }
+}
+
+/// Returns the instances that the inspection of a shard's primary does not measure.
+fn not_probed(shard: &Shard) -> &[Instance] {
+    if shard.engine().is_native() {
+        shard.replicas()
+    } else {
+        shard.instances()
+    }
+}
+
+/// Reports the disks of replicas and of PostgreSQL shards.
+pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
+    let disks = measure(cluster, not_probed).await;
+    let finding = |disk: &InstanceDisk| disk.reading.finding(&format!("instance {}", disk.name));
+    disks.iter().map(finding).collect()
+}
