@@ -8,6 +8,7 @@ pub(crate) mod drain;
 pub(crate) mod external_rename;
 pub(crate) mod fenced_rename;
 pub(crate) mod operations;
+pub(crate) mod overrun;
 pub(crate) mod revert;
 pub(crate) mod table_stages;
 pub(crate) mod undo_capture;

@@ -9,6 +9,7 @@ mod healing;
 pub mod hosts;
 mod instances;
 pub mod lost_locks;
+pub mod overload;
 pub mod partitions;
 mod provisioning;
 mod replica_reads;

@@ -56,6 +56,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
         }
         proxies(&list, epoch, &mut out);
         peer_channel(cluster, &mut out).await;
+        resharding_jobs(cluster, &mut out).await;
     }
     out.extend(crate::responsiveness::overload(cluster));
     out.extend(crate::responsiveness::lost_proxies(cluster));
@@ -209,6 +210,34 @@ fn nodes(view: &ClusterView, out: &mut Vec<Finding>) {
                 subject,
                 text,
                 "check the node's log",
+            ));
+        }
+    }
+}
+
+/// Reports the resharding jobs whose last step failed, such as a cutover that exceeds its pause.
+async fn resharding_jobs(cluster: &Cluster, out: &mut Vec<Finding>) {
+    if cluster.catalog().reshards.is_empty() {
+        return;
+    }
+    let state = match cluster.meta.state().await {
+        Ok(state) => state,
+        Err(error) => {
+            let text = format!("cannot check the jobs: {error}");
+            let advice = "run the inspection again";
+            out.push(Finding::new(Severity::Warning, "resharding", text, advice));
+            return;
+        }
+    };
+    for (id, progress) in state.reshards {
+        if !progress.last_error.is_empty() && state.catalog.reshards.contains_key(&id) {
+            let subject = format!("resharding job {}", id.0);
+            let advice = "remove the cause, and follow the job with shardctl reshard status";
+            out.push(Finding::new(
+                Severity::Warning,
+                subject,
+                progress.last_error,
+                advice,
             ));
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::ReshardError;
 use crate::context::JobContext;
+use crate::cutover::overrun::StageTimes;
 use crate::state_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
 use catalog::{Rejected, ReshardStep};
 use meta_client::MetaError;
@@ -43,19 +44,27 @@ pub(crate) async fn run_attempt(
     tables: &mut impl BufferedTables,
 ) -> Result<AttemptOutcome, ReshardError> {
     let (updates, mut buffered_since) = (cx.meta.watch(), None);
+    let mut times = StageTimes::default();
     let reply_to =
         |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);
     loop {
         let reply = match task {
             Task::Propose { step, epoch } => propose(cx, step, epoch).await,
             Task::Run(stage) => {
-                let until = *buffered_since.get_or_insert_with(Instant::now) + pause;
-                let too_long = |_| {
-                    let why = "the cutover took longer than statements may be buffered";
-                    Err(ReshardError::new(why))
-                };
+                let began = Instant::now();
+                let until = *buffered_since.get_or_insert(began) + pause;
                 let done = timeout_at(until, tables.run(stage, until)).await;
-                reply_to(done.unwrap_or_else(too_long))
+                times.record(stage, began.elapsed());
+                let overrun = || times.explain(cx.job(), cx.peers.recurring_delay());
+                reply_to(match done {
+                    // A stage may notice the deadline itself.
+                    Ok(Err(mut error)) if Instant::now() >= until => {
+                        error.text = format!("{error}; {}", overrun());
+                        Err(error)
+                    }
+                    Ok(done) => done,
+                    Err(_) => Err(ReshardError::new(overrun())),
+                })
             }
             Task::Abort { needs_revert } => reply_to(tables.abort(needs_revert).await),
             Task::End(CutoverVerdict::Committed) => {

@@ -17,6 +17,8 @@ pub(crate) struct AttemptSchedule {
     transactions_wait: Duration,
     /// When an attempt last failed because of open transactions.
     blocked: Option<Instant>,
+    /// The job's limit when it was last seen.
+    pause_ms_max: u32,
 }
 
 impl AttemptSchedule {
@@ -26,7 +28,17 @@ impl AttemptSchedule {
             pause: PAUSE,
             transactions_wait: FIRST_WAIT,
             blocked: None,
+            pause_ms_max: 0,
         }
+    }
+
+    /// Ends the backoff if the job's limit was raised, since the next attempt may then succeed.
+    pub(crate) fn follow_limit(&mut self, pause_ms_max: u32) {
+        if pause_ms_max > self.pause_ms_max {
+            self.next = Instant::now();
+            self.pause = PAUSE;
+        }
+        self.pause_ms_max = pause_ms_max;
     }
 
     pub(crate) fn is_due(&self) -> bool {

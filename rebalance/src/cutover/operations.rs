@@ -14,6 +14,7 @@ use crate::backfill::row_diff::Mismatch;
 use crate::cutover::auto_increment::Counters;
 use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
 use crate::cutover::fenced_rename::FencedRename;
+use crate::cutover::overrun::pause_advice;
 use crate::cutover::{auto_increment, undo_capture};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -388,15 +389,22 @@ impl<'r> Cutover<'r> {
         loop {
             let began = Instant::now();
             let seen = |stream: &StreamState| stream.seen.borrow().clone();
-            self.catch_up(until + pause / 2, seen).await?;
+            let caught_up = self.catch_up(until + pause / 2, seen).await;
             let (took, is_late) = (began.elapsed(), Instant::now() > until);
-            if took * 10 < pause || is_late && took * 2 < pause {
-                return Ok(());
+            if is_late && took * 2 >= pause {
+                let cause = match caught_up {
+                    Ok(()) => "rows change faster than they are copied".to_string(),
+                    Err(error) => error.to_string(),
+                };
+                let advice = pause_advice(self.servers.job, took * 4);
+                return Err(ReshardError::new(format!(
+                    "{cause}: the cutover would spend {} ms or more on the catch-up; {advice}",
+                    took.as_millis()
+                )));
             }
-            if is_late {
-                let why = "rows change faster than they are copied: statements would be buffered for too \
-                    long";
-                return Err(ReshardError::new(why));
+            caught_up?;
+            if is_late || took * 10 < pause {
+                return Ok(());
             }
         }
     }

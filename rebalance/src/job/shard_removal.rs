@@ -41,6 +41,7 @@ pub(crate) async fn remove_shards(cx: &JobContext) -> Result<(), ReshardError> {
         if reshard.phase != ReshardPhase::Copying || should_end(&reshard, now_ms()) {
             return Ok(());
         }
+        attempts.follow_limit(reshard.spec.limits.pause_ms_max);
         if let Some(reason) = Throttle::pause_reason(&reshard.spec.limits) {
             cx.report.publish_stage(&reason).await;
         } else if cx.should_cut_over() && attempts.is_due() {

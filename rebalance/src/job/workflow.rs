@@ -200,6 +200,7 @@ impl<'c> Workflow<'c> {
             self.check_fencing().await;
             let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
             self.restart_verification(&reshard);
+            attempts.follow_limit(limits.pause_ms_max);
             if is_caught_up && self.pass.is_some() && !self.shared.is_paused.get() {
                 report.stage("verifying");
                 if Instant::now() < compares_at {

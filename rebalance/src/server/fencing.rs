@@ -139,7 +139,13 @@ impl Fence {
             there.dedup();
             seen.extend(there.into_iter().map(|i| (n, i)));
         }
-        // Read the state last: a proxy that had an account above was registered before that.
+        // Ask the service last: a proxy that had an account above was registered before that.
+        let registered = servers.meta.proxies().await?;
+        seen.retain(|(_, owner)| registered.iter().all(|p| p.incarnation != *owner));
+        if seen.is_empty() {
+            // Statements may be buffered, and the whole state takes much longer to read.
+            return Ok(None);
+        }
         let state = servers.meta.state().await?;
         for (n, incarnation) in seen {
             let is_gone = incarnation <= state.last_incarnation

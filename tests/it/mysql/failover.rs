@@ -28,3 +28,11 @@ async fn totals_resume_beside_a_frozen_proxy() {
         crate::ha::frozen_proxy::freeze_proxy(Some(&root)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn work_continues_on_overloaded_machines() {
+    if enter_namespace(module_path!(), "work_continues_on_overloaded_machines") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::overload::overload_machines(Some(&root)).await;
+    }
+}
