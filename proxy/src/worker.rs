@@ -356,7 +356,8 @@ impl Worker {
     /// Returns a token buffer for reuse. A large one is dropped.
     pub(crate) fn put_lexer(&self, lexed: Lexed) {
         let mut all = self.lexers.borrow_mut();
-        if all.len() < LEXERS_MAX && lexed.tokens.capacity() < 10_000 {
+        let is_small = lexed.tokens.capacity() < 10_000 && lexed.key.capacity() < 100_000;
+        if all.len() < LEXERS_MAX && is_small {
             all.push(lexed);
         }
     }

@@ -2,7 +2,7 @@
 //! because the accounts on a shard belong to the proxies.
 
 use crate::statement_flags::is_word;
-use crate::table_references::is_table_position;
+use crate::table_references::TablePositions;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
@@ -155,6 +155,7 @@ pub(crate) fn find_names<T: Copy>(
     let is_here = database.is_some_and(|d| d.eq_ignore_ascii_case(schema));
     let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
     let table = |i: usize| which(&name_of(text, *tokens.get(i)?)?);
+    let positions = TablePositions::new(text, tokens);
     // A CTE of the same name shadows the table, at least in some scopes.
     let is_cte = |i: usize| {
         let name = name_of(text, tokens[i]);
@@ -174,7 +175,7 @@ pub(crate) fn find_names<T: Copy>(
         }
         let is_schema = is_dot(i + 1)
             && name_of(text, *t).is_some_and(|name| name.eq_ignore_ascii_case(schema));
-        let is_row_source = || is_table_position(text, tokens, i);
+        let is_row_source = || positions.contains(i);
         let (end, table) = match (is_schema, is_here && !is_dot(i + 1)) {
             (true, _) => (i + 3, table(i + 2)),
             (false, true) => (i + 1, table(i).filter(|_| is_row_source() && !is_cte(i))),

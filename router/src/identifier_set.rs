@@ -8,6 +8,7 @@
 use catalog::TableName;
 use sql::ident::name_of;
 use sql::lexer::Token;
+use std::collections::BTreeSet;
 
 /// The set of identifiers in a statement.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -25,13 +26,14 @@ fn folded(name: &str) -> Box<str> {
 impl IdentifierSet {
     /// Collects the identifiers of a statement that runs with `database` as the current database.
     pub fn of(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Self {
-        let names = tokens.iter().filter_map(|t| name_of(text, *t));
-        let mut names: Vec<_> = names.map(|n| folded(&n)).collect();
-        names.sort_unstable();
-        names.dedup();
+        // Collecting would store all duplicates first, such as each NULL of a bulk INSERT.
+        let mut names = BTreeSet::new();
+        for name in tokens.iter().filter_map(|t| name_of(text, *t)) {
+            names.insert(folded(&name));
+        }
         Self {
             database: database.map(folded),
-            names: names.into(),
+            names: names.into_iter().collect(),
         }
     }
 

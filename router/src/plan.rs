@@ -22,14 +22,15 @@ use crate::privileges::{self, RequiredPrivileges};
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, referenced_tables};
-use crate::{server_tables, stored_code, undo_trigger_filter, virtual_tables};
+use crate::{limits, server_tables, stored_code, undo_trigger_filter, virtual_tables};
 use catalog::definition::ROW_ID;
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{Catalog, SameName, ShardId, Table, TableName};
 use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
 use smallvec::SmallVec;
+use sql::budget::{self, BudgetExceeded};
 use sql::user_variable::user_variable_name;
-use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind, classify};
+use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind};
 use std::sync::Arc;
 
 pub use dml::insert::{InsertPlan, InsertRoute, RowIds};
@@ -164,7 +165,46 @@ impl PlannedStatement {
         lexed: &Lexed,
         calls: StoredCalls,
     ) -> Self {
-        let statement = classify(text, lexed, ctx.mode);
+        let plan = || -> Result<Self, SqlError> {
+            let statement = limits::classify(text, lexed, ctx.mode)?;
+            Ok(Self::of_classified(ctx, text, lexed, statement, calls))
+        };
+        let resource = match budget::within(lexed.tokens.len(), plan) {
+            Ok(planned) => return planned.unwrap_or_else(Self::over_limit),
+            Err(BudgetExceeded::Time) => "time",
+            Err(BudgetExceeded::Memory) => "memory",
+        };
+        Self::over_limit(SqlError::PlanningLimit { resource })
+    }
+
+    /// A statement that is refused without being analyzed.
+    fn over_limit(error: SqlError) -> Self {
+        Self {
+            plan: Plan::Refuse(error.into()),
+            flags: StatementFlags::default(),
+            given_ids: Default::default(),
+            privileges: RequiredPrivileges::default(),
+            tables: SmallVec::new(),
+            view_base_table: None,
+            read_views: Vec::new(),
+            routines: CalledRoutines::default(),
+            is_cacheable: false,
+            statement: Statement::Other,
+        }
+    }
+
+    /// True for a refused statement of unknown kind. Its text may be too costly to examine further.
+    pub fn is_refused_unclassified(&self) -> bool {
+        matches!(self.plan, Plan::Refuse(_)) && self.statement == Statement::Other
+    }
+
+    fn of_classified(
+        ctx: PlanContext<'_>,
+        text: &[u8],
+        lexed: &Lexed,
+        statement: Statement,
+        calls: StoredCalls,
+    ) -> Self {
         let tokens = &lexed.tokens[..];
         let all = referenced_tables(ctx.catalog, ctx.database, text, tokens);
         let used = routing::unused_views::without(ctx, (text, tokens), &statement, &all);

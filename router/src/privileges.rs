@@ -18,7 +18,7 @@ pub(crate) use tables::is_internal;
 use crate::analyze::unknown_call::stored_calls;
 use crate::plan::PlanContext;
 use crate::statement_flags::{StatementFlags, is_word};
-use crate::table_references::ReferencedTables;
+use crate::table_references::{ReferencedTables, TablePositions};
 use catalog::routine::RoutineKind;
 use catalog::{GrantLevel, Privilege};
 use sql::account::AccountStatement;
@@ -30,6 +30,8 @@ use sql::set::Set;
 use sql::shard_by::RuleStatement;
 use sql::show::Show;
 use sql::{ObjectName, Statement};
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
 const FILES: &str = "access to files on a shard's host";
 
@@ -50,6 +52,8 @@ impl RequiredPrivileges {
             tokens,
             names,
             flags,
+            positions: TablePositions::new(text, tokens),
+            cte_names: OnceCell::new(),
             out,
         };
         r.statement(statement);
@@ -95,6 +99,8 @@ struct PrivilegeCollector<'a> {
     tokens: &'a [Token],
     names: &'a ReferencedTables,
     flags: StatementFlags,
+    positions: TablePositions<'a>,
+    cte_names: OnceCell<BTreeSet<String>>,
     out: RequiredPrivileges,
 }
 

@@ -3,6 +3,7 @@
 use crate::functions;
 use crate::stored_function::StoredCalls;
 use crate::table_references::has_column_list;
+use sql::budget;
 use sql::hint::set_vars;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
@@ -306,6 +307,7 @@ pub(crate) fn has_currval(text: &[u8], tokens: &[Token]) -> bool {
 
 /// True if the token is the keyword `upper`, ignoring case.
 pub fn is_word(text: &[u8], t: Token, upper: &[u8]) -> bool {
+    budget::spend(1);
     t.kind == TokenKind::Word && text[t.range()].eq_ignore_ascii_case(upper)
 }
 

@@ -2,7 +2,7 @@
 //! server and would lock the rows on that shard only.
 
 use crate::statement_flags::is_word;
-use crate::table_references::{is_table_position, referenced_tables};
+use crate::table_references::{TablePositions, referenced_tables};
 use crate::views::reads_reference_table;
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
@@ -63,6 +63,7 @@ fn locked_reference(
 
 /// The identifiers in table positions. Columns and variables often share the names of reference tables.
 fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
+    let positions = TablePositions::new(text, tokens);
     let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
     let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
     let (mut names, mut is_in_from, mut around) = (Vec::new(), false, Vec::new());
@@ -80,7 +81,7 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
         // A table list continues after any join condition or index hint.
         let may_be_table = is_in_from && is_op(before, Op::Comma)
             || is(before, b"OJ")
-            || is_table_position(text, tokens, at) && !is(before, b"INTO");
+            || positions.contains(at) && !is(before, b"INTO");
         if may_be_table {
             let length = if is_op(at + 1, Op::Dot) { 3 } else { 1 };
             names.extend(tokens[at..].iter().take(length));

@@ -11,9 +11,11 @@ use crate::views;
 use catalog::{Catalog, Job, Placement, ShardId, Table, TableName};
 use smallvec::SmallVec;
 use sql::Statement;
+use sql::budget;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use sql::parse::is_modifier;
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 /// The tables that a statement may reference.
@@ -56,6 +58,7 @@ pub fn referenced_tables(
     let mut out = ReferencedTables::default();
     let is_information_schema = |name: &str| name.eq_ignore_ascii_case("information_schema");
     out.information_schema = database.is_some_and(is_information_schema);
+    let positions = TablePositions::new(text, tokens);
     let mut i = 0;
     while i < tokens.len() {
         let t = tokens[i];
@@ -71,12 +74,12 @@ pub fn referenced_tables(
         if let Some(second) = second.and_then(|t| name_of(text, *t)) {
             if catalog.databases.contains_key(&name) {
                 out.look_up(catalog, (&name, &second), || true);
-            } else if !is_system_schema(&name) && is_table_position(text, tokens, i - 1) {
+            } else if !is_system_schema(&name) && positions.contains(i - 1) {
                 out.unknown.get_or_insert(TableName::new(&name, second));
             }
         }
         if let Some(d) = database.filter(|_| !is_in_database(catalog, text, tokens, i - 1)) {
-            out.look_up(catalog, (d, &name), || may_be_table(text, tokens, i - 1));
+            out.look_up(catalog, (d, &name), || may_be_table(&positions, i - 1));
         }
     }
     out
@@ -91,12 +94,13 @@ fn is_in_database(catalog: &Catalog, text: &[u8], tokens: &[Token], at: usize) -
 }
 
 /// False if the clause that contains the name at `at` rules out that it is a table.
-fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
+fn may_be_table(positions: &TablePositions<'_>, at: usize) -> bool {
+    let TablePositions { text, tokens, .. } = *positions;
     let is_dot = |i: usize| tokens[i].kind == TokenKind::Op(Op::Dot);
     let is = |i: usize, words: &[&[u8]]| words.iter().any(|w| is_word(text, tokens[i], w));
     if at > 1 && is_dot(at - 1) && name_of(text, tokens[at - 2]).is_some() {
         // `FROM .t` is a table reference.
-        return is_table_position(text, tokens, at - 1);
+        return positions.contains(at - 1);
     }
     let (mut depth, mut is_inside) = (0usize, false);
     for i in (0..at).rev() {
@@ -123,14 +127,46 @@ fn may_be_table(text: &[u8], tokens: &[Token], at: usize) -> bool {
     true
 }
 
-/// True if only a table can appear at `at`, so that the first part of a qualified name there is a database.
-/// After a comma, this holds if the list is a table list.
-pub(crate) fn is_table_position(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let before = at.checked_sub(1).and_then(|b| tokens.get(b));
-    match before.map(|t| t.kind) {
-        Some(TokenKind::Op(Op::Comma)) => is_list_of_tables(text, tokens, at - 1),
-        Some(TokenKind::Op(Op::LParen)) => is_group_of_tables(text, tokens, at - 1),
-        _ => follows_table_keyword(text, tokens, at),
+/// The positions in a statement at which only a table can appear.
+pub(crate) struct TablePositions<'a> {
+    text: &'a [u8],
+    tokens: &'a [Token],
+    /// The context after each token, computed in one pass on first use.
+    contexts: OnceCell<Vec<ListContext>>,
+}
+
+/// The state of the innermost parentheses at some token.
+#[derive(Clone, Copy, Default)]
+struct ListContext {
+    /// A comma here separates tables.
+    is_table_list: bool,
+    /// A FROM here belongs to a function call, as in `EXTRACT(YEAR FROM x)`.
+    is_argument: bool,
+}
+
+impl<'a> TablePositions<'a> {
+    pub(crate) fn new(text: &'a [u8], tokens: &'a [Token]) -> Self {
+        Self {
+            text,
+            tokens,
+            contexts: OnceCell::new(),
+        }
+    }
+
+    /// True if only a table can appear at `at`, so that the first part of a qualified name there is a
+    /// database. After a comma, this holds if the list is a table list.
+    pub(crate) fn contains(&self, at: usize) -> bool {
+        let Some(before) = at.checked_sub(1).and_then(|b| self.tokens.get(b)) else {
+            return false;
+        };
+        let contexts = self
+            .contexts
+            .get_or_init(|| list_contexts(self.text, self.tokens));
+        let context = contexts[at - 1];
+        match before.kind {
+            TokenKind::Op(Op::Comma | Op::LParen) => context.is_table_list,
+            _ => follows_table_keyword(self.text, self.tokens, at, context),
+        }
     }
 }
 
@@ -193,59 +229,49 @@ const OTHER_LISTS: [&[u8]; 16] = [
     b"OVER",
 ];
 
-/// True if the comma at index `comma` separates tables.
-fn is_list_of_tables(text: &[u8], tokens: &[Token], comma: usize) -> bool {
-    let is = |t: &Token, words: &[&[u8]]| words.iter().any(|w| is_word(text, *t, w));
-    let mut depth = 0usize;
-    for i in (0..comma).rev() {
-        let t = &tokens[i];
-        match t.kind {
-            TokenKind::Op(Op::RParen) => depth += 1,
-            TokenKind::Op(Op::LParen) if depth == 0 => return is_group_of_tables(text, tokens, i),
-            TokenKind::Op(Op::LParen) => depth -= 1,
-            TokenKind::Word if depth == 0 => {
-                let before = i.checked_sub(1).and_then(|b| tokens.get(b));
-                // ON DUPLICATE KEY UPDATE starts assignments; a name after a dot is not a keyword.
-                let plain = !before
-                    .is_some_and(|b| b.kind == TokenKind::Op(Op::Dot) || is(b, &[b"KEY", b"FOR"]));
-                if plain && is(t, &LISTS_OF_TABLES) && !is_modifier(text, tokens, i) {
-                    return true;
+/// Returns the context after each token.
+fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
+    let is = |at: usize, words: &[&[u8]]| {
+        let word = tokens.get(at).filter(|t| t.kind == TokenKind::Word);
+        let word = word.map(|t| &text[t.range()]);
+        word.is_some_and(|word| words.iter().any(|w| word.eq_ignore_ascii_case(w)))
+    };
+    let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
+    budget::spend(4 * tokens.len());
+    let mut contexts = Vec::with_capacity(tokens.len());
+    let mut context = ListContext::default();
+    let mut outer = Vec::new();
+    for (at, token) in tokens.iter().enumerate() {
+        let before = at.wrapping_sub(1);
+        match token.kind {
+            TokenKind::Op(Op::LParen) => {
+                outer.push(context);
+                // Parentheses can group tables: `FROM (a, b)`, `JOIN ((a JOIN b) ...`.
+                if !is_op(before, Op::Comma) && !is_op(before, Op::LParen) {
+                    context.is_table_list = is(before, &[b"FROM", b"JOIN", b"STRAIGHT_JOIN"])
+                        && !context.is_argument
+                        && !is_modifier(text, tokens, before);
                 }
-                if plain && is(t, &OTHER_LISTS) {
-                    return false;
-                }
+                context.is_argument = is(
+                    before,
+                    &[b"EXTRACT", b"TRIM", b"SUBSTRING", b"SUBSTR", b"MID"],
+                );
             }
+            TokenKind::Op(Op::RParen) => context = outer.pop().unwrap_or_default(),
+            // ON DUPLICATE KEY UPDATE starts assignments; a name after a dot is not a keyword.
+            TokenKind::Word if is_op(before, Op::Dot) || is(before, &[b"KEY", b"FOR"]) => {}
+            TokenKind::Word if is(at, &LISTS_OF_TABLES) => {
+                context.is_table_list |= !is_modifier(text, tokens, at)
+            }
+            TokenKind::Word if is(at, &OTHER_LISTS) => context.is_table_list = false,
             _ => {}
         }
+        contexts.push(context);
     }
-    false
+    contexts
 }
 
-/// True if the parenthesis at index `open` groups tables: `FROM (a, b)`, `JOIN ((a JOIN b) ...`.
-fn is_group_of_tables(text: &[u8], tokens: &[Token], open: usize) -> bool {
-    let Some(before) = open.checked_sub(1) else {
-        return false;
-    };
-    let is = |words: &[&[u8]]| words.iter().any(|w| is_word(text, tokens[before], w));
-    match tokens[before].kind {
-        TokenKind::Op(Op::Comma) => is_list_of_tables(text, tokens, before),
-        TokenKind::Op(Op::LParen) => is_group_of_tables(text, tokens, before),
-        _ => {
-            is(&[b"FROM", b"JOIN", b"STRAIGHT_JOIN"])
-                && !is_argument(text, tokens, before)
-                && !is_modifier(text, tokens, before)
-        }
-    }
-}
-
-/// True if the FROM at `at` is inside a function call, as in `EXTRACT(YEAR FROM x)`.
-fn is_argument(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let call = enclosing(tokens, at).and_then(|open| open.checked_sub(1));
-    let reads = [&b"EXTRACT"[..], b"TRIM", b"SUBSTRING", b"SUBSTR", b"MID"];
-    call.is_some_and(|i| reads.iter().any(|w| is_word(text, tokens[i], w)))
-}
-
-fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize) -> bool {
+fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize, context: ListContext) -> bool {
     let word = |i: Option<usize>, list: &[&[u8]]| {
         let t = i.and_then(|i| tokens.get(i));
         t.is_some_and(|t| list.iter().any(|w| is_word(text, *t, w)))
@@ -273,7 +299,7 @@ fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize) -> bool {
         return !before.is_some_and(|b| is_modifier(text, tokens, b));
     }
     if word(before, &[b"FROM"]) {
-        return !is_argument(text, tokens, at);
+        return !context.is_argument;
     }
     if word(before, &[b"UPDATE"]) {
         return !word(at.checked_sub(2), &[b"KEY", b"FOR"]);
@@ -294,6 +320,7 @@ fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize) -> bool {
 pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
     let mut depth = 0usize;
     for i in (0..at).rev() {
+        budget::spend(1);
         match tokens.get(i)?.kind {
             TokenKind::Op(Op::RParen) => depth += 1,
             TokenKind::Op(Op::LParen) if depth == 0 => return Some(i),

@@ -2,5 +2,6 @@
 
 pub mod cut_connections;
 pub mod frozen_shard;
+pub mod large_statements;
 pub mod overload;
 pub mod shard_crash;

@@ -16,6 +16,12 @@ area! {
         "Can't create more than {max} prepared statements (proxy.prepared_per_session_max); close unused \
          statements";
 
+    /// The limit applies to the estimated memory of the texts and plans of all prepared statements of a
+    /// session.
+    PreparedMemoryFull { mib: usize } = ER_MAX_PREPARED_STMT_COUNT_REACHED, Mistake, No:
+        "The prepared statements of this session would use more than {mib} MiB; close unused statements, or \
+         reduce the driver's statement cache";
+
     /// The client sent COM_STMT_FETCH for a statement that has no cursor, or after the last row.
     NoCursor { id: u32 } = ER_STMT_HAS_NO_OPEN_CURSOR, Mistake, No: "The statement ({id}) has no open cursor";
 
@@ -28,6 +34,11 @@ area! {
     LongDataTooLarge { parameter: u16, max: usize } = ER_UNKNOWN_ERROR, Mistake, No:
         "Parameter {parameter} of the prepared statement, which was sent as long data, is longer than \
          'max_allowed_packet' ({max} bytes; proxy.max_allowed_packet_bytes)";
+
+    /// The limit applies to all parameters of all statements of a session. The statement was not executed.
+    SessionLongDataFull { max: usize } = ER_OUT_OF_RESOURCES, Mistake, No:
+        "This session has sent more than {max} bytes of long data that wait for execution; send fewer long \
+         parameters at a time";
 
     /// Long data uses proxy memory until its statement is executed, reset or closed. The statement was not
     /// executed.

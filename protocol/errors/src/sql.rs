@@ -1,4 +1,4 @@
-//! Errors for empty statements and invalid SQL syntax.
+//! Errors for empty or oversized statements and for invalid SQL syntax.
 
 area! {
     "SQL syntax": SqlError
@@ -9,4 +9,14 @@ area! {
     /// The proxy found a syntax error while parsing the statement for routing. Statements on unsharded tables
     /// are parsed only by their shard, which returns its own message for this error.
     Syntax { detail: String } = ER_PARSE_ERROR, Mistake, No: "You have an error in your SQL syntax: {detail}";
+
+    /// Each name, value, operator and comma is a token. The rows of an INSERT without subqueries do not
+    /// count.
+    TooManyTokens { max: usize } = ER_CAPACITY_EXCEEDED, Mistake, No:
+        "The statement has more than {max} tokens; split it, or load long lists of values into a table";
+
+    /// The proxy limits the work for one statement, because other sessions wait meanwhile. The limit does not
+    /// depend on load.
+    PlanningLimit { resource: &'static str } = ER_CAPACITY_EXCEEDED, Mistake, No:
+        "Planning the statement needs too much {resource}; use fewer tables, subqueries or expressions";
 }

@@ -23,6 +23,10 @@ impl Session {
             if done.is_err() || self.client.release {
                 return;
             }
+            // A client that sends commands in advance must not keep the worker to itself.
+            if self.io.has_input() || buffer.len() > IDLE_BUFFER_BYTES {
+                tokio::task::yield_now().await;
+            }
         }
     }
 

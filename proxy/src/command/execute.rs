@@ -8,6 +8,7 @@ use crate::exec;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::session_state::prepare_context;
+use crate::session::long_data::long_value;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
@@ -40,7 +41,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
     let e = Execute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = param_types(statement, e.types)?;
     let long = s.client.statements.long.take(statement.id)?;
-    let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
+    let is_long = |i: usize| long_value(&long, i).is_some();
     let params = locate_params(e.null_bitmap, &types, e.values, is_long);
     let params = params.map_err(malformed_execute)?;
     let refs = param_refs(&params, e.values)?;

@@ -26,7 +26,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
         .map_err(Refusal::syntax)?;
     let now = s.worker.shared.registry.now_ms();
     s.client.info.begin("Prepare", text, now);
-    s.client.statements.check_room()?;
+    s.client.statements.check_room(text, &lexed)?;
     let mut catalog = s.worker.catalog();
     let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {

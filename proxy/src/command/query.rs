@@ -1,6 +1,7 @@
 //! COM_QUERY: a single statement, or several separated by semicolons.
 
 use crate::exec::{self, Run};
+use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::statement_end::Next;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
@@ -62,6 +63,13 @@ async fn run_multi_statement(
             // The previous statement changed how quotes and backslashes parse, and so where statements end.
             mode = s.client.settings.mode;
             left = split_remaining(s, text, end);
+        }
+        if !left.is_empty() {
+            if s.io.queued() > OUT_BYTES_MAX {
+                s.io.flush().await.map_err(|_| ExecError::Gone)?;
+            }
+            // Statements that need no shard never wait, and would keep other sessions from running.
+            tokio::task::yield_now().await;
         }
     }
     Ok(Next::Command)

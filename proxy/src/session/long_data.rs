@@ -7,11 +7,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use wire::command::send_long_data::LongDataPiece;
 
-/// The long parameters of one execution, as index and bytes.
+/// The long parameters of one execution, as index and bytes, sorted by index.
 pub(crate) type LongData = Vec<(u16, Vec<u8>)>;
 
 /// Memory overhead per parameter.
 const ENTRY_BYTES: usize = size_of::<(u16, Vec<u8>)>();
+
+/// Maximum pending long data of a session, unless one parameter may be larger.
+const SESSION_BYTES_MAX: usize = 128 << 20;
+
+/// Returns the value of a parameter, if it was sent as long data.
+pub(crate) fn long_value(long: &[(u16, Vec<u8>)], parameter: usize) -> Option<&Vec<u8>> {
+    let at = long.binary_search_by_key(&parameter, |(n, _)| usize::from(*n));
+    Some(&long[at.ok()?].1)
+}
 
 /// The pending long data of all statements of a session.
 #[derive(Default)]
@@ -53,12 +62,17 @@ impl PendingLongData {
                 format!("long data was sent for parameter {parameter}, which does not exist");
             return Err(PrepareError::WrongArguments { detail }.into());
         }
-        let before = list.iter_mut().find(|(n, _)| *n == parameter);
+        let at = list.partition_point(|(n, _)| *n < parameter);
+        let before = list.get_mut(at).filter(|(n, _)| *n == parameter);
         let max = limits.bytes_max;
         if before.as_ref().map_or(0, |(_, b)| b.len()) + piece.bytes.len() > max {
             return Err(PrepareError::LongDataTooLarge { parameter, max }.into());
         }
         let bytes = self.bytes + piece.bytes.len() + before.as_ref().map_or(ENTRY_BYTES, |_| 0);
+        let max = SESSION_BYTES_MAX.max(max.saturating_add(ENTRY_BYTES));
+        if bytes > max {
+            return Err(PrepareError::SessionLongDataFull { max }.into());
+        }
         let share = || BufferShare::of(limits.budget.clone());
         if !self.share.get_or_insert_with(share).grow_to(bytes) {
             let (used, max) = (limits.budget.used(), limits.budget.max());
@@ -67,7 +81,7 @@ impl PendingLongData {
         self.bytes = bytes;
         match before {
             Some((_, bytes)) => bytes.extend_from_slice(piece.bytes),
-            None => list.push((parameter, piece.bytes.to_vec())),
+            None => list.insert(at, (parameter, piece.bytes.to_vec())),
         }
         Ok(())
     }

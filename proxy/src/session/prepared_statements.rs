@@ -17,6 +17,14 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use wire::cached_columns::SentColumns;
 
+/// Maximum estimated memory of the prepared statements of one session.
+const BYTES_MAX: usize = 256 << 20;
+
+/// Estimates the memory of a prepared statement: its text, digest key, tokens and plan.
+fn statement_bytes(text: &[u8], lexed: &Lexed) -> usize {
+    3 * text.len() + 64 * lexed.tokens.len()
+}
+
 /// A client's prepared statement.
 pub(crate) struct ClientStatement {
     /// The statement id.
@@ -103,6 +111,8 @@ pub(crate) struct Statements {
     pub texts: HashMap<String, PreparedText>,
     pub long: PendingLongData,
     by_id: HashMap<u32, Rc<ClientStatement>>,
+    /// The estimated memory of `by_id`.
+    bytes: usize,
     next: u32,
     /// The id of the most recently prepared statement; `None` after a failed prepare.
     last: Option<u32>,
@@ -116,6 +126,7 @@ impl Statements {
             texts: HashMap::new(),
             long: PendingLongData::default(),
             by_id: HashMap::new(),
+            bytes: 0,
             next: 1,
             last: None,
             max,
@@ -126,16 +137,31 @@ impl Statements {
     pub(crate) fn clear(&mut self) {
         self.texts.clear();
         self.by_id.clear();
+        self.bytes = 0;
         self.long = PendingLongData::default();
         self.last = None;
     }
 
-    /// Fails if the limit of prepared statements has been reached.
-    pub(crate) fn check_room(&self) -> Result<(), ExecError> {
-        if self.by_id.len() < self.max {
-            return Ok(());
+    /// Fails if COM_STMT_PREPARE of this statement would exceed a limit.
+    pub(crate) fn check_room(&self, text: &[u8], lexed: &Lexed) -> Result<(), ExecError> {
+        self.check_limits(self.by_id.len(), statement_bytes(text, lexed))
+    }
+
+    /// Fails if SQL PREPARE of this text would exceed a limit.
+    pub(crate) fn check_room_for_text(&self, name: &str, text: &str) -> Result<(), ExecError> {
+        self.check_limits(self.texts.len(), name.len() + text.len())
+    }
+
+    fn check_limits(&self, count: usize, more_bytes: usize) -> Result<(), ExecError> {
+        if count >= self.max {
+            return Err(PrepareError::TooManyPrepared { max: self.max }.into());
         }
-        Err(PrepareError::TooManyPrepared { max: self.max }.into())
+        let texts = self.texts.iter().map(|(name, t)| name.len() + t.text.len());
+        if self.bytes + texts.sum::<usize>() + more_bytes > BYTES_MAX {
+            let mib = BYTES_MAX >> 20;
+            return Err(PrepareError::PreparedMemoryFull { mib }.into());
+        }
+        Ok(())
     }
 
     /// Returns an unused statement id.
@@ -150,6 +176,7 @@ impl Statements {
 
     /// Adds a statement.
     pub(crate) fn put(&mut self, statement: ClientStatement) {
+        self.bytes += statement_bytes(&statement.text, &statement.lexed);
         self.last = Some(statement.id);
         self.by_id.insert(statement.id, Rc::new(statement));
     }
@@ -171,7 +198,9 @@ impl Statements {
     pub(crate) fn remove(&mut self, id: u32) -> Option<Rc<ClientStatement>> {
         let id = self.resolve_id(id);
         self.long.forget(id);
-        self.by_id.remove(&id)
+        let statement = self.by_id.remove(&id)?;
+        self.bytes -= statement_bytes(&statement.text, &statement.lexed);
+        Some(statement)
     }
 
     /// Forgets the most recently prepared statement, because the next prepare may fail.

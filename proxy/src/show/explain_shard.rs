@@ -75,7 +75,9 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     if !reads.is_primary() {
         set.row(["read preference".to_string(), reads.to_string()]);
     }
-    if let Some(advice) = advice((ctx, &planned), (text, &lexed), &cx) {
+    // The plans for all candidate keys share one budget.
+    let advise = || advice((ctx, &planned), (text, &lexed), &cx);
+    if let Ok(Some(advice)) = sql::budget::within(lexed.tokens.len(), advise) {
         set.row(["advice".to_string(), advice]);
     }
     Ok(send_result(s, &set, run))

@@ -74,10 +74,7 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
     s.client.authorize(run.catalog, &planned.privileges)?;
     let fixed = fixed_shard(s, &planned, inner.as_bytes(), &lexed, run)?;
     let name = name.ok_or_else(|| Refusal::syntax("expected a statement name after PREPARE"))?;
-    let max = s.worker.shared.config.prepared_per_session_max;
-    if s.client.statements.texts.len() >= max {
-        return Err(PrepareError::TooManyPrepared { max }.into());
-    }
+    s.client.statements.check_room_for_text(&name, &inner)?;
     let mut text = PreparedText {
         text: inner.into(),
         mode: s.client.settings.mode,

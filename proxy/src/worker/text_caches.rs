@@ -12,6 +12,8 @@ const KNOWN_SETS_MAX: usize = 1_000;
 const TEXT_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of prepared statements with cached column definitions.
 const DEFINITIONS_MAX: usize = 4_000;
+/// Maximum total size of that metadata. One statement can have 65,535 parameters.
+const DEFINITION_BYTES_MAX: usize = 32 << 20;
 
 /// The caches keyed by statement text.
 #[derive(Default)]
@@ -22,6 +24,7 @@ pub(crate) struct TextCaches {
     bytes: Cell<usize>,
     last_number: Cell<u64>,
     definitions: RefCell<(u64, HashMap<u64, Rc<Prepared>>)>,
+    definition_bytes: Cell<usize>,
 }
 
 impl TextCaches {
@@ -73,9 +76,14 @@ impl TextCaches {
     /// Caches the metadata that a shard returned for a prepared statement.
     pub(crate) fn cache_prepared_definitions(&self, epoch: u64, key: u64, prepared: &Prepared) {
         let mut all = self.definitions.borrow_mut();
-        if all.0 != epoch || all.1.len() >= DEFINITIONS_MAX {
+        let packets = prepared.params.iter().chain(&prepared.columns);
+        let added: usize = packets.map(|p| p.len() + size_of::<Vec<u8>>()).sum();
+        let mut bytes = self.definition_bytes.get() + added;
+        if all.0 != epoch || all.1.len() >= DEFINITIONS_MAX || bytes > DEFINITION_BYTES_MAX {
             *all = (epoch, HashMap::new());
+            bytes = added;
         }
+        self.definition_bytes.set(bytes);
         all.1.insert(key, Rc::new(prepared.clone()));
     }
 }

@@ -1,5 +1,6 @@
 //! A token cursor for the hand-written parsers.
 
+use crate::budget;
 use crate::ident::{ObjectName, name_of, spelling_of};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::string_of;
@@ -35,11 +36,13 @@ impl<'a> Cursor<'a> {
 
     /// Returns the next token.
     pub fn peek(&self) -> Option<Token> {
+        budget::spend(1);
         self.tokens.get(self.index).copied()
     }
 
     /// Returns the token `n` positions ahead.
     pub fn peek_at(&self, n: usize) -> Option<Token> {
+        budget::spend(1);
         self.tokens.get(self.index + n).copied()
     }
 

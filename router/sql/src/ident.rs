@@ -1,5 +1,6 @@
 //! Identifiers: unquoting, qualified names, and quoting for generated SQL.
 
+use crate::budget;
 use crate::lexer::{Token, TokenKind};
 use crate::name_case::{folded, has_ambiguous_folding};
 
@@ -42,6 +43,11 @@ pub fn name_of(text: &[u8], token: Token) -> Option<String> {
 /// Returns the identifier in a token with its case preserved. Used for names shown to clients, and for users,
 /// shards and triggers, which are case-sensitive on every server.
 pub fn spelling_of(text: &[u8], token: Token) -> Option<String> {
+    if !matches!(token.kind, TokenKind::Word | TokenKind::QuotedName) {
+        budget::spend(1);
+        return None;
+    }
+    budget::spend(8 + token.range().len() / 16);
     let raw = std::str::from_utf8(text.get(token.range())?).ok()?;
     match token.kind {
         TokenKind::Word => Some(raw.to_string()),

@@ -7,6 +7,7 @@ use crate::decode_call::{DecodeCall, DecodeCallSite};
 use crate::ident::ObjectName;
 use crate::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// How a duplicate key is handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,8 +86,8 @@ pub struct Row {
 /// The source of the inserted rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InsertSource {
-    /// VALUES (...), (...)
-    Values(Vec<Row>),
+    /// VALUES (...), (...). The rows are shared, because they can be millions.
+    Values(Arc<Vec<Row>>),
     /// SET a = 1, b = 2, treated as one row.
     Set(Vec<Value>),
     /// SELECT, TABLE or WITH, starting at this token index.
@@ -225,7 +226,7 @@ fn source(
             c.eat("ROW");
             rows.push(row(c, params)?);
             if !c.eat_op(Op::Comma) {
-                return Some(InsertSource::Values(rows));
+                return Some(InsertSource::Values(Arc::new(rows)));
             }
         }
     }
@@ -276,6 +277,7 @@ fn row(c: &mut Cursor<'_>, params: &mut u16) -> Option<Row> {
     if !c.eat_op(Op::RParen) {
         return None;
     }
+    values.shrink_to_fit();
     Some(Row {
         tokens: start..c.index as u32,
         params: first..*params,

@@ -107,8 +107,8 @@ impl Token {
     }
 }
 
-/// Maximum number of tokens in a statement (a 64 MiB INSERT of numbers has fewer).
-pub(crate) const TOKENS_MAX: usize = 40_000_000;
+/// Maximum number of tokens in a query. It bounds the memory for the rows of a bulk INSERT.
+pub(crate) const TOKENS_MAX: usize = 10_000_000;
 
 /// The tokens and digest key of a statement. The buffers are reused to avoid allocation.
 #[derive(Debug, Default, Clone)]

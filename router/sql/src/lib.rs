@@ -6,6 +6,7 @@
 //! AST: rewrites are spliced into the original text.
 
 pub mod account;
+pub mod budget;
 pub mod cursor;
 pub mod ddl;
 pub mod decode_call;

@@ -13,6 +13,7 @@ mod unaliased_items;
 pub use from::FromParts;
 pub use select::{Clause, SELECT_MODIFIERS, SelectClauses, TailClauses};
 
+use crate::budget;
 use crate::lexer::{Op, Token, TokenKind};
 
 /// A half-open range of token indexes.
@@ -117,6 +118,7 @@ impl<'a> Outline<'a> {
 
     /// The token at an index.
     pub fn token(&self, at: u32) -> Option<Token> {
+        budget::spend(1);
         self.tokens.get(at as usize).copied()
     }
 

@@ -5,6 +5,7 @@
 //! known to parse differently from MySQL. A statement with a hazard may be sent unchanged to a shard that has
 //! all its tables, but nothing is inferred from its conditions.
 
+mod dialect;
 mod hazard;
 mod locking_clause;
 mod oracle_mode;
@@ -15,15 +16,16 @@ pub use hazard::ParseHazard;
 pub use oracle_mode::is_plain_select;
 pub use update_delete::verb_at;
 
+use self::dialect::BoundedDialect;
 use self::hazard::hazard;
 use self::prefix_operator::{Prefix, operand_end};
+use crate::budget;
 use crate::ident::name_of;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
 use crate::name_case::stored_name;
 use sqlparser::ast::Statement as Ast;
-use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
 use update_delete::{joining_commas, parser_order, target_stars};
@@ -34,6 +36,8 @@ const OPERATORS_MAX: usize = 5_000;
 const SET_OPERATIONS_MAX: usize = 200;
 /// Maximum nesting depth of parentheses.
 const DEPTH_MAX: usize = 100;
+/// Maximum number of joins in a query block and the blocks around it. Servers allow 61 tables in one.
+const JOINS_MAX: usize = 100;
 
 /// The reason a statement could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -63,11 +67,18 @@ pub struct Parsed {
 /// Parses one statement.
 pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, ParseError> {
     check_size(text, tokens)?;
+    budget::allocate(tokens.iter().map(|t| tree_bytes(text, *t)).sum());
     let out = parser_tokens(text, tokens, mode);
-    let mut parser = Parser::new(&MySqlDialect {}).with_tokens_with_locations(out);
-    let ast = parser
-        .parse_statement()
-        .map_err(|e| ParseError::Syntax(e.to_string()))?;
+    let dialect = BoundedDialect::new(tokens.len());
+    let mut parser = Parser::new(&dialect).with_tokens_with_locations(out);
+    let ast = parser.parse_statement();
+    if dialect.is_exhausted() {
+        return Err(ParseError::TooLarge {
+            what: "ways to read its expressions",
+            max: dialect.attempts_max,
+        });
+    }
+    let ast = ast.map_err(|e| ParseError::Syntax(e.to_string()))?;
     let next = parser.next_token();
     if !matches!(next.token, Pt::EOF | Pt::SemiColon) {
         return Err(ParseError::Syntax(format!("unexpected {}", next.token)));
@@ -78,20 +89,34 @@ pub fn parse(text: &[u8], tokens: &[Token], mode: LexMode) -> Result<Parsed, Par
     })
 }
 
+/// Estimates the memory that a token takes in the parser's input and in the AST.
+fn tree_bytes(text: &[u8], token: Token) -> usize {
+    let written = &text[token.range()];
+    let node = match token.kind {
+        TokenKind::Word if written.eq_ignore_ascii_case(b"SELECT") => 8_000,
+        TokenKind::Op(Op::LParen) => 2_000,
+        TokenKind::Word | TokenKind::QuotedName => 800,
+        TokenKind::Op(Op::Comma | Op::Dot | Op::RParen) => 100,
+        _ => 500,
+    };
+    node + written.len()
+}
+
 /// Converts the tokens to a sequence that sqlparser parses correctly, each with its source token's span.
 fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithSpan> {
     let mut out = Vec::with_capacity(tokens.len() + 1);
     let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
     // Prefix operators whose operand is still open, each with the index of the operand's last token.
     let mut open: Vec<(Prefix, usize)> = Vec::new();
+    let params = Vec::from_iter((0..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param));
     for i in parser_order(text, tokens) {
         if is_modifier(text, tokens, i)
-            || stars.contains(&i)
+            || stars.binary_search(&i).is_ok()
             || locking_clause::is_dropped(text, tokens, i)
         {
             continue;
         }
-        let span = span(tokens[i]);
+        let span = span(tokens[i], params.partition_point(|at| *at < i));
         let placed = |token| TokenWithSpan { token, span };
         if commas.contains(&i) {
             out.extend(["CROSS", "JOIN"].map(Pt::make_keyword).map(placed));
@@ -132,6 +157,7 @@ const WRITE_MODIFIERS: [&str; 3] = ["LOW_PRIORITY", "QUICK", "IGNORE"];
 /// STRAIGHT_JOIN for a join.
 pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let word = |i: usize, list: &[&str]| {
+        budget::spend(1);
         let t = tokens[i];
         let w = &text[t.range()];
         t.kind == TokenKind::Word && list.iter().any(|m| w.eq_ignore_ascii_case(m.as_bytes()))
@@ -182,6 +208,7 @@ fn is_mod_operator(text: &[u8], tokens: &[Token], at: usize) -> bool {
 pub fn top_level(tokens: &[Token]) -> impl Iterator<Item = usize> {
     let mut depth = 0usize;
     tokens.iter().enumerate().filter_map(move |(i, t)| {
+        budget::spend(1);
         match t.kind {
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
@@ -192,6 +219,7 @@ pub fn top_level(tokens: &[Token]) -> impl Iterator<Item = usize> {
 }
 
 fn is_word(text: &[u8], tokens: &[Token], at: usize, upper: &[u8]) -> bool {
+    budget::spend(1);
     let word = |t: &Token| t.kind == TokenKind::Word && text[t.range()].eq_ignore_ascii_case(upper);
     tokens.get(at).is_some_and(word)
 }
@@ -205,14 +233,23 @@ pub fn token_at(tokens: &[Token], span: Span) -> Option<u32> {
         .map(|i| i as u32)
 }
 
-fn span(t: Token) -> Span {
+/// Returns the number of parameters before the token that has this span, among the parsed tokens.
+pub fn params_before(span: Span) -> Option<u16> {
+    u16::try_from(span.end.line.checked_sub(1)?).ok()
+}
+
+/// The line of the end carries `params_before`: counting them for each item of a list would be quadratic.
+fn span(t: Token, params_before: usize) -> Span {
     let at = |byte: u32| Location {
         line: 1,
         column: u64::from(byte) + 1,
     };
     Span {
         start: at(t.start),
-        end: at(t.end),
+        end: Location {
+            line: 1 + params_before as u64,
+            ..at(t.end)
+        },
     }
 }
 
@@ -269,12 +306,41 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
         (operators, OPERATORS_MAX, "operators"),
         (unions, SET_OPERATIONS_MAX, "set operations"),
         (deepest, DEPTH_MAX, "nested parentheses"),
+        (longest_join(text, tokens), JOINS_MAX, "joins"),
     ] {
         if n > max {
             return Err(ParseError::TooLarge { what, max });
         }
     }
     Ok(())
+}
+
+/// Returns the length of the longest chain of joins, which parser and analysis follow by recursion.
+fn longest_join(text: &[u8], tokens: &[Token]) -> usize {
+    let mut joins = joining_commas(text, tokens).len();
+    let mut longest = joins;
+    let mut enclosing = Vec::new();
+    for (at, token) in tokens.iter().enumerate() {
+        let is = |word: &[u8]| is_word(text, tokens, at, word);
+        match token.kind {
+            TokenKind::Op(Op::LParen) => enclosing.push(joins),
+            TokenKind::Op(Op::RParen) => joins = enclosing.pop().unwrap_or(joins),
+            TokenKind::Word if is(b"JOIN") || is(b"STRAIGHT_JOIN") => joins += 1,
+            TokenKind::Word if starts_set_operand(text, tokens, at) => {
+                joins = enclosing.last().copied().unwrap_or(0)
+            }
+            _ => {}
+        }
+        longest = longest.max(joins);
+    }
+    longest
+}
+
+/// True for the SELECT of `UNION [ALL] SELECT`. Elsewhere sqlparser may take these words for identifiers.
+fn starts_set_operand(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let is = |back: usize, word: &[u8]| is_word(text, tokens, at.wrapping_sub(back), word);
+    is(0, b"SELECT")
+        && (is(1, b"UNION") || is(2, b"UNION") && (is(1, b"ALL") || is(1, b"DISTINCT")))
 }
 
 /// Converts reserved words that sqlparser would mistake for columns. They are columns only next to a dot.
@@ -469,6 +535,9 @@ mod tests {
         assert!(matches!(p(&ors), Err(ParseError::TooLarge { .. })));
         let deep = format!("select {}1{}", "(".repeat(5000), ")".repeat(5000));
         assert!(matches!(p(&deep), Err(ParseError::TooLarge { .. })));
+        let joins = format!("select 1 from t{}", " join t".repeat(5_000));
+        assert!(matches!(p(&joins), Err(ParseError::TooLarge { .. })));
+        assert!(p(&["select 1 from t join u"; 150].join(" union all ")).is_ok());
         let big = format!(
             "select 1 from t where a in ({})",
             vec!["1"; 100_000].join(",")

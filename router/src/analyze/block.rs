@@ -6,6 +6,7 @@
 use crate::analyze::calls::CallId;
 use crate::analyze::instance::TableInstanceId;
 use sql::TokenRange;
+use sql::budget;
 use sql::outline::{Clause, SelectClauses, TailClauses};
 use sqlparser::ast::{self, Expr, Ident};
 
@@ -290,6 +291,7 @@ impl<'a> Query<'a> {
 impl<'a> AnalyzedExpr<'a> {
     /// The column reference, if the expression consists of nothing else.
     pub(crate) fn plain_column(&self) -> Option<&ColumnRef<'a>> {
+        budget::spend(1);
         let mut expr = self.expr;
         while let Expr::Nested(inner) = expr {
             expr = inner;
@@ -390,6 +392,7 @@ impl<'a> Block<'a> {
 
     /// The expression of a select list item; `None` for a wildcard.
     pub fn value(&self, item: usize) -> Option<&AnalyzedExpr<'a>> {
+        budget::spend(1);
         match &self.items.get(item)?.kind {
             ItemKind::Value(expression) => Some(expression),
             _ => None,
@@ -438,6 +441,7 @@ impl<'a> Block<'a> {
         }
         out.extend(self.order_by.iter().map(|o| &o.value));
         out.extend(&self.limit);
+        budget::spend(out.len());
         out
     }
 

@@ -11,6 +11,7 @@ use crate::analyze::scope::Scope;
 use crate::plan::PlanContext;
 use catalog::Catalog;
 use errors::ReadError;
+use sql::budget;
 use sql::outline::{Clause, Outline, SelectClauses, TailClauses};
 use sql::parse::token_at;
 use sql::{Flavor, LexMode, Token, TokenRange};
@@ -173,6 +174,8 @@ impl<'a> Builder<'a> {
         tokens: Option<TokenRange>,
     ) -> QueryId {
         let id = self.out.queries.len();
+        // Name resolution compares each query with the others.
+        budget::spend(4 * self.out.queries.len());
         self.out.queries.push(Query {
             ast: q,
             position,

@@ -4,6 +4,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, ItemKind, QueryId};
 use crate::analyze::instance::{HasColumn, Relation, TableInstanceId};
 use catalog::SameName;
+use sql::budget;
 
 /// The maximum number of nested derived tables through which a column is traced.
 const DEPTH_MAX: u32 = 16;
@@ -55,6 +56,7 @@ impl<'a> Analysis<'a> {
             self.origin_in(i, name, depth).filter(|_| has)
         };
         for item in &block.items {
+            budget::spend(8);
             match &item.kind {
                 ItemKind::Value(expression) => {
                     let column = expression.plain_column();

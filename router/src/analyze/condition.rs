@@ -8,7 +8,7 @@ use crate::analyze::scope::Scope;
 use crate::args::ValueSource;
 use smallvec::SmallVec;
 use sql::lexer::{Token, TokenKind};
-use sql::parse::token_at;
+use sql::parse::{params_before, token_at};
 use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
 /// Extracts key constraints from the conditions of one block.
@@ -293,11 +293,7 @@ pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<ValueSource> {
             let token = token_at(tokens, v.span)?;
             match &v.value {
                 Value::Null => Some(ValueSource::Null),
-                Value::Placeholder(_) => {
-                    let before = &tokens[..token as usize];
-                    let n = before.iter().filter(|t| t.kind == TokenKind::Param).count();
-                    Some(ValueSource::Param(u16::try_from(n).ok()?))
-                }
+                Value::Placeholder(_) => params_before(v.span).map(ValueSource::Param),
                 Value::Boolean(_) => None,
                 _ if tokens.get(token as usize)?.is_literal() => Some(ValueSource::Literal {
                     token,

@@ -6,6 +6,7 @@ use crate::analyze::calls::Call;
 use crate::analyze::expr_children::{Part, boolean_searches, parts};
 use crate::analyze::scope::parts as names_of;
 use sql::TokenRange;
+use sql::budget;
 use sql::parse::token_at;
 use sqlparser::ast::*;
 use sqlparser::tokenizer::Span;
@@ -188,6 +189,8 @@ impl<'a> Builder<'a> {
         content: Option<TokenRange>,
         count: usize,
     ) -> Vec<Option<TokenRange>> {
+        // Planning may compare each item of a list with the others.
+        budget::spend(count * count / 2);
         let found = self.outline.as_ref().zip(content).map(|(o, t)| o.list(t));
         match found {
             Some(list) if list.len() == count => list.into_iter().map(Some).collect(),

@@ -3,6 +3,7 @@
 //! Every kind that the parser produces for MySQL's grammar is listed. Any other kind marks the expression as
 //! unrecognized: nothing is derived from it, and it is not distributed over shards.
 
+use sql::budget;
 use sqlparser::ast::*;
 
 /// A direct child of an expression.
@@ -15,6 +16,7 @@ pub(super) enum Part<'a> {
 
 /// Appends the direct children of an expression in text order; returns false if its kind is unrecognized.
 pub(super) fn parts<'a>(e: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
+    budget::spend(2);
     if let Some(only) = only_part(e) {
         push(only, out);
         return true;

@@ -11,6 +11,7 @@ use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
 use sql::TokenRange;
+use sql::budget;
 use sql::ident::spelling_of;
 use sql::outline::FromParts;
 use sql::parse::token_at;
@@ -319,6 +320,8 @@ impl<'a> Builder<'a> {
         let alias = name.map(|n| n.value.clone()).unwrap_or_default();
         let token = name.and_then(|n| self.tokens.get(token_at(self.tokens, n.span)? as usize));
         let written = token.and_then(|t| spelling_of(self.text, *t));
+        // Planning may compare each instance with the others.
+        budget::spend(8 * id);
         self.out.instances.push(TableInstance {
             relation,
             label: written.unwrap_or_else(|| alias.clone()),

@@ -5,6 +5,7 @@ use crate::analyze::information_schema::ObjectTable;
 use catalog::SameName;
 use catalog::{KeyType, Placement, Sharding, Table};
 use sql::TokenRange;
+use sql::budget;
 use std::sync::Arc;
 
 /// The index of a table instance in its statement. A self-joined table has two instances.
@@ -78,6 +79,7 @@ fn is_pseudo(column: &str) -> bool {
 impl TableInstance {
     /// The catalog table, if the instance refers to one.
     pub fn table(&self) -> Option<&Arc<Table>> {
+        budget::spend(1);
         match &self.relation {
             Relation::Table(t) => Some(t),
             _ => None,
@@ -119,6 +121,7 @@ impl TableInstance {
 
     /// Whether the instance has a column. The columns of derived tables and CTEs are not resolved here.
     pub fn has_column(&self, column: &str) -> HasColumn {
+        budget::spend(8);
         match &self.relation {
             Relation::Table(t) => {
                 if t.has_column(column) {

@@ -3,6 +3,7 @@
 use crate::analyze::instance::TableInstanceId;
 use crate::args::ValueSource;
 use smallvec::SmallVec;
+use sql::budget;
 use std::collections::BTreeMap;
 
 /// A column that can be constrained: its instance and its index in the sharding key. For information_schema
@@ -100,22 +101,25 @@ impl KeyConstraints {
         for _ in 0..=self.edges.len() {
             let mut changed = false;
             for (from, to) in self.edges.clone() {
-                if let Some(d) = self.columns.get(&from).cloned()
-                    && !self.columns.contains_key(&to)
-                {
-                    self.columns.insert(to, d);
-                    changed = true;
+                budget::spend(8);
+                if self.columns.contains_key(&to) {
+                    continue;
                 }
-                // Tuples of a single-column key are a set of values.
-                if let Some(t) = self.tuples.get(&from.0).cloned()
-                    && t.iter().all(|k| k.len() == 1)
-                    && !self.columns.contains_key(&to)
-                    && !self.tuples.contains_key(&to.0)
-                {
-                    let points = t.iter().filter_map(|k| k.first().copied()).collect();
-                    self.columns.insert(to, Domain::Points(points));
-                    changed = true;
+                let implied = self.columns.get(&from).cloned().or_else(|| {
+                    // Tuples of a single-column key are a set of values.
+                    let tuples = self.tuples.get(&from.0)?;
+                    let applies =
+                        !self.tuples.contains_key(&to.0) && tuples.iter().all(|k| k.len() == 1);
+                    let points = tuples.iter().filter_map(|k| k.first().copied());
+                    applies.then(|| Domain::Points(points.collect()))
+                });
+                let Some(domain) = implied else { continue };
+                if let Domain::Points(points) = &domain {
+                    // The plan has further copies.
+                    budget::allocate(4 * size_of_val(points.as_slice()));
                 }
+                self.columns.insert(to, domain);
+                changed = true;
             }
             if !changed {
                 return;
@@ -130,6 +134,7 @@ impl KeyConstraints {
         width: usize,
     ) -> Option<Vec<SmallVec<[ValueSource; 2]>>> {
         if let Some(t) = self.tuples.get(&i) {
+            budget::spend(t.len());
             return Some(t.clone());
         }
         let mut out: Vec<SmallVec<[ValueSource; 2]>> = vec![SmallVec::new()];
@@ -140,6 +145,7 @@ impl KeyConstraints {
             if out.len() * values.len() > POINTS_MAX {
                 return None;
             }
+            budget::allocate(out.len() * values.len() * size_of::<ValueSource>());
             out = out
                 .iter()
                 .flat_map(|head| {

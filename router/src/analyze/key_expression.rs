@@ -6,8 +6,8 @@ use crate::args::clock::{ClockValue, IntervalUnit};
 use sql::LexMode;
 use sql::cursor::Cursor;
 use sql::decode_call::{ConstantArgument, DecodeCall, DecodeCallSite};
-use sql::lexer::{Token, TokenKind};
-use sql::parse::token_at;
+use sql::lexer::Token;
+use sql::parse::{params_before, token_at};
 use sqlparser::ast::{
     BinaryOperator, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
     Ident,
@@ -26,11 +26,9 @@ pub(super) fn decode_call(text: &[u8], tokens: &[Token], e: &Expr) -> Option<Dec
     let token = token_at(tokens, name.span)?;
     let mut at = Cursor::new(text, tokens, LexMode::default()).at(token as usize);
     DecodeCall::parse(&mut at, 0)?;
-    let before = tokens.get(..token as usize)?.iter();
-    let params_before = before.filter(|t| t.kind == TokenKind::Param).count();
     Some(DecodeCallSite {
         token,
-        params_before: params_before.try_into().ok()?,
+        params_before: params_before(name.span)?,
     })
 }
 

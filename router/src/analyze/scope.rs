@@ -5,6 +5,7 @@ use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
 use crate::analyze::key_constraints::KeyColumnRef;
 use crate::virtual_tables::is_own;
 use catalog::{Catalog, KeyType};
+use sql::budget;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart};
@@ -127,6 +128,7 @@ impl<'s, 'a> Scope<'s, 'a> {
     fn qualified(self, db: Option<&str>, table: &str, column: &str) -> Option<KeyColumnRef> {
         for instances in self.visible() {
             let mut found = instances.iter().copied().filter(|&i| {
+                budget::spend(1);
                 let instance = &self.instances[i];
                 instance.alias == table
                     && db.is_none_or(|d| instance.database.as_deref().is_some_and(|x| x == d))

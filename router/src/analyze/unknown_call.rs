@@ -3,6 +3,7 @@
 
 use crate::functions;
 use crate::statement_flags::is_word;
+use sql::budget;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Flavor, Op, Token, TokenKind};
@@ -196,6 +197,7 @@ fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
 fn has_path_and_columns(text: &[u8], group: &[Token]) -> bool {
     let mut depth = 0usize;
     for three in group.windows(3) {
+        budget::spend(1);
         match three[0].kind {
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) if depth <= 1 => return false,
@@ -249,7 +251,7 @@ pub(crate) fn base_table_keywords(
     flavor: Flavor,
 ) -> impl Iterator<Item = usize> {
     let functions: Vec<usize> = stored_calls(text, tokens, flavor).collect();
-    find(text, tokens, flavor, &[]).filter(move |at| !functions.contains(at))
+    find(text, tokens, flavor, &[]).filter(move |at| functions.binary_search(at).is_err())
 }
 
 fn find(
@@ -311,6 +313,7 @@ fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
         let mut rest = tokens
             .iter()
             .skip(at)
+            .inspect(|_| budget::spend(1))
             .skip_while(|t| t.kind != TokenKind::Op(Op::RParen));
         rest.nth(2).is_some_and(|t| is_word(text, *t, b"DUPLICATE"))
     };

@@ -130,6 +130,7 @@ impl PrivilegeCollector<'_> {
         let table = self.ctx.catalog.tables.get(&name);
         let columns = table.map_or(&[][..], |t| &t.definition.columns[..]);
         let (mut is_certain, mut is_possible, mut in_assignments) = (false, false, false);
+        let has_subquery = self.has("SELECT");
         let mut depth = 0usize;
         for at in from..self.tokens.len() {
             let c = self.cursor(at);
@@ -151,7 +152,7 @@ impl PrivilegeCollector<'_> {
                     is_possible |=
                         is_column || !word.is_ascii() || word.eq_ignore_ascii_case("_rowid");
                     // In a subquery, it may be another table's column.
-                    is_certain |= is_column && (depth == 0 || !self.has("SELECT"));
+                    is_certain |= is_column && (depth == 0 || !has_subquery);
                 }
             }
         }

@@ -3,6 +3,7 @@
 use catalog::routine::RoutineId;
 use catalog::{GrantLevel, Grants, Privilege, PrivilegeSet, TableName, UserName};
 use errors::{ClientError, PrivilegeError};
+use sql::budget;
 
 /// One privilege that a statement requires.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,12 +98,14 @@ pub struct RequiredPrivileges {
 
 impl RequiredPrivileges {
     pub(super) fn require(&mut self, need: RequiredPrivilege) {
+        budget::spend(self.certain.len());
         if !self.certain.contains(&need) {
             self.certain.push(need);
         }
     }
 
     pub(super) fn may_require(&mut self, need: RequiredPrivilege) {
+        budget::spend(self.certain.len() + self.possible.len());
         if !self.possible.contains(&need) && !self.certain.contains(&need) {
             self.possible.push(need);
         }

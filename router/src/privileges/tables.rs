@@ -3,12 +3,12 @@
 use super::{PrivilegeCollector, RequiredPrivilege};
 use crate::analyze::scope::is_system_schema;
 use crate::statement_flags::is_word;
-use crate::table_references::is_table_position;
 use crate::virtual_tables::is_own;
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{GrantLevel, Privilege, PrivilegeSet, SameName, TableName};
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// information_schema tables that expose other users' activity or privileges.
@@ -72,7 +72,7 @@ impl PrivilegeCollector<'_> {
                 let name =
                     TableName::new(self.database_like(&first).unwrap_or(first.clone()), table);
                 // Otherwise the first part may be a table or an alias that is named like a database.
-                let is_certain = is_table_position(self.text, self.tokens, at);
+                let is_certain = self.positions.contains(at);
                 let exists = self.ctx.catalog.tables.contains_key(&name);
                 out.push(NamedTable {
                     name,
@@ -132,18 +132,30 @@ impl PrivilegeCollector<'_> {
             "DELAYED",
         ];
         let is_cte = || {
-            let name = name_of(self.text, self.tokens[at]);
-            let defines = |i: usize| {
-                self.is_op(i + 1, Op::LParen) || is(i + 1, "AS") && self.is_op(i + 2, Op::LParen)
-            };
-            (0..self.tokens.len()).any(|i| defines(i) && name_of(self.text, self.tokens[i]) == name)
+            let names = self.cte_names.get_or_init(|| self.find_cte_names());
+            name_of(self.text, self.tokens[at]).is_some_and(|name| names.contains(&name))
         };
         // `.t` is a table of the current database.
         let start = at - usize::from(at > 0 && self.is_op(at - 1, Op::Dot));
-        (is_table_position(self.text, self.tokens, start) || at == 1 && is(0, "HANDLER"))
+        (self.positions.contains(start) || at == 1 && is(0, "HANDLER"))
             && !keywords.iter().any(|word| is(at, word))
             && !self.is_op(at + 1, Op::LParen)
-            && !(self.has("WITH") && is_cte())
+            && !is_cte()
+    }
+
+    /// Returns the names that a WITH clause may define.
+    fn find_cte_names(&self) -> BTreeSet<String> {
+        if !self.has("WITH") {
+            return BTreeSet::new();
+        }
+        let defines = |at: &usize| {
+            self.is_op(at + 1, Op::LParen)
+                || self.is_op(at + 2, Op::LParen) && is_word(self.text, self.tokens[at + 1], b"AS")
+        };
+        let defined = (0..self.tokens.len()).filter(defines);
+        defined
+            .filter_map(|at| name_of(self.text, self.tokens[at]))
+            .collect()
     }
 
     /// Requires SELECT on the tables in a token range.

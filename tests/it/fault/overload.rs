@@ -12,12 +12,13 @@ use wire::framer::Expect;
 use wire::packet::{Header, MAX_PAYLOAD};
 use wire::reply::ErrPacket;
 
-const CAPABILITIES: u64 = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
-const PASSWORD: &str = "overload-pw";
+pub(super) const CAPABILITIES: u64 =
+    CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
+pub(super) const PASSWORD: &str = "overload-pw";
 /// A query that returns 30 MB of rows.
 const LARGE: &str = "SELECT REPEAT('x', 1000) FROM overload.seq_1_to_30000";
 
-fn users() -> String {
+pub(super) fn users() -> String {
     let [native, _] = verifiers(PASSWORD);
     let user = |name| format!("[[users]]\nname = \"{name}\"\npassword = [\"{native}\"]\n");
     ["app", "few", "other"].map(user).concat()
@@ -49,7 +50,7 @@ async fn greedy_clients_do_not_exhaust_shared_resources() {
 
 /// Prepares `SELECT LENGTH(?)` and sends the parameter as long data: `pieces` pieces of 1 MiB and one of a
 /// single byte. Returns the statement id.
-fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
+pub(super) fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
     r.send(0, b"\x16SELECT LENGTH(?)");
     let id: [u8; 4] = r.read_response(Expect::Prepare, CAPABILITIES)[0].1[1..5]
         .try_into()
@@ -61,7 +62,7 @@ fn send_long_data(r: &mut Raw, pieces: usize) -> [u8; 4] {
 }
 
 /// Executes the statement and returns the parameter's length, or the error code.
-fn execute_long(r: &mut Raw, id: [u8; 4]) -> Result<usize, u16> {
+pub(super) fn execute_long(r: &mut Raw, id: [u8; 4]) -> Result<usize, u16> {
     r.send(
         0,
         &[&[0x17][..], &id, &[0, 1, 0, 0, 0], &[0, 1, 252, 0]].concat(),
@@ -160,7 +161,7 @@ async fn exhausted_pool_fails_fast_after_a_wait_has_timed_out() {
     third.query_drop("DO 1 + SLEEP(0)").await.unwrap();
 }
 
-fn log_in(port: u16, capabilities: u64) -> Raw {
+pub(super) fn log_in(port: u16, capabilities: u64) -> Raw {
     let (r, response) = Raw::log_in_as(port, capabilities, 45, ("app", PASSWORD));
     assert_eq!(response[0], 0, "{response:?}");
     r

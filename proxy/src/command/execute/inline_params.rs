@@ -3,6 +3,7 @@
 use crate::command::malformed::malformed_execute;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::{self, Run};
+use crate::session::long_data::long_value;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
 use crate::statement::parameter_conversion;
@@ -83,8 +84,7 @@ fn value(bound: &BoundStatement<'_>, n: usize) -> Result<ParameterValue, ExecErr
     let param = bound.params.get(n).ok_or_else(missing)?;
     let value = param.value(bound.values).map_err(malformed_execute)?;
     let Some(value) = value else {
-        let long = bound.long.iter().find(|(i, _)| usize::from(*i) == n);
-        let (_, bytes) = long.ok_or_else(missing)?;
+        let bytes = long_value(&bound.long, n).ok_or_else(missing)?;
         return Ok(match param.kind[0] {
             column_type::TINY_BLOB..=column_type::BLOB => ParameterValue::Bytes(bytes.to_vec()),
             _ => ParameterValue::Text(bytes.to_vec()),

@@ -2,7 +2,7 @@
 
 use super::request::{Execute as ExecuteRequest, Request};
 use crate::session::Session;
-use crate::session::long_data::LongData;
+use crate::session::long_data::{LongData, long_value};
 use crate::session::prepared_statements::ClientStatement;
 use router::args::ParamRef;
 use router::plan::dml::insert::Param as InsertParam;
@@ -66,7 +66,7 @@ impl BoundStatement<'_> {
         numbers: &[u16],
         (nulls, types, values, long): (&'b [u8], Vec<u8>, &'b [u8], LongData),
     ) -> Option<BoundStatement<'b>> {
-        let is_long = |i: usize| long.iter().any(|(n, _)| usize::from(*n) == i);
+        let is_long = |i: usize| long_value(&long, i).is_some();
         let refs = numbers
             .iter()
             .map(|n| self.refs.get(usize::from(*n)).copied());
@@ -136,8 +136,8 @@ impl BoundStatement<'_> {
     /// values.
     pub(crate) fn copy_params_from(&self, first: u16, list: &mut ParamList) {
         for (i, p) in self.params.iter().enumerate().skip(first.into()) {
-            match self.long.iter().find(|(n, _)| usize::from(*n) == i) {
-                Some((_, bytes)) => {
+            match long_value(&self.long, i) {
+                Some(bytes) => {
                     let mut value = Vec::with_capacity(bytes.len() + 9);
                     wire::read::put_lenenc_bytes(&mut value, bytes);
                     list.push(p.kind, Some(&value), false);
@@ -155,7 +155,7 @@ impl BoundStatement<'_> {
         let Some(p) = self.params.get(usize::from(n)) else {
             return;
         };
-        if let Some((_, bytes)) = self.long.iter().find(|(i, _)| *i == n) {
+        if let Some(bytes) = long_value(&self.long, n.into()) {
             long.push((list.len() as u16, bytes.clone()));
         }
         let bytes = p.at.clone().and_then(|at| self.values.get(at));

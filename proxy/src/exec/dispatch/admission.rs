@@ -66,7 +66,10 @@ pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(
 pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
     let database = &s.client.database;
     let has_one = database.on_servers().is_some() || database.is_virtual();
-    if has_one || matches!(run.plan.statement, Statement::Use(..)) {
+    if has_one
+        || matches!(run.plan.statement, Statement::Use(..))
+        || run.plan.is_refused_unclassified()
+    {
         return Ok(());
     }
     for left in &s.branches.other_databases(&s.client) {

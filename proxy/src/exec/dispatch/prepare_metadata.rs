@@ -9,6 +9,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId};
 use errors::ReadError;
+use router::statement_flags::is_word;
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use sql::Lexed;
@@ -162,6 +163,10 @@ fn inner_statement_shard(
     lexed: &Lexed,
     at: usize,
 ) -> Result<Option<ShardId>, ExecError> {
+    let is_set = lexed
+        .tokens
+        .first()
+        .is_some_and(|t| is_word(text, *t, b"SET"));
     let start = lexed
         .tokens
         .get(at)
@@ -171,6 +176,13 @@ fn inner_statement_shard(
     let mut lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
     let plan = crate::exec::plan(&s.worker, &s.client, catalog, text, &mut lexed);
     s.client.authorize(catalog, &plan.privileges)?;
+    // Only SET STATEMENT can contain another prefix, which bounds the recursion.
+    if let Plan::Local(local) = &plan.plan
+        && matches!(**local, Local::SetStatement(_) | Local::ExplainOnShard(_))
+        && !is_set
+    {
+        return Err(Refusal::syntax("expected a query or DML statement after EXPLAIN").into());
+    }
     metadata_shard(s, catalog, &plan, text, &lexed)
 }
 

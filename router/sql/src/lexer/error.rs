@@ -10,7 +10,7 @@ pub enum LexError {
     #[error("unterminated comment that starts at byte {0}")]
     Comment(usize),
     /// The statement exceeds the token limit.
-    #[error("statement has more than {0} tokens")]
+    #[error("statement has more than {0} tokens; send fewer rows or values at a time")]
     TooMany(usize),
     /// A version comment that only some of the servers would execute.
     #[error(

@@ -3,6 +3,7 @@
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
 use crate::analyze::instance::{Relation, TableInstanceId};
+use sql::budget;
 
 /// Column names; `None` for a name that the server derives from the text of an expression.
 pub(super) type Columns = Vec<Option<String>>;
@@ -41,6 +42,13 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
 
     /// The columns of an instance; `None` if not all are known.
     pub(super) fn of_instance(&mut self, i: TableInstanceId) -> Option<Columns> {
+        let columns = self.copy_columns(i)?;
+        let bytes = |name: &Option<String>| 64 + name.as_ref().map_or(0, String::len);
+        budget::allocate(columns.iter().map(bytes).sum());
+        Some(columns)
+    }
+
+    fn copy_columns(&mut self, i: TableInstanceId) -> Option<Columns> {
         let analysis = self.analysis;
         let instance = &analysis.instances[i];
         let given = |names: &[String]| names.iter().cloned().map(Some).collect();

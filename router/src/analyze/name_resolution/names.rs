@@ -5,6 +5,7 @@ use crate::analyze::block::*;
 use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
 use crate::analyze::name_resolution::columns::{ColumnCache, Columns};
 use catalog::SameName;
+use sql::budget;
 use sqlparser::ast::{Expr, Ident, Value};
 
 /// The clause that contains a name, which decides whether the name may refer to a select list item.
@@ -34,6 +35,11 @@ struct Named {
     database: Option<String>,
     /// `None` if not all columns are known.
     columns: Option<Columns>,
+}
+
+fn is_named(column: Option<&str>, name: &str) -> bool {
+    budget::spend(1);
+    column.is_some_and(|column| column.is_name(name))
 }
 
 /// True for an item that takes its name from a string literal in any form: `'a'`, `('a')`, `_latin1'a'`,
@@ -131,6 +137,7 @@ impl Names {
                 Binding::Item(_) => {}
                 Binding::Unknown => {
                     expression.has_unresolved = true;
+                    budget::allocate(self.instances.len() * size_of::<TableInstanceId>());
                     if used.is_empty() {
                         expression.instances.extend(self.visible(block))
                     } else {
@@ -161,7 +168,7 @@ impl Names {
     /// The indexes of a block's items that have this alias.
     fn items(&self, block: Option<BlockId>, name: &str) -> Vec<usize> {
         let names = block.and_then(|b| self.blocks.get(b)).map(|b| b.2.iter());
-        let is = |a: &Option<String>| a.as_ref().is_some_and(|a| a.is_name(name));
+        let is = |a: &Option<String>| is_named(a.as_deref(), name);
         let all = names.into_iter().flatten().enumerate();
         all.filter(|(_, a)| is(a)).map(|(n, _)| n).collect()
     }
@@ -181,6 +188,7 @@ impl Names {
             _ => return None,
         };
         let found = |list: &[TableInstanceId], wanted: HasColumn| {
+            budget::spend(2 * list.len());
             let has = |i: &TableInstanceId| match table {
                 Some((database, table)) => self.instances[*i].has(database, table, &column.value),
                 None => self.instances[*i].has_column(&column.value),
@@ -223,7 +231,7 @@ impl Named {
         let Some(columns) = &self.columns else {
             return HasColumn::Maybe;
         };
-        let is = |c: &Option<String>| c.as_ref().is_some_and(|c| c.is_name(name));
+        let is = |c: &Option<String>| is_named(c.as_deref(), name);
         if columns.iter().any(is) {
             HasColumn::Yes
         } else if columns.iter().any(Option::is_none) {

@@ -296,9 +296,10 @@ impl InsertBuilder<'_, '_> {
             // The parameters before the id's position; the id may itself replace one.
             let value = self.plan.auto_value(row);
             let before = value.map_or(params.end, |v| {
-                let upto = &tokens[..v.tokens.start as usize];
+                let start = self.plan.rows().get(row).map_or(0, |r| r.tokens.start);
+                let upto = &tokens[start as usize..v.tokens.start as usize];
                 let is_param = |t: &&sql::Token| t.kind == sql::TokenKind::Param;
-                upto.iter().filter(is_param).count() as u16
+                params.start + upto.iter().filter(is_param).count() as u16
             });
             list.extend((params.start..before.min(params.end)).map(Param::Client));
             list.push(Param::Id(ids.next().unwrap_or(0)));

@@ -3,6 +3,7 @@
 
 use crate::plan::Planner;
 use crate::statement_flags::is_word;
+use sql::budget;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Op, Token, TokenKind};
@@ -67,6 +68,7 @@ impl Planner<'_> {
     }
 
     fn token(self, at: Option<usize>) -> Option<Token> {
+        budget::spend(1);
         self.tokens.get(at?).copied()
     }
 
