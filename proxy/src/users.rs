@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::auth::{native_check, sha2_check, sha2_verifier};
 use wire::handshake::{CACHING_SHA2, NATIVE};
+use wire::password::PASSWORD_BYTES_MAX;
 
 /// A user who can log in, with the password verifiers.
 #[derive(Debug, Default)]
@@ -182,6 +183,9 @@ impl LoginUser {
 
     /// Checks the plaintext password. This takes milliseconds of CPU time, so call it on a blocking thread.
     pub(crate) fn check_password(&self, password: &[u8]) -> bool {
+        if password.len() > PASSWORD_BYTES_MAX {
+            return false;
+        }
         let Some(crypt) = &self.crypt else {
             return false;
         };
@@ -318,5 +322,17 @@ mod tests {
             })
             .is_err()
         );
+    }
+
+    #[test]
+    fn overlong_password_is_rejected_without_being_compared() {
+        use sha_crypt::{Algorithm, PasswordHasher};
+        let password = [b'x'; PASSWORD_BYTES_MAX + 1];
+        let crypt = ShaCrypt::from(Algorithm::Sha256Crypt).hash_password(&password);
+        let config = UserConfig {
+            name: "a".into(),
+            password: vec![crypt.unwrap().to_string()],
+        };
+        assert!(!LoginUser::new(&config).unwrap().check_password(&password));
     }
 }

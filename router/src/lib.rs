@@ -15,7 +15,7 @@ pub mod global_keys;
 pub mod identifier_set;
 pub mod is_used_lock;
 mod limit_offset;
-mod limits;
+pub mod limits;
 pub mod listing;
 mod ordinals;
 pub mod parameter_types;

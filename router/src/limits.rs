@@ -2,11 +2,15 @@
 
 use crate::statement_flags::is_word;
 use errors::SqlError;
+use sql::cursor::Cursor;
 use sql::insert::InsertSource;
-use sql::{LexMode, Lexed, Statement, Token};
+use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
 
 /// Maximum number of tokens, apart from the rows of a bulk INSERT, which need much less memory.
 const TOKENS_MAX: usize = 1_000_000;
+
+/// Maximum length of a pattern for names. Servers match these by recursion, without checking their stack.
+const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Classifies a statement, unless it is too large.
 pub(crate) fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Result<Statement, SqlError> {
@@ -34,4 +38,53 @@ fn row_tokens(statement: &Statement) -> usize {
         return (insert.tail - first.tokens.start) as usize;
     }
     0
+}
+
+/// Refuses a pattern for names that could crash a server.
+pub fn check_pattern(pattern: &[u8]) -> Result<(), SqlError> {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        let max = PATTERN_BYTES_MAX;
+        return Err(SqlError::PatternTooLong { max });
+    }
+    Ok(())
+}
+
+/// Checks the patterns of SHOW and DESCRIBE, also in stored programs and after SET STATEMENT.
+pub(crate) fn check_patterns(mut c: Cursor<'_>, statement: &Statement) -> Result<(), SqlError> {
+    if matches!(
+        statement,
+        Statement::Query | Statement::Insert(_) | Statement::Update | Statement::Delete
+    ) {
+        return Ok(());
+    }
+    let mut is_in_show = false;
+    while c.peek().is_some() {
+        is_in_show = c.is_word("SHOW") || is_in_show && !c.is_op(Op::Semicolon);
+        let pattern = if is_in_show && c.is_word("LIKE") {
+            c.peek_at(1)
+        } else {
+            describe_pattern(c)
+        };
+        if let Some(pattern) = pattern {
+            check_pattern(c.bytes(pattern))?;
+        }
+        c.index += 1;
+    }
+    Ok(())
+}
+
+/// Returns the last token of `DESCRIBE table pattern`, if that starts at the cursor.
+fn describe_pattern(mut c: Cursor<'_>) -> Option<Token> {
+    c.eat_one(&["DESCRIBE", "DESC", "EXPLAIN"])?;
+    if c.is_word("SELECT") || c.is_word("SEPARATOR") {
+        return None;
+    }
+    c.eat_op(Op::Dot);
+    // The name is not decoded: it may be in another character set.
+    c.next()
+        .filter(|t| matches!(t.kind, TokenKind::Word | TokenKind::QuotedName))?;
+    if c.eat_op(Op::Dot) {
+        c.next();
+    }
+    c.peek()
 }

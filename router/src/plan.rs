@@ -167,6 +167,8 @@ impl PlannedStatement {
     ) -> Self {
         let plan = || -> Result<Self, SqlError> {
             let statement = limits::classify(text, lexed, ctx.mode)?;
+            let start = sql::cursor::Cursor::new(text, &lexed.tokens, ctx.mode);
+            limits::check_patterns(start, &statement)?;
             Ok(Self::of_classified(ctx, text, lexed, statement, calls))
         };
         let resource = match budget::within(lexed.tokens.len(), plan) {

@@ -73,4 +73,8 @@ area! {
     TooManyUserConnections { user: String, max: usize } = ER_TOO_MANY_USER_CONNECTIONS, Unavailable, Later:
         "User {user} has reached the limit of {max} connections on this proxy \
          (proxy.connections_per_user_max)";
+
+    /// Hashing a very long password takes seconds of CPU time.
+    PasswordTooLong { max: usize } = ER_NOT_VALID_PASSWORD, Mistake, No:
+        "The password is longer than {max} bytes; choose a shorter one";
 }

@@ -19,4 +19,8 @@ area! {
     /// depend on load.
     PlanningLimit { resource: &'static str } = ER_CAPACITY_EXCEEDED, Mistake, No:
         "Planning the statement needs too much {resource}; use fewer tables, subqueries or expressions";
+
+    /// The limit applies to SHOW, DESCRIBE and COM_FIELD_LIST, where a very long pattern can crash a server.
+    PatternTooLong { max: usize } = ER_WRONG_ARGUMENTS, Mistake, No:
+        "The LIKE pattern is longer than {max} bytes; use a shorter one";
 }

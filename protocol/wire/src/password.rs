@@ -3,7 +3,10 @@
 use crate::auth::native_verifier;
 use sha_crypt::{Algorithm, PasswordHasher, ShaCrypt};
 
-/// The operating system could not provide a random salt.
+/// Maximum length of a password, as in MySQL. The work of SHA-256 crypt grows with the square of the length.
+pub const PASSWORD_BYTES_MAX: usize = 256;
+
+/// The password is too long, or the operating system could not provide a random salt.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot hash the password: {0}")]
 pub struct PasswordHashError(String);
@@ -11,6 +14,10 @@ pub struct PasswordHashError(String);
 /// Returns `*HEX` (double SHA1, for mysql_native_password) and `$5$rounds=...$salt$hash` (SHA-256 crypt with
 /// a new random salt, for caching_sha2_password). Takes milliseconds of CPU.
 pub fn verifiers(password: &str) -> Result<[String; 2], PasswordHashError> {
+    if password.len() > PASSWORD_BYTES_MAX {
+        let why = format!("it is longer than {PASSWORD_BYTES_MAX} bytes");
+        return Err(PasswordHashError(why));
+    }
     let native = native_verifier(password.as_bytes());
     let native: String = native.iter().map(|b| format!("{b:02X}")).collect();
     let crypt = ShaCrypt::from(Algorithm::Sha256Crypt)

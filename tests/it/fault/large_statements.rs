@@ -5,10 +5,12 @@ use crate::harness::cluster::{connect_as, shared};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::wait::DEADLINE;
 use crate::operation::admin_api::get;
+use crate::security::logins;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
+use wire::reply::ErrPacket;
 
 /// A proxy with one worker, and a client that watches it.
 struct Bystander {
@@ -19,9 +21,10 @@ struct Bystander {
 impl Bystander {
     /// Also returns a connection for the abuse, whose database has the sharded table `t`.
     async fn start(database: &str) -> (Self, Conn) {
+        let users = users() + &logins::users();
         let settings = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
         let proxy =
-            ProxyProcess::start_with_env(database, &servers_of(shared(), 2), &users(), &settings);
+            ProxyProcess::start_with_env(database, &servers_of(shared(), 2), &users, &settings);
         let mut abuser = connect_as(proxy.port, "app", PASSWORD).await;
         let create = format!("CREATE DATABASE {database}; USE {database}");
         abuser.query_drop(create).await.unwrap();
@@ -192,4 +195,31 @@ async fn largest_statements_stay_within_memory() {
     ] {
         assert_eq!(bystander.error_code(&mut c, &statement).await, None);
     }
+}
+
+#[tokio::test]
+async fn long_patterns_and_passwords_are_refused() {
+    let (mut bystander, mut c) = Bystander::start("long_patterns").await;
+    // Without wildcards, so that a failure of this test does not crash the shared servers.
+    let long = "x".repeat(65_000);
+    for statement in [
+        format!("SHOW VARIABLES LIKE '{long}'"),
+        format!("SHOW TABLES LIKE '{long}'"),
+        format!("DESCRIBE t `{long}`"),
+        format!("PREPARE s FROM 'SHOW STATUS LIKE ''{long}'' '"),
+        format!("CREATE PROCEDURE p() BEGIN SHOW STATUS LIKE '{long}'; END"),
+    ] {
+        assert_eq!(bystander.error_code(&mut c, &statement).await, Some(1210));
+    }
+    let query = format!("EXPLAIN SELECT '{long}' LIKE '{long}'");
+    assert_eq!(bystander.error_code(&mut c, &query).await, None);
+    let port = bystander.proxy.port;
+    let mut raw = log_in(port, CAPABILITIES);
+    raw.send(0, format!("\x04t\0{long}").as_bytes());
+    assert_eq!(ErrPacket::decode(&raw.read().unwrap()).unwrap().code, 1210);
+
+    let create = format!("CREATE USER wordy IDENTIFIED BY '{long}'");
+    assert_eq!(bystander.error_code(&mut c, &create).await, Some(1819));
+    let login = logins::log_in(port, "sha2", &long, true);
+    assert_eq!(bystander.beside("login", login).await, Err(1045));
 }

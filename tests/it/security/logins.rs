@@ -31,7 +31,8 @@ fn proxy() -> ProxyProcess {
     ProxyProcess::start("logins", &servers_of(shared(), 2), &users())
 }
 
-async fn log_in(port: u16, user: &str, password: &str, tls: bool) -> Result<(), u16> {
+/// Logs in and runs a query, or returns the error code.
+pub async fn log_in(port: u16, user: &str, password: &str, tls: bool) -> Result<(), u16> {
     let ssl = SslOpts::default().with_danger_accept_invalid_certs(true);
     let opts = OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")

@@ -14,6 +14,7 @@ use router::accounts::{AccountPlan, AccountSession, chosen_roles};
 use sql::ObjectName;
 use sql::account::{AccountStatement, RoleChoice, Secret};
 use sql::cursor::Cursor;
+use wire::password::PASSWORD_BYTES_MAX;
 
 /// Commits the open transaction, then executes an account management statement.
 pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<'_>) -> ExecResult {
@@ -169,6 +170,10 @@ impl DdlExecutor<'_> {
 async fn verifiers(secret: &Secret) -> Result<Verifiers, ExecError> {
     let password = match secret {
         Secret::Hash(hash) => return Ok(Verifiers(vec![hash.clone()])),
+        Secret::Password(password) if password.len() > PASSWORD_BYTES_MAX => {
+            let max = PASSWORD_BYTES_MAX;
+            return Err(LoginError::PasswordTooLong { max }.into());
+        }
         Secret::Password(password) => password.clone(),
     };
     let hashed = tokio::task::spawn_blocking(move || wire::password::verifiers(&password)).await;
