@@ -97,7 +97,7 @@ soak_part() {
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
     failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --skip random_faults --show-output ;;
-    failover-mysql) SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
+    failover-mysql) THREADS=${THREADS:-1} SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
     self-healing)
       run "$1" "--test it" ha::faults::random_faults --show-output && on_mysql 8.4 mysql::faults --show-output ;;
     backup)
@@ -129,7 +129,7 @@ soak_part() {
     package) make install-package-test-tools && tests/deploy/package.sh ;;
     ansible) make install-package-test-tools && tests/deploy/ansible.sh ;;
     helm) make install-image-tools && tests/deploy/helm/run.sh ;;
-    mysql-*) on_mysql "${1#mysql-}" mysql:: ;;
+    mysql-*) on_mysql "${1#mysql-}" mysql:: --skip mysql::faults ;;
     *) printf 'There is no part %s. The parts are:\n%s\n' "$1" "$parts" >&2; return 1 ;;
   esac
 }

@@ -42,6 +42,8 @@ pub struct FailoverMachine {
     retries: BTreeMap<InstanceTask, (Duration, Duration)>,
     /// For each replica with damaged replication files: how often they have been reset.
     resets: BTreeMap<InstanceId, u32>,
+    /// Replicas that were rebuilt for such damage, and have not replicated since.
+    rebuilt: BTreeSet<InstanceId>,
     /// For each quarantined replica: its position when its errant transactions were saved.
     saved: BTreeMap<InstanceId, GtidSet>,
     /// Until when no optional step is tried.

@@ -38,7 +38,7 @@ ALTER TABLE tree ADD n INT, ALGORITHM = COPY
 CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)
 refused on postgres: CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
-UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
+refused on compensating: UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
 SELECT j, n, JSON_TYPE(JSON_EXTRACT(j, '$.d')) AS kind FROM docs WHERE id = 1
 -- A rejected schema change has no effect.
 CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL) COMMENT 'shard by hash(k)'

@@ -63,7 +63,7 @@ SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
 -- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
-UPDATE s JOIN o ON o.id = s.id SET y = g
+refused on compensating: UPDATE s JOIN o ON o.id = s.id SET y = g
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
 refused on compensating: UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id

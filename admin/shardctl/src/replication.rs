@@ -9,11 +9,14 @@ use admin_types::command::{AdminCommand, CommandResponse};
 use admin_types::instance::{InstanceView, ReplicationCommand};
 use admin_types::shard::ShardView;
 use catalog::ChangeResult;
+use catalog::replication::PrimaryChangePhase;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for a step that shows no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the cluster lets the candidate of a switchover catch up.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long to wait for a shard to be protected again, once it has a new primary.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -90,7 +93,12 @@ impl Submitted {
         let ChangeResult::Done { epoch } = self.response.result else {
             return Err(format!("unexpected response: {:?}", self.response.result).into());
         };
-        let poller = Poller::new();
+        let mut poller = Poller::new();
+        let is_preparing = |instance: &InstanceView| {
+            let change = instance.change.as_deref().unwrap_or_default();
+            instance.shard == shard && change.ends_with(PrimaryChangePhase::Preparing.name())
+        };
+        let began = Instant::now();
         loop {
             let shards: Vec<ShardView> = client.get("/v1/shards").await?;
             let found = shards.into_iter().find(|s| s.name == shard);
@@ -104,6 +112,11 @@ impl Submitted {
             let now = format!("The primary of shard {shard} is {primary} ({host}:{port}).");
             match view.last_outcome.filter(|outcome| outcome.epoch >= epoch) {
                 None => {
+                    if began.elapsed() < PREPARE_TIMEOUT
+                        && instances(client).await?.iter().any(is_preparing)
+                    {
+                        poller.progressed();
+                    }
                     poller
                         .pause(&format!("the primary of shard {shard} is being replaced"))
                         .await?

@@ -40,10 +40,12 @@ impl FailoverMachine {
             }
             let is_stopped = status.source.as_ref().is_some_and(|s| !s.is_applying);
             let replicates = |status: &ServerStatus| status.replicates_from(set.shard.primary());
-            if !replica.is_active()
-                || (replicates(status) && set.earlier(replica).is_some_and(replicates))
-            {
+            if !replica.is_active() {
+                let was_damaged = self.resets.remove(&replica.id).is_some();
+                self.rebuilt.extend(was_damaged.then_some(replica.id));
+            } else if replicates(status) && set.earlier(replica).is_some_and(replicates) {
                 self.resets.remove(&replica.id);
+                self.rebuilt.remove(&replica.id);
             } else if is_stopped && (has_failed_to_start || status.cannot_read_relay_log()) {
                 self.resets.entry(replica.id).or_default();
             }
@@ -99,7 +101,8 @@ impl FailoverMachine {
                 .then_some("its errant transactions are saved in shardwright_sys.errant_binlog");
         }
         let is_hopeless = *self.resets.get(&replica.id)? >= RESETS_MAX;
-        (is_hopeless && set.errant(replica)?.is_empty())
+        // What one rebuild has not cured, another will not.
+        (is_hopeless && !self.rebuilt.contains(&replica.id) && set.errant(replica)?.is_empty())
             .then_some("resetting its replication did not help")
     }
 }

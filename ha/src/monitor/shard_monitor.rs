@@ -14,6 +14,7 @@ use crate::topology::{PositionHistory, SyncPoint};
 use catalog::replication::{LeaderCommand, LeaderStep, PrimaryChangePhase};
 use catalog::{Catalog, Change, Command, InstanceId, Shard, ShardId};
 use futures_util::future::join_all;
+use meta_client::MetaError;
 use meta_client::clock::now_ms;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -272,13 +273,14 @@ impl ShardMonitor {
         let proposed = self.monitor.meta.propose_as(AUDIT_USER, command, None);
         let error = match timeout(ACTION_TIMEOUT, proposed).await {
             Ok(Ok(_)) => return IDLE_PAUSE,
+            Ok(Err(refusal @ MetaError::Rejected(_))) if is_optional => {
+                self.machine.record_refusal(self.started.elapsed());
+                refusal.to_string()
+            }
             Ok(Err(error)) => error.to_string(),
             Err(_) => "the metadata service does not respond".to_string(),
         };
         tracing::warn!(shard = shard.name, %error, "cannot record a replication step");
-        if is_optional {
-            self.machine.record_refusal(self.started.elapsed());
-        }
         IDLE_PAUSE
     }
 

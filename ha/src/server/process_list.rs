@@ -109,8 +109,9 @@ impl InstanceConn {
         if threads.is_empty() {
             return Ok(None);
         }
+        // A statement that rolls back is in `query end` too, for as long as that takes.
         let sql = "SELECT trx_mysql_thread_id AS id, trx_rows_modified AS changed \
-            FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0";
+            FROM information_schema.INNODB_TRX WHERE trx_rows_modified > 0 AND trx_state <> 'ROLLING BACK'";
         let writers = self.rows(sql).await?;
         let changed_rows = |thread: &Thread| {
             let own = writers

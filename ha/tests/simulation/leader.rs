@@ -70,7 +70,9 @@ impl World {
     fn run_provisioning_jobs(&mut self) {
         let shard = self.shard().clone();
         let primary = self.primary();
-        if shard.replication.change.is_some()
+        // A job takes longer than a round of probes.
+        if self.leader.last_round != Some((shard.term, shard.replication.version))
+            || shard.replication.change.is_some()
             || !self.servers.all[primary].is_primary_of(shard.term)
         {
             return;

@@ -303,7 +303,6 @@ impl Servers {
                 }],
             ),
             source,
-            ..ServerStatus::default()
         })
     }
 

@@ -43,11 +43,11 @@ async fn survive(faults: &[Fault], zones: [&[&str]; 2], mysql: Option<&Path>) {
         transfers.stop().await;
         cluster.audit(&what).await;
         let result = format!(
-            "{what}: commits after {outage:.1?}, healed in {healed:.1?}, {rebuilds} rebuilds"
+            "{what}: commits after {outage:.1?}, healed in {healed:.1?}, {rebuilds} rebuilds\n"
         );
         // The output appears only at the end; the log shows the progress.
-        writeln!(std::io::stderr(), "{result}").unwrap();
-        println!("{result}");
+        std::io::stderr().write_all(result.as_bytes()).unwrap();
+        print!("{result}");
     }
 }
 

@@ -171,6 +171,8 @@ async fn check_key_updates(name: &str, mode: &'static str) {
         .unwrap();
     assert_eq!(values(&mut c).await, [1, 3]);
 
+    // Timeouts grow on a busy machine, and the frozen proxy must stay registered until they expire.
+    bed.cluster.set("fence_after_ms", "3600000");
     signal("-STOP", second.pid());
     let (code, text) = error_of(&mut mover, &change).await;
     signal("-CONT", second.pid());

@@ -147,6 +147,8 @@ async fn ddl_reaches_all_proxies_before_it_returns() {
         let rows: Vec<u32> = one.query(format!("SELECT id FROM two.t{n}")).await.unwrap();
         assert_eq!(rows.len(), 3);
     }
+    // Timeouts grow on a busy machine, and the frozen proxy must stay registered until they expire.
+    cluster.set("fence_after_ms", "3600000");
     // While a proxy is unresponsive, schema changes fail instead of happening without its knowledge.
     signal("-STOP", second.pid());
     let (code, text) = error_of(&mut c, "ALTER TABLE two.t0 ADD COLUMN v INT").await;

@@ -187,6 +187,8 @@ async fn frozen_proxy_is_reported_and_blocks_no_session() {
     let mut patient = connect_as(second.port, "app", "pw").await;
     let theirs = connect_as(third.port, "app", "pw").await;
     assert_eq!(column(&mut c, "SHOW PROCESSLIST", "Id").await.len(), 3);
+    // Timeouts grow on a busy machine, and the frozen proxy must stay registered until they expire.
+    cluster.first.set("fence_after_ms", "3600000");
     signal("-STOP", third.pid());
 
     let rows = column(&mut c, "SHOW PROXY SESSIONS", "Command");

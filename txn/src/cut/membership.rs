@@ -250,7 +250,9 @@ impl ProxyMembership {
     async fn is_frozen_and_fenceable(&self, proxy: &ProxyView, shards: &[ShardId]) -> bool {
         let catalog = self.meta.watch().borrow().clone();
         let limit_ms = catalog.integer_setting("fence_after_ms") / FROZEN_DIVISOR;
-        let limit = Duration::from_millis(limit_ms.max(FROZEN_AFTER_MS_MIN));
+        // While its lease lasts, a proxy does not count as disconnected.
+        let lease_ms = catalog.integer_setting("lease_ms");
+        let limit = Duration::from_millis(limit_ms.max(lease_ms).max(FROZEN_AFTER_MS_MIN));
         let is_managed = self.shards.all().values().all(|h| h.manager.is_some());
         if proxy.resharding_worker || !is_managed || !self.peers.is_frozen(proxy, limit) {
             return false;

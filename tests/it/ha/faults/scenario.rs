@@ -22,6 +22,8 @@ pub enum Fault {
     Shutdown,
     FullDisk,
     HungDisk,
+    /// A lock blocks all commits, which is no reason for a failover.
+    GlobalReadLock,
     /// Its successor is killed too, within `failover_interval_s`.
     SecondKill,
     /// It is killed while the disk of a replica is full.
@@ -29,7 +31,7 @@ pub enum Fault {
     HungReplicaDisk,
     /// All servers and proxies lose power, and one replica stays down.
     PowerCut,
-    /// A replica loses power, and files of its relay log.
+    /// The proxies and a replica lose power, and the replica files of its relay log.
     DamagedRelayLog,
     /// A switchover while one replica applies nothing.
     BlockedReplica,
@@ -40,13 +42,14 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Fault; 15] = [
+    pub const ALL: [Fault; 16] = [
         Fault::Kill,
         Fault::Freeze,
         Fault::Partition,
         Fault::Shutdown,
         Fault::FullDisk,
         Fault::HungDisk,
+        Fault::GlobalReadLock,
         Fault::SecondKill,
         Fault::FullReplicaDisk,
         Fault::HungReplicaDisk,
@@ -78,6 +81,7 @@ impl Scenario<'_> {
             Fault::Partition => self.partition().await,
             Fault::FullDisk => self.stall_primary(Disk::fill).await,
             Fault::HungDisk => self.stall_primary(Disk::freeze).await,
+            Fault::GlobalReadLock => self.block_commits().await,
             Fault::SecondKill => self.kill_twice().await,
             Fault::FullReplicaDisk => self.fill_replica_and_kill().await,
             Fault::HungReplicaDisk => {
@@ -158,6 +162,14 @@ impl Scenario<'_> {
         let outage = self.failover().await;
         self.until_reported("free space on its disk").await;
         outage
+    }
+
+    async fn block_commits(&mut self) -> Duration {
+        let mut holder = self.member(0).connect().await;
+        let longer_than_a_stall = "DO SLEEP(12)";
+        run(&mut holder, &["FLUSH TABLES WITH READ LOCK", longer_than_a_stall, "UNLOCK TABLES"]).await;
+        assert_eq!(self.primary().await, self.members[0]);
+        self.first_commit().await
     }
 
     async fn partition(&mut self) -> Duration {
@@ -246,7 +258,11 @@ impl Scenario<'_> {
             }
         }
         self.cluster.proxies.iter_mut().for_each(Host::revive);
-        self.first_commit().await
+        let outage = self.first_commit().await;
+        self.cluster
+            .until_output(&["instance", "list"], "start its server")
+            .await;
+        outage
     }
 
     async fn damage_relay_log(&mut self) -> Duration {
@@ -255,6 +271,8 @@ impl Scenario<'_> {
         } else {
             "relay-log.info"
         };
+        // A leader that saw the replica fail would attach it anew, whatever its files hold.
+        self.cluster.proxies.iter_mut().for_each(Host::kill);
         self.member(1).kill();
         for file in std::fs::read_dir(self.member(1).data_dir())
             .unwrap()
@@ -264,10 +282,10 @@ impl Scenario<'_> {
                 std::fs::write(file.path(), "").unwrap();
             }
         }
+        self.member(1).revive();
+        self.member(1).connect().await;
+        self.cluster.proxies.iter_mut().for_each(Host::revive);
         let outage = self.first_commit().await;
-        self.cluster
-            .until_output(&["instance", "list"], "start its server")
-            .await;
         assert_eq!(self.cluster.repair().await, 0);
         outage
     }
