@@ -3,7 +3,7 @@
 use crate::observation::{ProbeFailure, ReceiverState, ReplicaSet, ServerStatus};
 use catalog::replication::FailoverMode;
 use catalog::{Instance, InstanceId, InstanceState};
-use shard::TermMarker;
+use shard::{GtidSet, TermMarker};
 use std::time::Duration;
 
 /// The state of a shard's primary.
@@ -332,20 +332,27 @@ fn instance_problem(set: &ReplicaSet<'_>, instance: &Instance) -> Option<(Proble
 /// Returns true if all errant transactions of a quarantined replica come from primaries that were replaced
 /// without loss, so that it is rebuilt once they are saved.
 pub fn is_due_for_rebuild(set: &ReplicaSet<'_>, replica: &Instance) -> bool {
+    matches!(replica.state, InstanceState::Quarantined { .. })
+        && set
+            .errant(replica)
+            .is_some_and(|errant| allows_rebuild(set, &errant))
+}
+
+fn allows_rebuild(set: &ReplicaSet<'_>, errant: &GtidSet) -> bool {
     let failed = &set.shard.replication.failed_primaries;
-    let errant = set.errant(replica).filter(|errant| !errant.is_empty());
     set.policy.rebuilds
-        && matches!(replica.state, InstanceState::Quarantined { .. })
-        && errant.is_some_and(|errant| errant.servers().all(|server| failed.contains(&server)))
+        && !errant.is_empty()
+        && errant.servers().all(|server| failed.contains(&server))
 }
 
 fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemKind, String)> {
     let rebuild = format!("shardctl instance rebuild {}", replica.name);
     if let InstanceState::Quarantined { errant } = &replica.state {
-        let advice = if is_due_for_rebuild(set, replica) {
+        let known = set.errant(replica).or_else(|| errant.parse().ok());
+        let advice = if known.is_some_and(|errant| allows_rebuild(set, &errant)) {
             "it is rebuilt once they are saved: if this lasts, see shardctl audit".to_string()
         } else {
-            format!("run {rebuild}")
+            format!("copy them from its binlog if you need them, then run {rebuild}")
         };
         let text = format!("it has transactions that the primary lacks ({errant}); {advice}");
         return Some((ProblemKind::InstanceQuarantined, text));

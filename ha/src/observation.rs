@@ -16,8 +16,8 @@ use std::time::Duration;
 const ACCESS_DENIED: u32 = 1045;
 /// ER_SLAVE_RELAY_LOG_WRITE_FAILURE, on MariaDB and on MySQL.
 const RELAY_LOG_WRITE_FAILURE: [u32; 2] = [1595, 13122];
-/// ER_SLAVE_RELAY_LOG_READ_FAILURE, on MariaDB and on MySQL.
-const RELAY_LOG_READ_FAILURE: [u32; 2] = [1594, 13121];
+/// ER_SLAVE_RELAY_LOG_READ_FAILURE, and ER_SLAVE_FATAL_ERROR for a file without a header, on both servers.
+const RELAY_LOG_READ_FAILURE: [u32; 4] = [1594, 13121, 1593, 13117];
 
 /// The cluster settings that govern failover.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,6 +11,8 @@ const TOKENS_MAX: usize = 1_000_000;
 
 /// Maximum length of a pattern for names. Servers match these by recursion, without checking their stack.
 const PATTERN_BYTES_MAX: usize = 1024;
+/// Maximum number of `%` in it. Matching takes time exponential in that, and KILL does not end it.
+const PATTERN_WILDCARDS_MAX: usize = 5;
 
 /// Classifies a statement, unless it is too large.
 pub(crate) fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Result<Statement, SqlError> {
@@ -40,11 +42,14 @@ fn row_tokens(statement: &Statement) -> usize {
     0
 }
 
-/// Refuses a pattern for names that could crash a server.
+/// Refuses a pattern for names that could crash or occupy a server.
 pub fn check_pattern(pattern: &[u8]) -> Result<(), SqlError> {
-    if pattern.len() > PATTERN_BYTES_MAX {
-        let max = PATTERN_BYTES_MAX;
-        return Err(SqlError::PatternTooLong { max });
+    let wildcards = pattern.iter().filter(|byte| **byte == b'%').count();
+    if pattern.len() > PATTERN_BYTES_MAX || wildcards > PATTERN_WILDCARDS_MAX {
+        return Err(SqlError::PatternTooLong {
+            max: PATTERN_BYTES_MAX,
+            wildcards: PATTERN_WILDCARDS_MAX,
+        });
     }
     Ok(())
 }

@@ -109,15 +109,19 @@ impl ErrantBinlog {
         let instance = quote_string(&self.replica.name, false);
         let gtids = self.executed.minus(&self.common);
         let mut conn = connect(primary).await?;
-        conn.run("SET autocommit = 1").await?;
         conn.run_write(TABLE).await?;
+        conn.run("BEGIN").await?;
         for (piece, bytes) in file.chunks(PIECE_BYTES).enumerate() {
-            let events = hex_of(bytes).to_uppercase();
+            let events = hex_of(bytes);
             let write = format!(
                 "REPLACE INTO shardwright_sys.errant_binlog (id, piece, instance, gtids, events) \
                  VALUES ('{id}', {piece}, {instance}, '{gtids}', X'{events}')"
             );
-            conn.run_write(&write).await?;
+            conn.run(&write).await?;
+        }
+        conn.run_write("COMMIT").await?;
+        for (piece, bytes) in file.chunks(PIECE_BYTES).enumerate() {
+            let events = hex_of(bytes).to_ascii_uppercase();
             let read = format!(
                 "SELECT HEX(events) FROM shardwright_sys.errant_binlog WHERE id = '{id}' AND piece = {piece}"
             );

@@ -64,6 +64,12 @@ impl Thread {
             .any(|verb| self.statement.starts_with(verb))
     }
 
+    /// Needs no `INNODB_TRX`, which stays outdated for as long as anyone polls it quickly.
+    fn commits_dml(&self) -> bool {
+        let mut verbs = ["insert", "update", "delete", "replace"].into_iter();
+        self.state.ends_with("commit") && verbs.any(|verb| self.statement.starts_with(verb))
+    }
+
     fn may_be_committing(&self) -> bool {
         self.waits_for_space()
             || COMMITTING.contains(&self.state.as_str())
@@ -120,7 +126,9 @@ impl InstanceConn {
             own.map(|row| number::<u64>(row, "changed"))
         };
         // DDL and large sorts pass through the same states, and may take any time.
-        threads.retain(|thread| thread.runs_commit_statement() || changed_rows(thread).is_some());
+        threads.retain(|thread| {
+            thread.runs_commit_statement() || thread.commits_dml() || changed_rows(thread).is_some()
+        });
         Ok((!threads.is_empty()).then(|| SlowCommit {
             rows: threads.iter().filter_map(changed_rows).sum(),
             waits_for_space: threads.iter().any(Thread::waits_for_space),

@@ -21,6 +21,6 @@ area! {
         "Planning the statement needs too much {resource}; use fewer tables, subqueries or expressions";
 
     /// The limit applies to SHOW, DESCRIBE and COM_FIELD_LIST, where a very long pattern can crash a server.
-    PatternTooLong { max: usize } = ER_WRONG_ARGUMENTS, Mistake, No:
-        "The LIKE pattern is longer than {max} bytes; use a shorter one";
+    PatternTooLong { max: usize, wildcards: usize } = ER_WRONG_ARGUMENTS, Mistake, No:
+        "The LIKE pattern has more than {max} bytes or {wildcards} percent signs; use a shorter one";
 }

@@ -200,11 +200,12 @@ async fn largest_statements_stay_within_memory() {
 #[tokio::test]
 async fn long_patterns_and_passwords_are_refused() {
     let (mut bystander, mut c) = Bystander::start("long_patterns").await;
-    // Without wildcards, so that a failure of this test does not crash the shared servers.
+    // With few wildcards, so that a failure of this test does not crash the shared servers.
     let long = "x".repeat(65_000);
     for statement in [
         format!("SHOW VARIABLES LIKE '{long}'"),
         format!("SHOW TABLES LIKE '{long}'"),
+        "SHOW TABLES LIKE '%%%%%%#'".to_string(),
         format!("DESCRIBE t `{long}`"),
         format!("PREPARE s FROM 'SHOW STATUS LIKE ''{long}'' '"),
         format!("CREATE PROCEDURE p() BEGIN SHOW STATUS LIKE '{long}'; END"),

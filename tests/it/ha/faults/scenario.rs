@@ -167,7 +167,15 @@ impl Scenario<'_> {
     async fn block_commits(&mut self) -> Duration {
         let mut holder = self.member(0).connect().await;
         let longer_than_a_stall = "DO SLEEP(12)";
-        run(&mut holder, &["FLUSH TABLES WITH READ LOCK", longer_than_a_stall, "UNLOCK TABLES"]).await;
+        run(
+            &mut holder,
+            &[
+                "FLUSH TABLES WITH READ LOCK",
+                longer_than_a_stall,
+                "UNLOCK TABLES",
+            ],
+        )
+        .await;
         assert_eq!(self.primary().await, self.members[0]);
         self.first_commit().await
     }
@@ -296,9 +304,15 @@ impl Scenario<'_> {
         began.elapsed()
     }
 
+    /// The replica applies no transfer until the connection is dropped.
+    async fn block_applier(&mut self, replica: usize) -> Conn {
+        let mut blocker = self.member(replica).connect().await;
+        run(&mut blocker, &["LOCK TABLES bank.entries_auto READ"]).await;
+        blocker
+    }
+
     async fn switch_over_past_blocked_replica(&mut self) -> Duration {
-        let mut blocker = self.member(1).connect().await;
-        run(&mut blocker, &["LOCK TABLES bank.moves READ"]).await;
+        let _blocker = self.block_applier(1).await;
         self.until_reported("check its load").await;
         let time = self.switch_over().await;
         assert_eq!(self.primary().await, self.members[2]);
@@ -311,14 +325,18 @@ impl Scenario<'_> {
         let key = keys_of(&mut client, 2).await[0];
         let table = "CREATE TABLE scanned (k INT, n INT, v INT) SHARD BY HASH (k)";
         run(&mut client, &[table]).await;
+        // MySQL hashes every row that it scans.
+        let side = if self.is_mysql { 40 } else { 120 };
         let rows = format!(
             "INSERT INTO bank.scanned WITH RECURSIVE d (n) AS (SELECT 1 UNION SELECT n + 1 FROM d \
-             WHERE n < 250) SELECT {key}, a.n + b.n, 0 FROM d a, d b"
+             WHERE n < {side}) SELECT {key}, a.n + b.n, 0 FROM d a, d b"
         );
         let last = format!("INSERT INTO bank.scanned VALUES ({key}, 0, 0)");
         let index = "SET sql_log_bin = 0; CREATE INDEX n ON bank.scanned (n)";
         run(&mut self.member(0).connect().await, &[&rows, &last, index]).await;
         let update = format!("UPDATE scanned SET v = v + 1 WHERE k = {key} AND n = 0");
+        // The backlog must not depend on the speed of the machine.
+        let blockers = [self.block_applier(1).await, self.block_applier(2).await];
         let writer = tokio::spawn(async move {
             loop {
                 client.query_drop(&update).await.unwrap();
@@ -327,6 +345,7 @@ impl Scenario<'_> {
         self.cluster
             .until_output(&["instance", "list"], "check its load")
             .await;
+        drop(blockers);
         let time = self.switch_over().await;
         assert!(!writer.is_finished());
         writer.abort();
