@@ -35,7 +35,12 @@ pub fn read(path: &Path) -> Result<Catalog, CacheError> {
     if crc != crc32fast::hash(json).to_le_bytes() {
         return Err(damaged("wrong checksum"));
     }
-    serde_json::from_slice(json).map_err(|e| CacheError::Damaged(e.to_string()))
+    let catalog: Catalog = serde_json::from_slice(json).map_err(|e| damaged(&e.to_string()))?;
+    // The checksum does not cover the signature.
+    if !bytes.starts_with(&magic(catalog.current_format())) {
+        return Err(damaged("wrong format version"));
+    }
+    Ok(catalog)
 }
 
 /// Atomically replaces the file with `catalog`.
