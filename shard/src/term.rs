@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Why a connection of an ended term fails.
-pub(crate) const REPLACED: &str = "the shard has a new primary; retry";
+pub(crate) const REPLACED: &str = "the shard has a new primary";
 
 /// What a server was last configured to be, and in which term.
 ///

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Timeout for connecting to one endpoint.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for read requests.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for changes. It is longer because a joining metadata node receives the whole state.

@@ -84,6 +84,20 @@ pub struct PeerReplies<T> {
     pub stale: Option<String>,
 }
 
+impl<T> PeerReplies<T> {
+    /// Returns a warning for each proxy that did not reply, and one if the proxy list may be stale. `missing`
+    /// says what a reply holds, in the plural: "sessions".
+    pub fn warnings(&self, missing: &str) -> Vec<String> {
+        let unreachable = |outcome: &PeerOutcome<T>| {
+            let why = outcome.result.as_ref().err()?;
+            let name = &outcome.proxy.name;
+            Some(format!("proxy {name} {why}; its {missing} are not listed"))
+        };
+        let unreachable = self.per_proxy.iter().filter_map(unreachable);
+        unreachable.chain(self.stale.clone()).collect()
+    }
+}
+
 pub(crate) struct Inner {
     pub(crate) config: PeersConfig,
     pub(crate) identity: Identity,

@@ -4,8 +4,8 @@
 use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
+use peers::PeerReplies;
 use peers::call::{SessionView, SessionsRequest};
-use peers::{PeerOutcome, PeerReplies};
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
@@ -44,23 +44,10 @@ pub(super) fn send_rows<T>(
     run: Run<'_>,
 ) -> Outcome {
     let mut diagnostics = Diagnostics::default();
-    for text in warning_texts(replies) {
+    for text in replies.warnings("sessions") {
         diagnostics.warn(WARNING_CODE, text);
     }
     super::send_partial_result(s, set, diagnostics, run)
-}
-
-/// Returns a warning text for each proxy that did not reply, and one if the proxy list may be stale.
-fn warning_texts<T>(replies: &PeerReplies<T>) -> Vec<String> {
-    let unreachable = |h: &PeerOutcome<T>| {
-        let why = h.result.as_ref().err()?;
-        Some(format!(
-            "proxy {} {why}; its sessions are not listed",
-            h.proxy.name
-        ))
-    };
-    let unreachable = replies.per_proxy.iter().filter_map(unreachable);
-    unreachable.chain(replies.stale.clone()).collect()
 }
 
 fn rows(replies: &PeerReplies<Vec<SessionView>>) -> ResultSet {
@@ -115,7 +102,7 @@ fn row(proxy: &str, s: &SessionView) -> [String; 11] {
 pub(super) mod tests {
     use super::*;
     use meta_client::ProxyView;
-    use peers::PeerError;
+    use peers::{PeerError, PeerOutcome};
 
     fn heard<T>(proxy: &str, result: Result<T, PeerError>) -> PeerOutcome<T> {
         PeerOutcome {
@@ -168,7 +155,7 @@ pub(super) mod tests {
         let text: Vec<_> = set.rows[1].iter().flatten().cloned().collect();
         assert_eq!(text[..2], ["two", "two:3306"]);
         assert!(text[2].contains("1000 ms"), "{text:?}");
-        assert_eq!(warning_texts(&asked()).len(), 1);
+        assert_eq!(asked().warnings("sessions").len(), 1);
     }
 
     #[test]
@@ -177,6 +164,6 @@ pub(super) mod tests {
             per_proxy: Vec::new(),
             stale: Some("the list is 9 s old".into()),
         };
-        assert_eq!(warning_texts(&old), ["the list is 9 s old"]);
+        assert_eq!(old.warnings("sessions"), ["the list is 9 s old"]);
     }
 }

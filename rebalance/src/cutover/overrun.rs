@@ -26,7 +26,8 @@ impl StageTimes {
         let spent: Duration = self.0.iter().map(|timed| timed.took).sum();
         let slowest = self.0.iter().max_by_key(|timed| timed.took);
         let slowest = slowest.map_or_else(String::new, |timed| {
-            let (took_ms, spent_ms) = (timed.took.as_millis(), spent.as_millis());
+            let took_ms = timed.took.as_millis();
+            let spent_ms = spent.as_millis();
             format!(
                 ": it spent {took_ms} of {spent_ms} ms {}",
                 activity(timed.stage)

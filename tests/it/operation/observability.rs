@@ -4,6 +4,7 @@
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::TestDir;
+use crate::harness::tier::by_tier;
 use crate::harness::wait::{DEADLINE, IN_SLEEP, until_statements, within_deadline};
 use crate::operation::admin_api::{get, http};
 use crate::operation::shardctl::ctl_ok;
@@ -397,9 +398,12 @@ const PAGE_BYTES_MAX: usize = 500 << 10;
 
 #[tokio::test]
 async fn dashboard_pages_stay_small_and_free_of_control_characters() {
-    let cluster = observed();
+    // Its statements would occupy a worker and fill the digest table of a shared cluster.
+    let cluster = &Cluster::start("odd-statements", 2, &[]);
     let mut c = table(cluster, "odd").await;
-    let ids: Vec<String> = (1..300_000).map(|n| n.to_string()).collect();
+    let ids: Vec<String> = (1..by_tier(30_000, 300_000))
+        .map(|n| n.to_string())
+        .collect();
     let long = format!(
         "SELECT v FROM t AS very_long WHERE id IN ({})",
         ids.join(",")

@@ -200,6 +200,9 @@ async fn frozen_proxy_is_reported_and_blocks_no_session() {
         messages.len() == 1 && messages[0].contains("proxy third"),
         "{messages:?}"
     );
+    column(&mut c, "SELECT db FROM shardwright.digests", "db").await;
+    let messages = warnings(&mut c).await;
+    assert!(messages.concat().contains("proxy third"), "{messages:?}");
     let states = column(&mut c, "SHOW FULL PROCESSLIST", "Info").await;
     assert!(
         states.iter().any(|s| s.contains("proxy third")),

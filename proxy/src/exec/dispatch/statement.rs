@@ -127,7 +127,9 @@ pub(crate) async fn system_table_query(
         Local::ServerTables(names) => {
             Some(server_tables::rewrite_query(s, names, run, warnings).await?)
         }
-        Local::VirtualTables(names) => Some(virtual_tables::rewrite_query(s, names, run).await?),
+        Local::VirtualTables(names) => {
+            Some(virtual_tables::rewrite_query(s, names, run, warnings).await?)
+        }
         _ => None,
     })
 }

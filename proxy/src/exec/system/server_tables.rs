@@ -12,6 +12,7 @@ use crate::session::{ExecError, Session};
 use catalog::{Privilege, TableName};
 use errors::PrivilegeError;
 use peers::call::{SessionView, SessionsRequest};
+use peers::{PeerReplies, Rpc};
 use router::server_tables::{ServerTable, ServerTableName, column_name};
 use std::collections::BTreeMap;
 
@@ -114,28 +115,24 @@ async fn sessions(
     warnings: &mut Diagnostics,
 ) -> Result<Rows, ExecError> {
     let visible_to = s.client.view_scope(run.catalog)?;
-    let peers = s.worker.shared.peers.clone();
-    let replies = s
-        .cancellable(peers.call_all(SessionsRequest { visible_to }))
-        .await?;
+    let replies = ask_proxies(s, SessionsRequest { visible_to }, warnings).await?;
     let row = |session: &SessionView| Vec::from_iter(columns.iter().map(|c| cell(session, &c.0)));
-    let mut rows = Vec::new();
-    for reply in &replies.per_proxy {
-        match &reply.result {
-            Ok(sessions) => rows.extend(sessions.iter().map(row)),
-            Err(why) => {
-                let text = format!(
-                    "proxy {} {why}; its sessions are not listed",
-                    reply.proxy.name
-                );
-                warnings.warn(WARNING_CODE, text);
-            }
-        }
+    let lists = replies.per_proxy.iter().flat_map(|reply| &reply.result);
+    Ok(lists.flatten().map(row).collect())
+}
+
+/// Calls all proxies, and adds a warning for each one whose rows are missing.
+pub(super) async fn ask_proxies<A: Rpc>(
+    s: &mut Session,
+    request: A,
+    warnings: &mut Diagnostics,
+) -> Result<PeerReplies<A::Reply>, ExecError> {
+    let peers = s.worker.shared.peers.clone();
+    let replies = s.cancellable(peers.call_all(request)).await?;
+    for text in replies.warnings("rows") {
+        warnings.warn(WARNING_CODE, text);
     }
-    if let Some(why) = replies.stale {
-        warnings.warn(WARNING_CODE, why);
-    }
-    Ok(rows)
+    Ok(replies)
 }
 
 fn cell(session: &SessionView, column: &str) -> Cell {

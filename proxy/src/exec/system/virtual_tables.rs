@@ -9,6 +9,7 @@ use self::cell::{Cell, Rows};
 use self::columns::ColumnKind;
 use super::table_substitution::{Substitution, substitute_tables};
 use crate::exec::Run;
+use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use errors::PrivilegeError;
 use peers::SessionScope;
@@ -16,11 +17,12 @@ use router::listing;
 use router::virtual_tables::{VirtualName, VirtualTable};
 use sql::ident::quote_string;
 
-/// Returns the query with each virtual table replaced by its rows.
+/// Returns the query with each virtual table replaced by its rows, and adds the warnings for the client.
 pub(crate) async fn rewrite_query(
     s: &mut Session,
     names: &[VirtualName],
     run: Run<'_>,
+    warnings: &mut Diagnostics,
 ) -> Result<Vec<u8>, ExecError> {
     let visibility = s.client.view_scope(run.catalog)?;
     let raw = s.client.settings.mode.no_backslash_escapes;
@@ -32,7 +34,7 @@ pub(crate) async fn rewrite_query(
             Some((_, query)) => query.clone(),
             None => {
                 check_access(&visibility, name.table)?;
-                let rows = rows::of(s, name.table, &visibility, run.catalog).await?;
+                let rows = rows::of(s, name.table, &visibility, run.catalog, warnings).await?;
                 let query = rows_query(columns::of(name.table), &rows, raw, mariadb);
                 known.push((name.table, query.clone()));
                 query

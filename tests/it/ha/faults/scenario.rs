@@ -279,7 +279,7 @@ impl Scenario<'_> {
         } else {
             "relay-log.info"
         };
-        // A leader that saw the replica fail would attach it anew, whatever its files hold.
+        // A leader that saw the replica fail would reattach it, whatever its files hold.
         self.cluster.proxies.iter_mut().for_each(Host::kill);
         self.member(1).kill();
         for file in std::fs::read_dir(self.member(1).data_dir())

@@ -4,7 +4,7 @@
 //! failure.
 
 use crate::cli::Format;
-use crate::client::is_loopback;
+use crate::client::{CONNECT_TIMEOUT, is_loopback};
 use crate::output::json;
 use crate::{CliError, CliResult};
 use clap::Args;
@@ -173,7 +173,8 @@ fn client(args: &InitArgs, ca: Option<&Path>) -> Result<Http, CliError> {
     let tls = ca.map(tls::client_config);
     let tls = tls.transpose().map_err(|e| e.to_string())?;
     let token = meta_client::token::first_in(&tokens);
-    Ok(Http::new(token, tls).map_err(|e| e.to_string())?)
+    let http = Http::with_connect_timeout(token, tls, CONNECT_TIMEOUT);
+    Ok(http.map_err(|e| e.to_string())?)
 }
 
 impl<'a> Initializer<'a> {
@@ -185,7 +186,9 @@ impl<'a> Initializer<'a> {
             return self.add_missing(&nodes, cluster).await;
         }
         // An unreachable node may be a member, and a second service would split the cluster.
-        if let Some(why) = nodes.iter().find_map(|node| node.1.as_ref().err()) {
+        let unreachable = Vec::from_iter(nodes.iter().filter_map(|node| node.1.clone().err()));
+        if !unreachable.is_empty() {
+            let why = unreachable.join("; ");
             let why = format!("{why}; a service is bootstrapped only if all nodes respond");
             return Err(Obstacle::Transient(why));
         }

@@ -4,6 +4,8 @@ mod cluster;
 mod statements;
 
 use super::cell::{ROWS_MAX, Rows};
+use crate::exec::system::server_tables::ask_proxies;
+use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use peers::SessionScope;
@@ -21,8 +23,8 @@ pub(super) async fn of(
     table: VirtualTable,
     visibility: &SessionScope,
     catalog: &Catalog,
+    warnings: &mut Diagnostics,
 ) -> Result<Rows, ExecError> {
-    let peers = s.worker.shared.peers.clone();
     Ok(match table {
         VirtualTable::Digests => {
             let request = DigestsRequest {
@@ -30,7 +32,7 @@ pub(super) async fn of(
                 limit: ROWS_MAX,
                 only: None,
             };
-            statements::digests(s.cancellable(peers.call_all(request)).await?)
+            statements::digests(ask_proxies(s, request, warnings).await?)
         }
         VirtualTable::SlowLog => {
             let request = SlowLogRequest {
@@ -38,18 +40,16 @@ pub(super) async fn of(
                 digest: None,
                 limit: ROWS_MAX,
             };
-            statements::slow_log(s.cancellable(peers.call_all(request)).await?)
+            statements::slow_log(ask_proxies(s, request, warnings).await?)
         }
         VirtualTable::Sessions => {
             let visible_to = visibility.clone();
-            let request = peers.call_all(SessionsRequest { visible_to });
-            statements::sessions(s.cancellable(request).await?)
+            let request = SessionsRequest { visible_to };
+            statements::sessions(ask_proxies(s, request, warnings).await?)
         }
         VirtualTable::Shards => cluster::shards(s, catalog),
         VirtualTable::Instances => cluster::instances(s, catalog),
-        VirtualTable::Pools => {
-            cluster::pools(&s.cancellable(peers.call_all(CountersRequest {})).await?)
-        }
+        VirtualTable::Pools => cluster::pools(&ask_proxies(s, CountersRequest {}, warnings).await?),
         VirtualTable::GlobalTransactions => {
             let shared = s.worker.shared.clone();
             let mut servers = ShardConnections::new(&shared.directory, catalog);
@@ -57,11 +57,8 @@ pub(super) async fn of(
             cluster::global_transactions(catalog, &found)
         }
         VirtualTable::Partitions => {
-            let replies = s
-                .cancellable(peers.call_all(PartitionsRequest {}))
-                .await?
-                .per_proxy;
-            let loads = replies.into_iter().filter_map(|h| h.result.ok());
+            let replies = ask_proxies(s, PartitionsRequest {}, warnings).await?;
+            let loads = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
             let loads = merge_partitions(loads);
             let shards = s.worker.shared.shards();
             let known = s.worker.shared.sizes.clone();
