@@ -76,6 +76,10 @@ impl Thread {
             || (self.state == "starting" && self.runs_commit_statement())
     }
 
+    fn waits_for_lock(&self) -> bool {
+        self.state.starts_with("waiting for ") && self.state.ends_with(" lock")
+    }
+
     fn writes_relay_log(&self) -> bool {
         self.is_system && (self.waits_for_space() || self.state.starts_with("queueing"))
     }
@@ -111,6 +115,14 @@ impl InstanceConn {
 
     async fn find_slow_commit(&mut self) -> Result<Option<SlowCommit>, InstanceError> {
         let mut threads = self.threads().await?;
+        // On MySQL, recovery's XA COMMIT queues behind the session's, in a state that does not say so.
+        let commits_branch = |thread: &Thread| thread.statement.starts_with("xa commit");
+        if threads
+            .iter()
+            .any(|t| commits_branch(t) && t.waits_for_lock())
+        {
+            threads.retain(|thread| !(commits_branch(thread) && thread.state == "starting"));
+        }
         threads.retain(|thread| thread.age_s >= SLOW_S && thread.may_be_committing());
         if threads.is_empty() {
             return Ok(None);
@@ -153,11 +165,10 @@ impl InstanceConn {
         &mut self,
         behind_s: u64,
     ) -> Result<bool, InstanceError> {
-        let waits = |t: &Thread| t.state.starts_with("waiting for ") && t.state.ends_with(" lock");
         let threads = self.threads().await?;
         Ok(threads
             .iter()
-            .any(|t| t.is_system && waits(t) && t.age_s >= behind_s))
+            .any(|t| t.is_system && t.waits_for_lock() && t.age_s >= behind_s))
     }
 
     /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for.

@@ -166,16 +166,23 @@ impl Scenario<'_> {
 
     async fn block_commits(&mut self) -> Duration {
         let mut holder = self.member(0).connect().await;
-        let longer_than_a_stall = "DO SLEEP(12)";
-        run(
-            &mut holder,
-            &[
-                "FLUSH TABLES WITH READ LOCK",
-                longer_than_a_stall,
-                "UNLOCK TABLES",
-            ],
-        )
-        .await;
+        let mut session = self.member(0).connect().await;
+        let mut recovery = self.member(0).connect().await;
+        if self.is_mysql {
+            run(
+                &mut session,
+                &["XA START 'held'", "XA END 'held'", "XA PREPARE 'held'"],
+            )
+            .await;
+        }
+        run(&mut holder, &["FLUSH TABLES WITH READ LOCK"]).await;
+        let longer_than_a_stall = ["DO SLEEP(12)", "UNLOCK TABLES"];
+        // One commit waits for the lock, and the other for the first.
+        let _ = tokio::join!(
+            session.query_drop("XA COMMIT 'held'"),
+            recovery.query_drop("XA COMMIT 'held'"),
+            run(&mut holder, &longer_than_a_stall),
+        );
         assert_eq!(self.primary().await, self.members[0]);
         self.first_commit().await
     }
