@@ -51,8 +51,11 @@ impl Definers {
         else {
             return true;
         };
-        let is_current = |done: &DefinerSync| done.is_current(catalog, manager);
-        if self.0.borrow().get(shard).is_some_and(is_current) {
+        if let Some(done) = self.0.borrow_mut().get_mut(shard)
+            && done.is_current(catalog, manager)
+        {
+            // The next round then compares only the epoch.
+            done.catalog = catalog.clone();
             return true;
         }
         let task = tokio::time::timeout(SHARD_TIMEOUT, sync_shard(cluster, manager));

@@ -11,7 +11,7 @@ use shard::account::{
     server_grants,
 };
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +30,26 @@ struct ShardAccounts {
     /// Logins of the per-privilege-set accounts.
     logins: Arc<AccountsOnShard>,
     granted: BTreeMap<AccountId, Rc<AccountGrants>>,
-    /// The catalog epoch and the number of privilege sets for which nothing was missing.
-    complete_for: Option<(u64, usize)>,
+    /// The inputs for which nothing was missing.
+    complete_for: Option<Rc<GrantInputs>>,
+}
+
+/// What the wanted accounts are derived from. Deriving them takes long with many users and databases.
+struct GrantInputs {
+    epoch: u64,
+    privilege_sets: usize,
+    databases: BTreeSet<String>,
+}
+
+impl ShardAccounts {
+    /// Returns true if nothing can be missing for `inputs`, because they differ at most in their epoch.
+    fn is_complete_for(&self, inputs: &GrantInputs) -> bool {
+        let is_same = |known: &Rc<GrantInputs>| {
+            known.privilege_sets == inputs.privilege_sets && known.databases == inputs.databases
+        };
+        let follows_epoch = self.granted.values().any(|grants| grants.epoch.is_some());
+        !follows_epoch && self.complete_for.as_ref().is_some_and(is_same)
+    }
 }
 
 /// The privileges of one account.
@@ -125,13 +143,13 @@ impl OwnAccounts {
     }
 
     /// Lists all accounts that should exist, with their privileges.
-    fn wanted(&self, catalog: &Catalog) -> Vec<(AccountName, AccountGrants)> {
-        let (incarnation, databases) = (self.incarnation.get(), databases(catalog));
+    fn wanted(&self, inputs: &GrantInputs) -> Vec<(AccountName, AccountGrants)> {
+        let incarnation = self.incarnation.get();
         let entry = |name: AccountName, set: &Grants| {
             let grants = AccountGrants {
                 of_users: set.clone(),
-                on_server: server_grants(name.id, set, &databases),
-                epoch: set.has_routine_grants().then_some(catalog.epoch),
+                on_server: server_grants(name.id, set, &inputs.databases),
+                epoch: set.has_routine_grants().then_some(inputs.epoch),
             };
             (name, grants)
         };
@@ -155,19 +173,31 @@ impl OwnAccounts {
             return Ok(());
         }
         let shard_accounts = self.on_shard(manager)?;
-        let version = Some((catalog.epoch, self.book.count()));
-        if shard_accounts.complete_for == version {
+        let privilege_sets = self.book.count();
+        if let Some(known) = &shard_accounts.complete_for
+            && known.epoch == catalog.epoch
+            && known.privilege_sets == privilege_sets
+        {
             return Ok(());
         }
-        let mut missing = self.wanted(catalog);
+        let inputs = GrantInputs {
+            epoch: catalog.epoch,
+            privilege_sets,
+            databases: databases(catalog),
+        };
+        let mut missing = if shard_accounts.is_complete_for(&inputs) {
+            Vec::new()
+        } else {
+            self.wanted(&inputs)
+        };
         missing.retain(|(name, wanted)| {
             let granted = shard_accounts.granted.get(&name.id);
             granted.is_none_or(|granted| **granted != *wanted)
         });
+        if let Some(accounts) = self.shards.borrow_mut().get_mut(&manager.shard) {
+            accounts.complete_for = missing.is_empty().then(|| Rc::new(inputs));
+        }
         if missing.is_empty() {
-            if let Some(accounts) = self.shards.borrow_mut().get_mut(&manager.shard) {
-                accounts.complete_for = version;
-            }
             return Ok(());
         }
         let creation = self.make(manager, &shard_accounts, missing, meta);
@@ -280,7 +310,9 @@ impl OwnAccounts {
         let own = existing.iter().filter(|n| n.incarnation == incarnation);
         let own: HashSet<AccountId> = own.map(|n| n.id).collect();
         let exists = |id| own.contains(&id);
-        shard_accounts.complete_for = None;
+        if !shard_accounts.granted.keys().all(|id| exists(*id)) {
+            shard_accounts.complete_for = None;
+        }
         shard_accounts.granted.retain(|id, _| exists(*id));
         shard_accounts.logins.retain(exists);
     }
