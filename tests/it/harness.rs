@@ -5,6 +5,7 @@ pub mod binaries;
 pub mod cluster;
 pub mod configured;
 pub mod meta_node;
+pub mod module_cluster;
 pub mod ports;
 pub mod replica;
 pub mod temp_dir;

@@ -10,11 +10,12 @@ mod sessions;
 pub mod tls_server;
 
 use crate::harness::cluster::{Cluster, connect};
+use crate::harness::module_cluster::ModuleCluster;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 /// The code of a refusal by a PostgreSQL shard.
 pub const NOT_ON_POSTGRES: u16 = 1178;
@@ -23,9 +24,10 @@ pub const NOT_ON_POSTGRES: u16 = 1178;
 pub const ON_PG1: &str = " DEFAULT SHARD pg1";
 
 /// A cluster with the shards s1, pg1 and pg2.
-fn shared() -> &'static Cluster {
-    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-    CLUSTER.get_or_init(|| Cluster::start("postgres", 1, &["--postgres", "2"]))
+fn shared() -> Arc<Cluster> {
+    static CLUSTER: ModuleCluster =
+        ModuleCluster::new(|| Cluster::start("postgres", 1, &["--postgres", "2"]));
+    CLUSTER.get()
 }
 
 /// Creates a database whose unsharded tables are on pg1, and connects to it.

@@ -4,6 +4,7 @@
 pub(crate) mod account_tables;
 pub(crate) mod kill;
 mod privilege_tables;
+mod proxy_rows;
 pub(crate) mod schema_tables;
 pub(crate) mod server_tables;
 pub(crate) mod table_sizes;

@@ -2,21 +2,22 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, servers_of, verifiers};
+use crate::harness::module_cluster::ModuleCluster;
 use crate::harness::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::sync::OnceLock;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-fn cluster() -> &'static Cluster {
-    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-    CLUSTER.get_or_init(|| Cluster::start("without-xa", 2, &[]))
+fn cluster() -> Arc<Cluster> {
+    static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("without-xa", 2, &[]));
+    CLUSTER.get()
 }
 
 /// Returns a session in mode `compensating` in a new database, a direct connection to each shard, and a key
 /// of table `t` on each shard.
 async fn session(name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
-    session_at(cluster(), name).await
+    session_at(&cluster(), name).await
 }
 
 async fn session_at(cluster: &Cluster, name: &str) -> (Conn, [Conn; 2], [u32; 2]) {
@@ -426,7 +427,7 @@ async fn undo_log_rows_are_limited() {
         "[transactions]\nmode = \"compensating\"\nundo_rows_max = 3\n\
          [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
     );
-    let proxy = ProxyProcess::start("undo-limits", &servers_of(cluster(), 2), &settings);
+    let proxy = ProxyProcess::start("undo-limits", &servers_of(&cluster(), 2), &settings);
     let mut c = connect_as(proxy.port, "app", "pw").await;
     let rows: Vec<String> = (1..=20).map(|id| format!("({id})")).collect();
     run(
@@ -455,7 +456,7 @@ async fn undo_log_bytes_and_duration_are_limited() {
             "[transactions]\nmode = \"compensating\"\n{limit} = {value}\n\
              [[users]]\nname = \"app\"\npassword = [\"{native}\"]\n"
         );
-        let proxy = ProxyProcess::start(limit, &servers_of(cluster(), 2), &settings);
+        let proxy = ProxyProcess::start(limit, &servers_of(&cluster(), 2), &settings);
         let mut c = connect_as(proxy.port, "app", "pw").await;
         let rows: Vec<String> = (1..=100)
             .map(|id| format!("({id}, REPEAT('x', 200))"))

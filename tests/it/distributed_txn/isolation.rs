@@ -4,23 +4,20 @@
 
 use crate::distributed_txn::coordinator_abort::{MODES, two_sessions_at};
 use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
+use crate::harness::module_cluster::ModuleCluster;
 use crate::harness::wait::DEADLINE;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
 /// Opens two sessions on a separate cluster, because tests on the shared one expect no undo triggers.
 async fn two_sessions(mode: &str) -> [Conn; 2] {
-    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-    two_sessions_at(
-        CLUSTER.get_or_init(|| Cluster::start("isolation", 2, &[])),
-        mode,
-    )
-    .await
+    static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("isolation", 2, &[]));
+    two_sessions_at(&CLUSTER.get(), mode).await
 }
 
 /// Pairs every item of `all` with every transaction mode.

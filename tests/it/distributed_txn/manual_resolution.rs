@@ -3,17 +3,19 @@
 
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::configured::servers_of;
+use crate::harness::module_cluster::ModuleCluster;
 use crate::operation::shardctl::{ctl_ok, json, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 /// The XA formatID of branches that proxies create.
 const FORMAT_ID: u32 = 0x5368_7277;
 
-fn cluster() -> &'static Cluster {
-    static CLUSTER: OnceLock<Cluster> = OnceLock::new();
-    CLUSTER.get_or_init(|| Cluster::start("resolve", 2, &["--meta", "1"]))
+fn cluster() -> Arc<Cluster> {
+    static CLUSTER: ModuleCluster =
+        ModuleCluster::new(|| Cluster::start("resolve", 2, &["--meta", "1"]));
+    CLUSTER.get()
 }
 
 /// Builds a transaction id whose coordinator is the shard with id `coordinator`.
@@ -23,7 +25,7 @@ fn gid(coordinator: u32, suffix: &str) -> String {
 
 /// Creates table `t` directly on both shards, outside the catalog.
 async fn table(name: &str) {
-    for server in servers_of(cluster(), 2) {
+    for server in servers_of(&cluster(), 2) {
         let mut c = connect(server.port).await;
         for sql in [
             format!("CREATE DATABASE {name}"),
@@ -38,7 +40,7 @@ async fn table(name: &str) {
 async fn prepare(name: &str, gid: &str, shards: &[usize]) -> Vec<Conn> {
     let mut conns = Vec::new();
     for n in shards {
-        let mut c = connect(servers_of(cluster(), 2)[*n].port).await;
+        let mut c = connect(servers_of(&cluster(), 2)[*n].port).await;
         let xid = format!("'{gid}','{}',{FORMAT_ID}", n + 1);
         for sql in [
             format!("XA START {xid}"),
@@ -57,7 +59,7 @@ async fn prepare(name: &str, gid: &str, shards: &[usize]) -> Vec<Conn> {
 
 async fn rows(name: &str, gid: &str) -> Vec<u64> {
     let mut counts = Vec::new();
-    for server in servers_of(cluster(), 2) {
+    for server in servers_of(&cluster(), 2) {
         let mut c = connect(server.port).await;
         let sql = format!("SELECT COUNT(*) FROM {name}.t WHERE gid = '{gid}'");
         counts.push(c.query_first(sql).await.unwrap().unwrap());
@@ -87,7 +89,7 @@ async fn branches_of_a_lost_coordinator_are_resolved_manually() {
     assert!(notes[0].2.contains("its decision is unknown"), "{notes:?}");
     assert_eq!(rows("lost", &committed).await, [1, 1]);
 
-    let ctl = cluster();
+    let ctl = &cluster();
     let listed = json(ctl, &["txn", "list"]);
     assert_eq!(listed["branches"][0]["transaction"], aborted.as_str());
     assert_eq!(listed["branches"][1]["shard"], "s2");
@@ -130,7 +132,10 @@ async fn reachable_coordinator_decides_the_outcome() {
     let status = format!("SHOW TRANSACTION STATUS '{gid}'");
     let status: (String, String, String, String) = c.query_first(status).await.unwrap().unwrap();
     assert_eq!(status.2, "ABORTED");
-    assert_eq!(json(cluster(), &["txn", "show", &gid])["status"], "ABORTED");
+    assert_eq!(
+        json(&cluster(), &["txn", "show", &gid])["status"],
+        "ABORTED"
+    );
     drop(conns);
     for (sql, code) in [
         ("RESOLVE TRANSACTION 'x' KEEP", 1210),

@@ -3,6 +3,7 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::module_cluster::ModuleCluster;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::tier::by_tier;
 use crate::harness::wait::{DEADLINE, IN_SLEEP, until_statements, within_deadline};
@@ -12,12 +13,13 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 use serde_json::Value;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A cluster for this module only: statements of other tests would fill the digest table of the shared one.
-fn observed() -> &'static Cluster {
-    static CLUSTER: std::sync::OnceLock<Cluster> = std::sync::OnceLock::new();
-    CLUSTER.get_or_init(|| Cluster::start("observed", 2, &[]))
+fn observed() -> Arc<Cluster> {
+    static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("observed", 2, &[]));
+    CLUSTER.get()
 }
 
 /// Sends a GET request to the admin API and returns the JSON body.
@@ -52,7 +54,7 @@ pub(crate) async fn table(cluster: &Cluster, database: &str) -> Conn {
 
 #[tokio::test]
 async fn statements_are_aggregated_by_digest() {
-    let cluster = observed();
+    let cluster = &observed();
     let mut c = table(cluster, "seen").await;
     for id in 1..=20 {
         let sql = format!("select v  from t as one_shard where id = {id} /* {id} */");
@@ -89,7 +91,7 @@ async fn statements_are_aggregated_by_digest() {
 
 #[tokio::test]
 async fn digest_records_wait_time_per_shard() {
-    let cluster = observed();
+    let cluster = &observed();
     let mut c = table(cluster, "waited").await;
     for sql in [
         "CREATE TABLE uneven (id INT PRIMARY KEY) SHARD BY LIST (id) \
@@ -111,7 +113,7 @@ async fn digest_records_wait_time_per_shard() {
 
 /// Starts another proxy on this module's shards, with a slow log.
 fn with_slow_log(name: &str, file: &str, format: &str) -> ProxyProcess {
-    let servers = servers_of(observed(), 2);
+    let servers = servers_of(&observed(), 2);
     let settings = [
         ("SHARDWRIGHT_SLOW_LOG__THRESHOLD_MS", "100"),
         ("SHARDWRIGHT_SLOW_LOG__FILE", file),
@@ -188,7 +190,7 @@ async fn slow_log_threshold_can_be_set_per_digest() {
         id.as_str().unwrap()
     );
     let settings = [("SHARDWRIGHT_SLOW_LOG__FILE", file.to_str().unwrap())];
-    let servers = servers_of(observed(), 2);
+    let servers = servers_of(&observed(), 2);
     let proxy = ProxyProcess::start_with_env("of-digest", &servers, &config, &settings);
     let mut c = connect_as(proxy.port, "native", crate::security::logins::PASSWORD).await;
     c.query_drop("SELECT 1 AS another").await.unwrap();
@@ -260,7 +262,7 @@ const MAY_BE_EMPTY: [&str; 4] = ["slow_log", "jobs", "traffic_rules", "global_tr
 
 #[tokio::test]
 async fn system_tables_can_be_queried_with_sql() {
-    let cluster = observed();
+    let cluster = &observed();
     let mut c = table(cluster, "known").await;
     let _: Vec<i32> = c
         // When there are many digests, only the most time-consuming are tracked individually.
@@ -352,7 +354,7 @@ fn page(port: u16, path: &str) -> String {
 
 #[tokio::test]
 async fn dashboard_pages_load_and_escape_statement_text() {
-    let cluster = observed();
+    let cluster = &observed();
     let mut c = table(cluster, "paged").await;
     let script = "<script>alert(1)</script>";
     c.query_drop(format!("SELECT v AS `{script}` FROM t AS paged"))
@@ -444,7 +446,7 @@ async fn dashboard_pages_stay_small_and_free_of_control_characters() {
 
 #[tokio::test]
 async fn dashboard_forms_reject_cross_site_requests() {
-    let cluster = observed();
+    let cluster = &observed();
     let running = page(cluster.admin, "/settings");
     let secret = running.split("name=\"secret\" value=\"").nth(1).unwrap();
     let secret = &secret[..32];
@@ -472,7 +474,7 @@ async fn dashboard_forms_reject_cross_site_requests() {
 
 #[tokio::test]
 async fn running_statement_can_be_killed_from_the_dashboard() {
-    let cluster = observed();
+    let cluster = &observed();
     let db = "ended_from_page";
     let mut c = table(cluster, db).await;
     let id: u32 = c

@@ -2,6 +2,7 @@
 
 use super::{ON_PG1, assert_default_is_postgres, placed, shared};
 use crate::harness::cluster::{Cluster, connect};
+use crate::harness::module_cluster::ModuleCluster;
 use crate::harness::tier::by_tier;
 use crate::query::compare::Seen;
 use crate::query::corpus::checker::{Checker, Execution, assert_none};
@@ -11,15 +12,15 @@ use crate::query::schemas::script::has_order;
 use crate::schema_change::stored_objects::run;
 use mysql_async::consts::ColumnFlags;
 use mysql_async::{Conn, Params};
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 /// The corpora that `make test` runs.
 const QUICK: [&str; 2] = ["postgres", "writes"];
 
 /// The server to compare with. Other tests run the same corpora, which create databases by name, on theirs.
-fn plain() -> &'static Cluster {
-    static PLAIN: OnceLock<Cluster> = OnceLock::new();
-    PLAIN.get_or_init(|| Cluster::start("pg-plain", 1, &[]))
+fn plain() -> Arc<Cluster> {
+    static PLAIN: ModuleCluster = ModuleCluster::new(|| Cluster::start("pg-plain", 1, &[]));
+    PLAIN.get()
 }
 
 /// Normalizes a result, and removes the AUTO_INCREMENT flag, which a column loses in a temporary table.

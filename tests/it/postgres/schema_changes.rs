@@ -7,7 +7,7 @@ use crate::schema_change::stored_objects::{check_trigger_blocks_views, run};
 
 #[tokio::test]
 async fn alter_table_keeps_the_rows_or_changes_nothing() {
-    let mut c = database(shared(), "altered").await;
+    let mut c = database(&shared(), "altered").await;
     for (t, rule) in [
         ("one", ""),
         ("many", "SHARD BY HASH (id) ON (s1, pg1, pg2)"),
@@ -54,13 +54,13 @@ async fn alter_table_keeps_the_rows_or_changes_nothing() {
         );
     }
     assert_eq!(
-        psql(shared(), "pg1", "SELECT sum(c) FROM altered.one2"),
+        psql(&shared(), "pg1", "SELECT sum(c) FROM altered.one2"),
         "84.00"
     );
     run(&mut c, &["TRUNCATE one2", "DROP TABLE many2"]).await;
     assert_eq!(
         psql(
-            shared(),
+            &shared(),
             "pg1",
             "SELECT count(*), to_regclass('altered.many2') FROM altered.one2"
         ),
@@ -70,7 +70,7 @@ async fn alter_table_keeps_the_rows_or_changes_nothing() {
 
 #[tokio::test]
 async fn what_postgresql_cannot_hold_is_refused() {
-    let mut c = database(shared(), "unfit").await;
+    let mut c = database(&shared(), "unfit").await;
     run(
         &mut c,
         &[
@@ -152,7 +152,7 @@ async fn adding_a_shard_lists_all_that_is_wrong() {
 
 #[tokio::test]
 async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
-    let mut c = database(shared(), "indexed").await;
+    let mut c = database(&shared(), "indexed").await;
     let create = "CREATE TABLE u (id INT AUTO_INCREMENT PRIMARY KEY, k INT, mail VARCHAR(9)) SHARD BY HASH \
         (k) ON (pg1, pg2)";
     run(
@@ -183,7 +183,7 @@ async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
     );
     // The entries of these rows stay, and are taken over.
     for shard in ["pg1", "pg2"] {
-        psql(shared(), shard, "DELETE FROM indexed.u WHERE k = 8");
+        psql(&shared(), shard, "DELETE FROM indexed.u WHERE k = 8");
     }
     run(&mut c, &["INSERT INTO u (k, mail) VALUES (1, 'M8')"]).await;
     assert_eq!(shown(&mut c, "SELECT COUNT(*) FROM u").await, "8");
@@ -191,7 +191,7 @@ async fn unique_keys_without_the_sharding_key_hold_or_are_refused() {
 
 #[tokio::test]
 async fn the_size_of_a_new_table_includes_its_long_values() {
-    let mut c = database(shared(), "sized").await;
+    let mut c = database(&shared(), "sized").await;
     let statements = [
         "CREATE TABLE t (id INT PRIMARY KEY, b BLOB)",
         "INSERT INTO t SELECT seq, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), RANDOM_BYTES(1024)) \
@@ -199,7 +199,7 @@ async fn the_size_of_a_new_table_includes_its_long_values() {
     ];
     run(&mut c, &statements).await;
     let plan = ctl_ok(
-        shared(),
+        &shared(),
         &["reshard", "plan", "--rule", "sized.t", "SINGLE ON s1"],
     );
     assert!(plan.contains(" rows, 1 MiB, to be copied"), "{plan}");
@@ -207,7 +207,7 @@ async fn the_size_of_a_new_table_includes_its_long_values() {
 
 #[tokio::test]
 async fn create_table_select_stores_its_rows_on_postgresql_or_is_refused() {
-    let mut c = database(shared(), "selected").await;
+    let mut c = database(&shared(), "selected").await;
     let sources = [
         "CREATE TABLE p (id INT PRIMARY KEY) SELECT 1 AS id",
         "CREATE TABLE m (id INT) SHARD BY SINGLE ON s1",
@@ -219,7 +219,7 @@ async fn create_table_select_stores_its_rows_on_postgresql_or_is_refused() {
     run(&mut c, &sources).await;
     for table in ["p", "from_p", "from_m"] {
         let sql = format!("SELECT id FROM selected.{table}");
-        assert_eq!(psql(shared(), "pg1", &sql), "1", "{table}");
+        assert_eq!(psql(&shared(), "pg1", &sql), "1", "{table}");
     }
     for (rest, code) in [
         ("SELECT * FROM own", 1235),
@@ -248,7 +248,7 @@ async fn create_table_select_stores_its_rows_on_postgresql_or_is_refused() {
 
 #[tokio::test]
 async fn nothing_writes_to_the_dialect_shard_through_a_view() {
-    let mut c = database(shared(), "viewed").await;
+    let mut c = database(&shared(), "viewed").await;
     run(
         &mut c,
         &[
@@ -274,7 +274,7 @@ async fn nothing_writes_to_the_dialect_shard_through_a_view() {
 
 #[tokio::test]
 async fn a_refused_create_or_replace_leaves_no_job() {
-    let mut c = database(shared(), "or_replace").await;
+    let mut c = database(&shared(), "or_replace").await;
     let tables = [
         "CREATE TABLE kept (id INT PRIMARY KEY)",
         "INSERT INTO kept VALUES (1)",

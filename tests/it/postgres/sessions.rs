@@ -9,7 +9,10 @@ use mysql_async::prelude::Queryable;
 
 /// Creates the table `p` on PostgreSQL and `m` on MariaDB, each with one row, and opens two sessions.
 async fn two_sessions(name: &str) -> (Conn, Conn) {
-    let (mut a, mut b) = (database(shared(), name).await, connect(shared().port).await);
+    let (mut a, mut b) = (
+        database(&shared(), name).await,
+        connect(shared().port).await,
+    );
     let tables = [
         "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
         "CREATE TABLE m (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",
@@ -33,7 +36,7 @@ async fn until_blocked(database: &str) {
          '%\"{database}\".%'"
     );
     eventually("a statement waits for a lock", async || {
-        psql(shared(), "pg1", &sql) == "1"
+        psql(&shared(), "pg1", &sql) == "1"
     })
     .await;
 }
@@ -94,7 +97,7 @@ async fn users_have_only_their_privileges() {
     assert_eq!(shown(&mut c, "SELECT LOWER(id) FROM granted.p").await, "1");
     assert_eq!(
         psql(
-            shared(),
+            &shared(),
             "pg1",
             "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'shardwright%' AND rolsuper"
         ),
@@ -302,7 +305,7 @@ async fn upserts_succeed_while_their_row_keeps_being_replaced() {
 #[tokio::test]
 async fn explain_shard_follows_a_schema_change_by_another_session() {
     // Enough sessions to reach several worker threads, each of which caches definitions.
-    let mut all = vec![database(shared(), "reexplained").await];
+    let mut all = vec![database(&shared(), "reexplained").await];
     for _ in 0..3 {
         all.push(connect(shared().port).await);
     }

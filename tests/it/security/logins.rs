@@ -5,7 +5,6 @@ use crate::harness::cluster::{Cluster, shared};
 use crate::harness::configured::{ProxyProcess, Server, servers_of, verifiers};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
-use std::sync::OnceLock;
 use wire::auth::{native_scramble, rsa_encrypt_password, sha2_scramble};
 use wire::caps::*;
 use wire::handshake::*;
@@ -196,9 +195,8 @@ fn unknown_users_get_the_same_exchange_as_known_ones() {
 /// it treats MariaDB 10's "5.5.5-" greeting as a server too old for that plugin.
 #[test]
 fn drivers_log_in_with_passwords() {
-    static SERVERS: OnceLock<Cluster> = OnceLock::new();
-    let servers = SERVERS.get_or_init(|| Cluster::start("drivers", 2, &[]));
-    let shards: Vec<Server> = servers_of(servers, 2);
+    let servers = Cluster::start("drivers", 2, &[]);
+    let shards: Vec<Server> = servers_of(&servers, 2);
     let server = ProxyProcess::start("drivers-proxy", &shards, &users());
     for driver in crate::client_protocol::clients::DRIVERS {
         let user = if driver.0 == "java" { "both" } else { "sha2" };

@@ -1,6 +1,7 @@
 //! Queries on system tables that describe one server. PROCESSLIST lists the sessions of all proxies; the
 //! others are empty, with a warning. The columns are those that the shards have.
 
+use super::proxy_rows::{WARNING_CODE, ask_proxies};
 use super::table_substitution::{Substitution, substitute_tables};
 use super::virtual_tables::cell::{Cell, Rows};
 use super::virtual_tables::columns::ColumnKind;
@@ -12,12 +13,8 @@ use crate::session::{ExecError, Session};
 use catalog::{Privilege, TableName};
 use errors::PrivilegeError;
 use peers::call::{SessionView, SessionsRequest};
-use peers::{PeerReplies, Rpc};
 use router::server_tables::{ServerTable, ServerTableName, column_name};
 use std::collections::BTreeMap;
-
-/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
-const WARNING_CODE: &str = "1105";
 
 /// Returns the query with each table replaced by its rows, and adds the warnings for the client.
 pub(crate) async fn rewrite_query(
@@ -119,20 +116,6 @@ async fn sessions(
     let row = |session: &SessionView| Vec::from_iter(columns.iter().map(|c| cell(session, &c.0)));
     let lists = replies.per_proxy.iter().flat_map(|reply| &reply.result);
     Ok(lists.flatten().map(row).collect())
-}
-
-/// Calls all proxies, and adds a warning for each one whose rows are missing.
-pub(super) async fn ask_proxies<A: Rpc>(
-    s: &mut Session,
-    request: A,
-    warnings: &mut Diagnostics,
-) -> Result<PeerReplies<A::Reply>, ExecError> {
-    let peers = s.worker.shared.peers.clone();
-    let replies = s.cancellable(peers.call_all(request)).await?;
-    for text in replies.warnings("rows") {
-        warnings.warn(WARNING_CODE, text);
-    }
-    Ok(replies)
 }
 
 fn cell(session: &SessionView, column: &str) -> Cell {

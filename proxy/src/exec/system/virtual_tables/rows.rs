@@ -4,7 +4,7 @@ mod cluster;
 mod statements;
 
 use super::cell::{ROWS_MAX, Rows};
-use crate::exec::system::server_tables::ask_proxies;
+use crate::exec::system::proxy_rows::ask_proxies;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::Catalog;

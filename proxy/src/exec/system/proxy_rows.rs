@@ -1,0 +1,22 @@
+//! Collects the rows of a system table from all proxies.
+
+use crate::session::diagnostics::Diagnostics;
+use crate::session::{ExecError, Session};
+use peers::{PeerReplies, Rpc};
+
+/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
+pub(super) const WARNING_CODE: &str = "1105";
+
+/// Calls all proxies, and adds a warning for each one whose rows are missing.
+pub(super) async fn ask_proxies<A: Rpc>(
+    s: &mut Session,
+    request: A,
+    warnings: &mut Diagnostics,
+) -> Result<PeerReplies<A::Reply>, ExecError> {
+    let peers = s.worker.shared.peers.clone();
+    let replies = s.cancellable(peers.call_all(request)).await?;
+    for text in replies.warnings("rows") {
+        warnings.warn(WARNING_CODE, text);
+    }
+    Ok(replies)
+}
