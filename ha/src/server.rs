@@ -231,7 +231,12 @@ impl InstanceConn {
         cluster: &str,
         wait_s: u32,
     ) -> Result<(), InstanceError> {
-        self.take_lock("ha", cluster, wait_s).await
+        let taken = self.take_lock("ha", cluster, wait_s).await;
+        if let Err(InstanceError::Unexpected(_)) = taken {
+            // The holder may be in a STOP REPLICA that began just before the disk was full.
+            self.kill_receiver_without_space().await?;
+        }
+        taken
     }
 
     /// Takes a named lock from its holder, whose connection is killed, and turns off the session's binlog.

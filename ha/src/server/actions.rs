@@ -231,11 +231,12 @@ impl InstanceConn {
     }
 
     async fn stop_receiver(&mut self) -> Result<(), InstanceError> {
-        self.kill_receiver_without_space().await?;
+        self.end_receiver_without_space().await?;
         self.run("STOP REPLICA IO_THREAD").await
     }
 
     async fn detach(&mut self) -> Result<(), InstanceError> {
+        self.end_receiver_without_space().await?;
         self.run("STOP REPLICA").await?;
         self.run("RESET REPLICA ALL").await?;
         self.set_globals(&["rpl_semi_sync_replica_enabled = OFF"])

@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 
 /// How often the threads of a server that commits nothing are listed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// A thread that waits for disk space checks once a second whether it was killed.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+const KILL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The age from which a statement is slow, in seconds.
 const SLOW_S: u64 = 2;
 /// The states of a thread whose disk is full, on MariaDB and on MySQL.
@@ -171,15 +174,28 @@ impl InstanceConn {
             .any(|t| t.is_system && t.waits_for_lock() && t.age_s >= behind_s))
     }
 
-    /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for.
-    pub(super) async fn kill_receiver_without_space(&mut self) -> Result<(), InstanceError> {
+    /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for. Returns true if
+    /// there was one.
+    pub(super) async fn kill_receiver_without_space(&mut self) -> Result<bool, InstanceError> {
         if self.mariadb {
-            return Ok(());
+            return Ok(false);
         }
-        for thread in self.threads().await? {
-            if thread.is_system && thread.waits_for_space() {
-                self.kill(thread.id).await?;
+        let threads = self.threads().await?;
+        let Some(receiver) = threads.iter().find(|t| t.is_system && t.waits_for_space()) else {
+            return Ok(false);
+        };
+        self.kill(receiver.id).await?;
+        Ok(true)
+    }
+
+    /// Also waits until that receiver has noticed the kill, because STOP REPLICA would cancel it.
+    pub(super) async fn end_receiver_without_space(&mut self) -> Result<(), InstanceError> {
+        let until = Instant::now() + KILL_TIMEOUT;
+        while self.kill_receiver_without_space().await? {
+            if Instant::now() > until {
+                return Err(InstanceError::Timeout);
             }
+            tokio::time::sleep(KILL_POLL_INTERVAL).await;
         }
         Ok(())
     }
