@@ -40,7 +40,7 @@ pub struct FailoverMachine {
     attempts: BTreeMap<InstanceTask, bool>,
     /// For each recent action: when it was last run, and the pause before it runs again.
     retries: BTreeMap<InstanceTask, (Duration, Duration)>,
-    /// For each replica with damaged replication files: how often they have been reset.
+    /// For each replica that cannot resume replicating: how often its replication has been reset.
     resets: BTreeMap<InstanceId, u32>,
     /// Replicas that were rebuilt for such damage, and have not replicated since.
     rebuilt: BTreeSet<InstanceId>,

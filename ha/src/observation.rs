@@ -18,6 +18,8 @@ const ACCESS_DENIED: u32 = 1045;
 const RELAY_LOG_WRITE_FAILURE: [u32; 2] = [1595, 13122];
 /// ER_SLAVE_RELAY_LOG_READ_FAILURE, and ER_SLAVE_FATAL_ERROR for a file without a header, on both servers.
 const RELAY_LOG_READ_FAILURE: [u32; 4] = [1594, 13121, 1593, 13117];
+/// ER_MASTER_FATAL_ERROR_READING_BINLOG, on MariaDB and on MySQL.
+const BINLOG_READ_FAILURE: [u32; 2] = [1236, 13114];
 
 /// The cluster settings that govern failover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -271,6 +273,14 @@ impl ServerStatus {
     pub fn cannot_write_relay_log(&self) -> bool {
         let source = self.source.as_ref();
         source.is_some_and(|s| RELAY_LOG_WRITE_FAILURE.contains(&s.receiver_errno))
+    }
+
+    /// Returns true if `primary` no longer has the binlog that the receiver needs. The error's code alone may
+    /// also mean a fault of the primary.
+    pub fn needs_purged_binlog(&self, primary: &Instance) -> bool {
+        self.source_if(primary).is_some_and(|source| {
+            BINLOG_READ_FAILURE.contains(&source.receiver_errno) && source.error.contains("purged")
+        })
     }
 
     /// Returns true if the applier has stopped at a damaged relay log.

@@ -232,9 +232,11 @@ impl InstanceConn {
         wait_s: u32,
     ) -> Result<(), InstanceError> {
         let taken = self.take_lock("ha", cluster, wait_s).await;
-        if let Err(InstanceError::Unexpected(_)) = taken {
-            // The holder may be in a STOP REPLICA that began just before the disk was full.
-            self.kill_receiver_without_space().await?;
+        // The holder may be in a STOP REPLICA that began just before the disk was full.
+        if let Err(InstanceError::Unexpected(_)) = taken
+            && let Err(error) = self.kill_receiver_without_space().await
+        {
+            tracing::debug!(%error, "cannot kill a receiver that waits for disk space");
         }
         taken
     }

@@ -30,7 +30,8 @@ impl FailoverMachine {
         self.saved.get(&replica.id) == Some(&status.executed)
     }
 
-    /// Notes the replicas that cannot start replicating from their files, as after a power failure.
+    /// Notes the replicas that cannot start replicating from their files, as after a power failure, or from
+    /// their position.
     pub(super) fn follow_damage(&mut self, set: &ReplicaSet<'_>) {
         for (replica, status) in set.reachable_replicas() {
             let mut has_failed_to_start = false;
@@ -46,7 +47,9 @@ impl FailoverMachine {
             } else if replicates(status) && set.earlier(replica).is_some_and(replicates) {
                 self.resets.remove(&replica.id);
                 self.rebuilt.remove(&replica.id);
-            } else if is_stopped && (has_failed_to_start || status.cannot_read_relay_log()) {
+            } else if status.needs_purged_binlog(set.shard.primary())
+                || (is_stopped && (has_failed_to_start || status.cannot_read_relay_log()))
+            {
                 self.resets.entry(replica.id).or_default();
             }
         }
@@ -100,9 +103,14 @@ impl FailoverMachine {
             return is_ready
                 .then_some("its errant transactions are saved in shardwright_sys.errant_binlog");
         }
-        let is_hopeless = *self.resets.get(&replica.id)? >= RESETS_MAX;
+        let resets = *self.resets.get(&replica.id)?;
         // What one rebuild has not cured, another will not.
-        (is_hopeless && !self.rebuilt.contains(&replica.id) && set.errant(replica)?.is_empty())
-            .then_some("resetting its replication did not help")
+        if self.rebuilt.contains(&replica.id) || !set.errant(replica)?.is_empty() {
+            return None;
+        }
+        if status.needs_purged_binlog(set.shard.primary()) {
+            return Some("the primary no longer has the binlog that it needs");
+        }
+        (resets >= RESETS_MAX).then_some("resetting its replication did not help")
     }
 }

@@ -307,7 +307,8 @@ impl ShardMonitor {
                     }
                     None => Err(InstanceError::Timeout),
                 };
-                if matches!(result, Err(InstanceError::Timeout)) {
+                // A connection without the lock has sent nothing, and must stay open to get it.
+                if matches!(result, Err(InstanceError::Timeout)) && link.locked_for != 0 {
                     link.close();
                 }
                 let has_failed = result.is_err();

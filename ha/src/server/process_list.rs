@@ -180,12 +180,12 @@ impl InstanceConn {
         if self.mariadb {
             return Ok(false);
         }
-        let threads = self.threads().await?;
-        let Some(receiver) = threads.iter().find(|t| t.is_system && t.waits_for_space()) else {
-            return Ok(false);
-        };
-        self.kill(receiver.id).await?;
-        Ok(true)
+        let mut threads = self.threads().await?;
+        threads.retain(|thread| thread.is_system && thread.waits_for_space());
+        for thread in &threads {
+            self.kill(thread.id).await?;
+        }
+        Ok(!threads.is_empty())
     }
 
     /// Also waits until that receiver has noticed the kill, because STOP REPLICA would cancel it.

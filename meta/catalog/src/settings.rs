@@ -150,7 +150,7 @@ const SETTINGS: &[Setting] = &[
         "auto_rebuild",
         &["on", "off"],
         "Whether the cluster rebuilds replicas that a lossless failover has left with errant transactions, \
-         or whose replication cannot be reset.",
+         or that cannot resume replicating.",
     ),
     integer(
         "online_ddl_rows_min",

@@ -33,6 +33,8 @@ pub enum Fault {
     PowerCut,
     /// The proxies and a replica lose power, and the replica files of its relay log.
     DamagedRelayLog,
+    /// A replica is down for longer than the primary keeps its binlogs.
+    PurgedBinlog,
     /// A switchover while one replica applies nothing.
     BlockedReplica,
     /// A switchover while a client writes faster than any replica applies.
@@ -42,7 +44,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Fault; 16] = [
+    pub const ALL: [Fault; 17] = [
         Fault::Kill,
         Fault::Freeze,
         Fault::Partition,
@@ -55,6 +57,7 @@ impl Fault {
         Fault::HungReplicaDisk,
         Fault::PowerCut,
         Fault::DamagedRelayLog,
+        Fault::PurgedBinlog,
         Fault::BlockedReplica,
         Fault::SlowReplicas,
         Fault::KilledProxy,
@@ -91,6 +94,7 @@ impl Scenario<'_> {
             }
             Fault::PowerCut => self.cut_power().await,
             Fault::DamagedRelayLog => self.damage_relay_log().await,
+            Fault::PurgedBinlog => self.purge_binlog().await,
             Fault::BlockedReplica => self.switch_over_past_blocked_replica().await,
             Fault::SlowReplicas => self.switch_over_to_slow_replica().await,
             Fault::KilledProxy => self.signal_leader("-KILL").await,
@@ -302,6 +306,21 @@ impl Scenario<'_> {
         self.cluster.proxies.iter_mut().for_each(Host::revive);
         let outage = self.first_commit().await;
         assert_eq!(self.cluster.repair().await, 0);
+        outage
+    }
+
+    async fn purge_binlog(&mut self) -> Duration {
+        self.member(1).kill();
+        let outage = self.first_commit().await;
+        let mut primary = self.member(0).connect().await;
+        run(&mut primary, &["FLUSH LOCAL BINARY LOGS"]).await;
+        eventually("only the new binlog is left", async || {
+            run(&mut primary, &["PURGE BINARY LOGS BEFORE NOW()"]).await;
+            let files: Vec<Row> = primary.query("SHOW BINARY LOGS").await.unwrap();
+            files.len() == 1
+        })
+        .await;
+        assert_eq!(self.cluster.repair().await, 1);
         outage
     }
 
