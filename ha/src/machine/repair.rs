@@ -22,6 +22,17 @@ fn is_fenced(status: &ServerStatus) -> bool {
     status.is_protected && !status.requires_ack && !was_primary(status)
 }
 
+/// Returns true if a replica may still get errant transactions from a former primary. Once it is attached,
+/// they would look like commits of this term, and block a failover.
+fn may_still_diverge(set: &ReplicaSet<'_>, status: &ServerStatus) -> bool {
+    let has_other_source =
+        status.source.is_some() && status.source_if(set.shard.primary()).is_none();
+    let is_covered = set
+        .primary()
+        .is_some_and(|p| p.executed.contains(&status.received));
+    has_other_source && (status.receiver() != ReceiverState::Stopped || !is_covered)
+}
+
 impl FailoverMachine {
     /// Returns the next change to a replica's state, with its audit record.
     pub(super) fn next_membership(&self, set: &ReplicaSet<'_>) -> Option<(LeaderStep, String)> {
@@ -114,6 +125,9 @@ impl FailoverMachine {
         if is_damaged || !set.is_attached(replica) || self.disconnected.contains(&replica.id) {
             let is_final = set.earlier(replica).is_some_and(is_fenced);
             let is_clean = is_final && set.errant(replica).is_some_and(|errant| errant.is_empty());
+            if is_clean && !replica.acknowledges && may_still_diverge(set, status) {
+                return vec![ServerAction::Mark(TermMarker::None), ServerAction::Detach];
+            }
             return Vec::from_iter(is_clean.then_some(ServerAction::Attach { acknowledge }));
         }
         if is_stopped {
