@@ -9,10 +9,8 @@ use mysql_async::prelude::Queryable;
 
 /// Creates the table `p` on PostgreSQL and `m` on MariaDB, each with one row, and opens two sessions.
 async fn two_sessions(name: &str) -> (Conn, Conn) {
-    let (mut a, mut b) = (
-        database(&shared(), name).await,
-        connect(shared().port).await,
-    );
+    let mut a = database(&shared(), name).await;
+    let mut b = connect(shared().port).await;
     let tables = [
         "CREATE TABLE p (id INT PRIMARY KEY, v INT)",
         "CREATE TABLE m (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",
