@@ -23,7 +23,7 @@ pub use name::{AccountId, AccountName};
 pub use privileges::{InternalRole, TEMPORARY_ROLE, server_grants};
 pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
 pub use routine_grants::RoutineGrants;
-pub use system_tables::{lock_name, prepare_system};
+pub use system_tables::{bypass_lock_name, lock_name, prepare_system};
 
 use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::{ConnClass, ServerConn};

@@ -6,6 +6,7 @@ use crate::observation::{FailoverPolicy, replication_user};
 use catalog::replication::PrimaryChangeKind;
 use catalog::{Instance, InstanceId};
 use mysql_async::prelude::Queryable;
+use shard::account::bypass_lock_name;
 use shard::{GtidSet, TermMarker};
 use sql::ident::quote_string;
 
@@ -40,7 +41,11 @@ impl InstanceConn {
         match action {
             ServerAction::PrepareForPromotion => {
                 self.detach().await?;
-                if !self.mariadb {
+                if self.mariadb {
+                    // A lock-check bypass does not cover the lock records that replication has brought.
+                    let grants_bypass = format!("ID = IS_USED_LOCK({})", bypass_lock_name());
+                    self.kill_matching(&grants_bypass).await?;
+                } else {
                     // It would refuse the replicas' accounts.
                     self.set_globals(&["super_read_only = OFF"]).await?;
                 }

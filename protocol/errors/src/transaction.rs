@@ -148,12 +148,19 @@ area! {
          {why}. Modify it first, use a separate transaction, or use another shardwright_transaction_mode";
 
     /// In `compensating` mode, triggers write the undo log, and they do not fire for rows that a foreign key
-    /// action changes. A participant supports ON DELETE CASCADE, unless the cascade is a cycle, or the child
-    /// table has a DELETE trigger, cannot have an undo log, or is used by the statement itself. Only the
-    /// transaction's first shard, the coordinator, can make other such changes.
+    /// action changes. A participant supports the usual actions. It refuses ON UPDATE SET NULL, cycles of ON
+    /// DELETE CASCADE, and the other cases that the guide to transactions lists. Only the first shard that a
+    /// transaction writes, the coordinator, can make such changes.
     CascadeNotUndoable { key: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Changes cascaded by foreign key {key} cannot be undone on a participant shard; use a separate \
          transaction";
+
+    /// In `compensating` mode, a participant identifies the rows of a table without a key by their values. If
+    /// an UPDATE changes a unique or referenced column in one of several identical rows, the undo log cannot
+    /// tell whether the change was stored or skipped.
+    IdenticalRowsNotUndoable { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A change to one of several identical rows of {table} cannot be undone on a participant shard; add a \
+         primary key";
 
     /// In `compensating` mode, a table with undo log triggers cannot be bulk loaded with both `unique_checks`
     /// and `foreign_key_checks` disabled, because rows could be lost. The proxy prevents this automatically,

@@ -4,6 +4,7 @@
 
 pub mod alter_probe;
 mod catalog_update;
+pub mod child_keys;
 pub mod collation_weights;
 mod column;
 pub mod definition_change;

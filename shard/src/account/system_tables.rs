@@ -64,6 +64,11 @@ pub fn lock_name(what: &str) -> String {
     format!("LEFT(SHA2(CONCAT('shardwright_{what}_', {cluster}), 256), 60)")
 }
 
+/// Like [`lock_name`], for the lock of the connection that grants the lock-check bypass (`txn::undo`).
+pub fn bypass_lock_name() -> String {
+    lock_name("bypass")
+}
+
 /// Creates the system tables, for setups with a single shard account.
 pub async fn prepare_system(login: &Login) -> Result<(), ShardError> {
     ManagementConn::connect(login).await?.prepare_system().await

@@ -3,6 +3,7 @@
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
+use sql::Flavor;
 use sql::ident::quote_qualified;
 
 impl ServerConn {
@@ -19,7 +20,14 @@ impl ServerConn {
         locks: &[String],
         tail: &str,
     ) -> Result<(), ShardError> {
-        self.run(format!("LOCK TABLES {} {tail}", locks.join(", ")).trim_end())
+        // Under autocommit=0, InnoDB would also lock the lock table, which the undo triggers of all tables use.
+        let prefix = if self.engine.is_native() && Flavor::from_version(&self.version).mariadb {
+            "SET STATEMENT innodb_table_locks = 0 FOR "
+        } else {
+            ""
+        };
+        let sql = format!("{prefix}LOCK TABLES {} {tail}", locks.join(", "));
+        self.ignoring_state_changes(async |conn| conn.run(sql.trim_end()).await)
             .await
             .map(drop)
     }

@@ -6,14 +6,11 @@
 //! failed statement remains. So the proxies send writes with `unique_checks` on, and the triggers reject
 //! inserts with both settings off.
 
-use errors::{ClientError, TransactionError};
-use sql::ident::quote_string;
+use super::name::signal;
+use errors::TransactionError;
 
 /// SQL condition: the session allows InnoDB bulk inserts.
 pub(super) const MAY_BULK: &str = "NOT (@@unique_checks OR @@foreign_key_checks)";
-/// The server resets the variable when the trigger ends, but reports a session state change that the proxy
-/// must then read. So only sessions that allow bulk inserts run this.
-pub(super) const CHECKS_ON: &str = "SET unique_checks = 1; ";
 
 /// The opening SQL of an AFTER trigger, which rejects bulk inserts. Once the trigger has used a table, the
 /// row can no longer be rolled back.
@@ -21,10 +18,6 @@ pub(super) fn refusal(event: &str) -> String {
     if event != "insert" {
         return String::new();
     }
-    let error = ClientError::from(TransactionError::InsertUnchecked);
-    let (code, text) = (error.code(), quote_string(&error.to_string(), false));
-    format!(
-        "IF {MAY_BULK} THEN SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; END IF; ",
-        code.sqlstate, code.number
-    )
+    let refusal = signal(TransactionError::InsertUnchecked);
+    format!("IF {MAY_BULK} THEN {refusal}END IF; ")
 }

@@ -1,16 +1,19 @@
 //! The foreign key graph along which a multi-level cascade can reach the rows of a table.
 
+use super::table::{UndoTable, shares_column};
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition};
 use std::collections::BTreeMap;
 
-/// A table, its parents, and all tables whose changes can cascade to those parents.
+/// A table, its children, its parents, and all tables whose changes can cascade to those parents.
 #[derive(Debug)]
 pub(super) struct CascadeGraph {
     pub(super) table: TableName,
     pub(super) definitions: BTreeMap<TableName, TableDefinition>,
     /// For each table: its indexes by name, with their columns in order.
     pub(super) indexes: BTreeMap<TableName, BTreeMap<String, Vec<String>>>,
+    /// The descendants whose rows the table's own trigger logs ([`super::cascade_delete`]).
+    pub(super) logged: BTreeMap<TableName, UndoTable>,
 }
 
 /// The change that a statement or cascade makes to a row.
@@ -36,10 +39,9 @@ impl RowEvent<'_> {
     }
 
     fn concerns(self, key: &ForeignKey) -> bool {
-        let is_referred = |c: &String| key.referred.iter().any(|r| r.eq_ignore_ascii_case(c));
         match self {
             RowEvent::Deleted => true,
-            RowEvent::Changed(columns) => columns.iter().any(is_referred),
+            RowEvent::Changed(columns) => shares_column(columns, &key.referred),
         }
     }
 }

@@ -5,11 +5,14 @@
 //! undo-logged table. Participants do no extra work for this.
 
 use super::cascade_graph::{CascadeGraph, Reached, RowEvent};
-use super::foreign_key_locks::{ForeignKeyLink, ForeignKeyTrigger, OUTDATED, if_changed};
-use super::global_row_lock::{LockedKey, NOT_ISOLATED};
-use super::name::UNDOING;
+use super::column;
+use super::foreign_key_locks::child_prefix;
+use super::global_row_lock::LockedKey;
+use super::lock_procedures::BIG_SELECTS;
+use super::name::{ALL_ROWS, AWAIT_CHILDREN, UNDOING};
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
+use super::triggers::{OUTDATED, UndoTrigger};
 use catalog::TableName;
 use catalog::definition::{Column, ForeignKey};
 use sql::ident::{quote_name, quote_qualified};
@@ -22,11 +25,6 @@ const DEPTH_MAX: usize = 14;
 const STEPS_MAX: usize = 128;
 /// The alias of every table that the trigger reads.
 const WALKED: &str = "walked";
-/// The handler of this condition checks the lock records for the variable `parent`. It acts as a subroutine,
-/// which keeps the trigger small.
-const CHECK_LOCKS: &str = "SQLSTATE '45W00'";
-/// Overrides the session's `sql_select_limit`.
-const ALL_ROWS: &str = "LIMIT 18446744073709551615";
 
 /// Builds the body of one trigger.
 struct Walk<'l> {
@@ -42,14 +40,7 @@ impl UndoTable {
     pub(super) fn walk_triggers(
         &self,
         lineage: &CascadeGraph,
-        has_snapshot_isolation: bool,
-    ) -> Result<Vec<ForeignKeyTrigger>, NotUndoable> {
-        let prefix = if has_snapshot_isolation {
-            NOT_ISOLATED
-        } else {
-            ""
-        };
-        let check_locks = self.wait_for_children("parent", prefix);
+    ) -> Result<Vec<UndoTrigger>, NotUndoable> {
         let mut triggers = Vec::new();
         for (from, definition) in &lineage.definitions {
             for event in ["delete", "update"] {
@@ -72,8 +63,7 @@ impl UndoTable {
                 }
                 let body = format!(
                     "IF {UNDOING} IS NULL AND @@foreign_key_checks THEN BEGIN \
-                     DECLARE parent BINARY(8); DECLARE locked BIGINT; \
-                     DECLARE CONTINUE HANDLER FOR {CHECK_LOCKS} {check_locks}{}{paths}END; END IF; ",
+                     DECLARE locked BIGINT; {BIG_SELECTS}{}{paths}END; END IF; ",
                     walk.exclusively()
                 );
                 triggers.push(self.link_trigger(&format!("BEFORE {event}"), from, &body));
@@ -87,13 +77,9 @@ impl<'l> Walk<'l> {
     /// SQL for all cascade paths from the trigger's row. That row's own lock records are checked by the AFTER
     /// trigger.
     fn paths(&mut self, event: &str) -> Result<String, NotUndoable> {
-        // An outdated path must not abort the others. The server resets `sql_big_selects` when the trigger
-        // ends.
+        // An outdated path must not abort the others.
         let apart = |path: String| {
-            format!(
-                "BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; \
-                 IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; {path}END; "
-            )
+            format!("BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {path}END; ")
         };
         let (lineage, mut paths) = (self.lineage, String::new());
         if event == "delete" {
@@ -107,7 +93,8 @@ impl<'l> Walk<'l> {
             let definition = lineage.definitions.get(self.from);
             let referred = definition.and_then(|d| LockedKey::of(d, &key.referred));
             if let Some((reached, referred)) = reached.zip(referred) {
-                paths += &if_changed(&referred, &apart(self.descend(reached, &[key], 1)?));
+                let path = apart(self.descend(reached, &[key], 1)?);
+                paths += &format!("IF {} THEN {path}END IF; ", referred.differs("OLD", "NEW"));
             }
         }
         Ok(paths)
@@ -171,11 +158,9 @@ impl<'l> Walk<'l> {
         }
         let table = &lineage.table;
         for (_, key) in lineage.keys_to(reached).filter(|(t, _)| *t == table) {
-            let ends = [table, reached.0].map(|t| lineage.definitions.get(t));
-            let [Some(child), Some(parent)] = ends else {
-                continue;
-            };
-            let Some(link) = ForeignKeyLink::of((table, child), key, parent) else {
+            let parent = lineage.definitions.get(reached.0);
+            let Some(referred) = parent.and_then(|parent| LockedKey::of(parent, &key.referred))
+            else {
                 continue;
             };
             let mut followed = onward.values().flatten();
@@ -184,8 +169,8 @@ impl<'l> Walk<'l> {
                 body += &lock(&self.children(table, key, &here));
             }
             body += &format!(
-                "SET parent = {}; SIGNAL {CHECK_LOCKS}; ",
-                link.child_lock_prefix(&here)
+                "CALL {AWAIT_CHILDREN}({}); ",
+                child_prefix(table, key, &referred, &here)
             );
         }
         Ok(body)
@@ -236,11 +221,8 @@ impl<'l> Walk<'l> {
     ) -> String {
         self.read.insert(table);
         let index = index.map(|name| format!(" FORCE INDEX ({})", quote_name(name)));
-        let same = |(c, v): (&String, &String)| {
-            format!("{WALKED}.{} = {row}.{}", quote_name(c), quote_name(v))
-        };
-        let same: Vec<String> = columns.iter().zip(values).map(same).collect();
-        let (index, same) = (index.unwrap_or_default(), same.join(" AND "));
+        let index = index.unwrap_or_default();
+        let same = column::pairs_equal(WALKED, columns, row, values);
         format!("FROM {}{index} WHERE {same}", aliased(table))
     }
 

@@ -24,14 +24,6 @@ const EXACT_TYPES: [&str; 14] = [
 /// The integer types.
 const INTEGER_TYPES: [&str; 5] = ["tinyint", "smallint", "mediumint", "int", "bigint"];
 
-fn base(column: &Column) -> &str {
-    column
-        .data_type
-        .split(['(', ' '])
-        .next()
-        .unwrap_or_default()
-}
-
 /// Returns true for an ENUM or SET whose members the server may have shown inexactly: characters outside
 /// utf8mb3 appear as `?`. Such a column is logged as a string.
 fn is_logged_as_string(column: &Column) -> bool {
@@ -40,7 +32,7 @@ fn is_logged_as_string(column: &Column) -> bool {
 
 /// The column's definition in the undo table: same type and character set, never generated.
 pub(super) fn log_definition(column: &Column) -> String {
-    let collation = if column.collation.is_empty() || base(column) == "json" {
+    let collation = if column.collation.is_empty() || column.base_type() == "json" {
         String::new()
     } else {
         format!(" COLLATE {}", column.collation)
@@ -63,7 +55,7 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     let name = quote_name(&column.name);
     let (a, b) = (format!("{a}.{name}"), format!("{b}.{name}"));
     let as_type = |t: &str| format!("CAST({a} AS {t}) <=> CAST({b} AS {t})");
-    match base(column) {
+    match column.base_type() {
         t if EXACT_TYPES.contains(&t) => format!("{a} <=> {b}"),
         "float" | "double" => format!("({a} <=> {b} AND {})", as_type("BINARY")),
         _ if is_logged_as_string(column) => as_type("BINARY"),
@@ -73,11 +65,34 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     }
 }
 
+/// SQL condition: all these columns are [`same`] in two rows.
+pub(super) fn all_same<'c>(columns: impl Iterator<Item = &'c Column>, a: &str, b: &str) -> String {
+    let all = columns.map(|column| same(column, a, b));
+    all.reduce(|all, next| format!("{all} AND {next}"))
+        .unwrap_or_else(|| "TRUE".into())
+}
+
+/// SQL condition: each of the columns of row `a` equals its counterpart in row `b`.
+pub(super) fn pairs_equal(a: &str, of_a: &[String], b: &str, of_b: &[String]) -> String {
+    let equal =
+        |(x, y): (&String, &String)| format!("{a}.{} = {b}.{}", quote_name(x), quote_name(y));
+    Vec::from_iter(of_a.iter().zip(of_b).map(equal)).join(" AND ")
+}
+
+/// SQL expression for a number that is equal for identical values, in any session time zone.
+pub(super) fn checksum(column: &Column, row: &str) -> String {
+    let value = format!("{row}.{}", quote_name(&column.name));
+    match column.base_type() {
+        "timestamp" => format!("UNIX_TIMESTAMP({value})"),
+        _ => format!("CRC32(CAST({value} AS BINARY))"),
+    }
+}
+
 /// SQL expression for the first `chars` characters of the column in `row`, as bytes that are equal whenever
 /// an index treats the values as equal, in any session time zone.
 pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     let value = format!("{row}.{}", quote_name(&column.name));
-    match base(column) {
+    match column.base_type() {
         // UNIX_TIMESTAMP of a zero date is NULL.
         "timestamp" => {
             format!(
@@ -103,7 +118,7 @@ pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
 pub(super) fn subtract_delta(column: &Column, rows: [&str; 3]) -> Option<String> {
     let name = quote_name(&column.name);
     let [now, before, after] = rows.map(|r| format!("{r}.{name}"));
-    match base(column) {
+    match column.base_type() {
         // The intermediate sum could overflow a 64-bit integer.
         t if INTEGER_TYPES.contains(&t) => {
             let [now, before, after] =

@@ -9,8 +9,8 @@
 
 use super::constraint_checks::{FOREIGN_KEY_ERRORS, Reversal, VALUE_ERRORS};
 use super::entry::{Change, ColumnState, Entry, Restore, RowState};
-use super::lock_records::NO_SUCH_TABLE;
-use super::name::PROVISIONAL;
+use super::name::{LOCK_TABLE, PROVISIONAL};
+use super::queries::NO_SUCH_TABLE;
 use super::statements::{list, lock_branch, span};
 use super::table::{UndoTable, literal, purge};
 use catalog::TableName;
@@ -128,9 +128,9 @@ enum Phase {
     /// Checking the foreign keys of this table.
     Orphans(usize),
     DeleteProvisional,
-    /// Deleting this table's undo log entries; its lock records follow.
+    /// Deleting this table's undo log entries.
     PurgeLog(usize),
-    DeleteLockRecords(usize),
+    DeleteLockRecords,
     Ready,
     Commit,
     /// Reading the primary key of the conflicting row. Holds the table and the cause.
@@ -168,7 +168,7 @@ pub struct Compensation {
 
 impl Compensation {
     /// Starts an attempt and returns it with its first step. `tables` must include every table in which the
-    /// transaction has undo log entries or lock records.
+    /// transaction has undo log entries.
     pub fn begin(
         gid: [u8; 16],
         tables: Rc<[UndoTable]>,
@@ -194,11 +194,17 @@ impl Compensation {
         let phase = std::mem::replace(&mut self.phase, Phase::Begin);
         match (phase, response) {
             (Phase::RollBack(outcome), _) => UndoStep::End(outcome),
-            (Phase::DeleteLockRecords(i), UndoResponse::Done) => self.purge(i + 1),
-            (Phase::DeleteLockRecords(i), UndoResponse::Refused { code, .. })
-                if code == NO_SUCH_TABLE =>
-            {
-                self.purge(i + 1)
+            // Only an earlier version has set up undo logs on the server, so it has no lock table yet.
+            (
+                Phase::DeleteLockRecords,
+                UndoResponse::Refused {
+                    code: NO_SUCH_TABLE,
+                    ..
+                },
+            )
+            | (Phase::DeleteLockRecords, UndoResponse::Done) => {
+                self.phase = Phase::Ready;
+                UndoStep::Ready
             }
             (phase, UndoResponse::Refused { code, message }) => self.refused(phase, code, message),
             (Phase::Begin, UndoResponse::Done) => self.run(Phase::Branch, lock_branch(&self.gid)),
@@ -237,10 +243,7 @@ impl Compensation {
                 self.roll_back(UndoOutcome::Blocked { table, key, cause })
             }
             (Phase::DeleteProvisional, UndoResponse::Done) => self.purge(0),
-            (Phase::PurgeLog(i), UndoResponse::Done) => {
-                let sql = self.tables[i].delete_lock_records(&self.gid);
-                self.run(Phase::DeleteLockRecords(i), sql)
-            }
+            (Phase::PurgeLog(i), UndoResponse::Done) => self.purge(i + 1),
             (Phase::Ready, UndoResponse::Done) => self.run(Phase::Commit, "COMMIT".into()),
             (Phase::Commit, UndoResponse::Done) => UndoStep::End(UndoOutcome::Complete {
                 changes: self.changes,
@@ -296,7 +299,9 @@ impl Compensation {
     fn next_batch(&self) -> &[Entry] {
         let alike = |e: &&Entry| {
             let first = &self.pending[0];
-            (e.table, e.change) == (first.table, first.change)
+            // A join cannot tell identical rows apart.
+            let can_join = e.change == Change::Delete || self.tables[e.table].identity.is_some();
+            *e == first || can_join && e.table == first.table && e.change == first.change
         };
         let len = self
             .pending
@@ -330,9 +335,8 @@ impl Compensation {
     /// may affect the same rows.
     fn inspected(&mut self, rows: &[Vec<Option<String>>]) -> UndoStep {
         let run = self.next_batch();
-        let row_states: Option<Vec<RowState>> = rows.iter().map(|r| RowState::read(r)).collect();
-        let seqs = |s: &[RowState]| s.iter().map(|s| s.seq).eq(run.iter().map(|e| e.seq));
-        let Some(row_states) = row_states.filter(|s| seqs(s)) else {
+        let by_seq = |row: &Vec<_>| RowState::read(row).map(|state| (state.seq, state));
+        let Some(row_states) = rows.iter().map(by_seq).collect::<Option<BTreeMap<_, _>>>() else {
             return self.roll_back(UndoOutcome::Failed(format!(
                 "unexpected result when inspecting the changed rows: \
                 {rows:?}"
@@ -340,20 +344,21 @@ impl Compensation {
         };
         let (table, conflicts) = (&self.tables[run[0].table], self.conflicts);
         let change = run[0].change;
-        let first = match table.plan(change, &row_states[0], conflicts) {
+        let plan = |entry: &Entry| table.plan(change, row_states.get(&entry.seq), conflicts);
+        let first = match plan(&run[0]) {
             Ok(plan) => plan,
             Err(cause) => {
                 let first = run[0];
                 return self.blocked(first.table, first.seq, cause);
             }
         };
-        let alike = |s: &&RowState| table.plan(change, s, conflicts).as_ref() == Ok(&first);
+        let alike = |entry: &&Entry| plan(entry).as_ref() == Ok(&first);
         // One statement updates a row only once, even if several deltas apply to it.
         let one_by_one = table.depends_on_order(change, &first) || first.contains(&Restore::Delta);
         let count = if one_by_one {
             1
         } else {
-            row_states.iter().take_while(alike).count()
+            run.iter().take_while(alike).count()
         };
         let seqs = span(&run[..count]);
         let all = count == run.len();
@@ -433,8 +438,11 @@ impl Compensation {
                 self.run(Phase::PurgeLog(table), sql)
             }
             None => {
-                self.phase = Phase::Ready;
-                UndoStep::Ready
+                let gid = literal(&self.gid);
+                let sql = format!(
+                    "DELETE g FROM {LOCK_TABLE} AS g FORCE INDEX (gid) WHERE g.gid = {gid}"
+                );
+                self.run(Phase::DeleteLockRecords, sql)
             }
         }
     }
@@ -480,11 +488,11 @@ impl UndoTable {
     fn plan(
         &self,
         change: Change,
-        s: &RowState,
+        row: Option<&RowState>,
         conflicts: ConflictPolicy,
     ) -> Result<Vec<Restore>, String> {
         let overwrite = conflicts == ConflictPolicy::Overwrite;
-        let Some(column_states) = &s.columns else {
+        let Some(row) = row else {
             return if overwrite {
                 // The row is gone, so there is nothing to restore.
                 Ok(vec![Restore::Keep; self.columns.len()])
@@ -494,7 +502,8 @@ impl UndoTable {
         };
         let of_column = |(i, state): (usize, &ColumnState)| {
             let column = &self.columns[i];
-            let by_delta = s.relative && super::column::subtract_delta(column, ["t"; 3]).is_some();
+            let by_delta =
+                row.relative && super::column::subtract_delta(column, ["t"; 3]).is_some();
             match state {
                 ColumnState::Untouched => Ok(Restore::Keep),
                 ColumnState::AsWritten => Ok(Restore::Before),
@@ -519,13 +528,24 @@ impl UndoTable {
                 )),
             }
         };
-        let columns = column_states.iter().take(self.columns.len());
+        let columns = row.columns.iter().take(self.columns.len());
         columns.enumerate().map(of_column).collect()
     }
 
     /// Returns true if reordering the changes could fail, because unique values move between rows.
     fn depends_on_order(&self, change: Change, plan: &[Restore]) -> bool {
-        let moves = |i: &usize| plan.get(*i) != Some(&Restore::Keep);
-        change == Change::Update && self.unique.iter().any(moves)
+        let mut restored = self
+            .columns
+            .iter()
+            .zip(plan)
+            .filter(|(_, how)| **how != Restore::Keep);
+        // A prefix key may involve any column.
+        let is_unique = |name| {
+            self.definition
+                .unique_keys
+                .iter()
+                .any(|k| k.has(name) || !k.partial.is_empty())
+        };
+        change == Change::Update && restored.any(|(column, _)| is_unique(&column.name))
     }
 }

@@ -5,11 +5,11 @@ use super::column;
 use super::table::{UndoTable, literal};
 use catalog::TableName;
 use catalog::definition::ForeignKey;
-use sql::ident::{quote_name, quote_qualified, quote_string};
+use sql::ident::quote_string;
 use std::ops::RangeInclusive;
 
 /// The `sql_mode` of undo connections, without strict mode.
-pub(super) const NOT_STRICT: &str = "'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO'";
+const NOT_STRICT: &str = "'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO'";
 /// Foreign key errors.
 pub(super) const FOREIGN_KEY_ERRORS: [u16; 4] = [1216, 1217, 1451, 1452];
 /// Errors of CHECK constraints, and of strict mode for the value of a generated column.
@@ -58,77 +58,46 @@ impl Reversal {
     }
 }
 
-/// A foreign key from or to an undo-logged table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ForeignKeyColumns {
-    pub(super) name: String,
-    /// Quoted, qualified names of the child and parent tables.
-    pub(super) child: String,
-    pub(super) parent: String,
-    /// Pairs of (child column, referenced column).
-    pub(super) columns: Vec<(String, String)>,
-}
-
-impl ForeignKeyColumns {
-    pub(super) fn of(child: &TableName, key: &ForeignKey) -> ForeignKeyColumns {
-        let columns = key.columns.iter().cloned();
-        ForeignKeyColumns {
-            name: key.name.clone(),
-            child: quote_qualified(&child.database, &child.table),
-            parent: quote_qualified(&key.table.database, &key.table.table),
-            columns: columns.zip(key.referred.iter().cloned()).collect(),
-        }
-    }
-
-    /// SQL condition: the value of these columns in the image `kept` has children but no parent.
-    fn has_orphans(&self, values: &[&String]) -> String {
-        let row = |table: &str, columns: Vec<&String>| {
-            let same = columns.iter().zip(values);
-            let same = same.map(|(c, v)| format!("r.{} = kept.{}", quote_name(c), quote_name(v)));
-            let same = same.collect::<Vec<_>>().join(" AND ");
-            format!("(SELECT 1 FROM {table} AS r WHERE {same} LIMIT 1 LOCK IN SHARE MODE)")
-        };
+/// SQL condition: the value of these columns in the image `kept` has children but no parent.
+fn has_orphans(child: &TableName, key: &ForeignKey, values: &[String]) -> String {
+    let row = |table: &TableName, columns| {
+        let same = column::pairs_equal("r", columns, "kept", values);
         format!(
-            "{} IS NULL AND {} IS NOT NULL",
-            row(&self.parent, self.referred()),
-            row(&self.child, self.referring())
+            "(SELECT 1 FROM {} AS r WHERE {same} LIMIT 1 LOCK IN SHARE MODE)",
+            table.quoted()
         )
-    }
-
-    fn referring(&self) -> Vec<&String> {
-        self.columns.iter().map(|(own, _)| own).collect()
-    }
-
-    fn referred(&self) -> Vec<&String> {
-        self.columns.iter().map(|(_, referred)| referred).collect()
-    }
+    };
+    format!(
+        "{} IS NULL AND {} IS NOT NULL",
+        row(&key.table, &key.referred),
+        row(child, &key.columns)
+    )
 }
 
 impl UndoTable {
     /// A query that returns a row if no column has changed since an update, so that its undo restores exactly
     /// the previous row.
     pub(super) fn is_as_written(&self, gid: &[u8; 16], seq: u64) -> String {
-        let same = self.columns.iter().map(|c| column::same(c, "t", "kept"));
         format!(
             "SELECT 1 FROM {} AS kept STRAIGHT_JOIN {} AS t ON {} WHERE {} AND {}",
             self.name(),
-            self.base_table(),
+            self.table.quoted(),
             self.same_row(),
             self.image_filter(gid, "after", &(seq..=seq)),
-            same.collect::<Vec<_>>().join(" AND ")
+            column::all_same(self.columns.iter(), "t", "kept")
         )
     }
 
     /// A query, run after all changes are reverted, for one change in `seqs` that has left rows without a
     /// parent, and the violated foreign key.
     pub(super) fn orphans(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
-        let is_kept = |name: &&String| {
+        let is_kept = |name: &String| {
             let mut columns = self.columns.iter();
             columns.any(|c| c.name.eq_ignore_ascii_case(name))
         };
-        let case = |key: &ForeignKeyColumns, image_filter: &str, values: Vec<&String>| {
+        let case = |child, key: &ForeignKey, image_filter: &str, values: &[String]| {
             let has_orphans = if values.iter().all(is_kept) {
-                key.has_orphans(&values)
+                has_orphans(child, key, values)
             } else {
                 // Generated columns are not logged, so an operator has to check.
                 "TRUE".to_string()
@@ -136,9 +105,12 @@ impl UndoTable {
             let name = quote_string(&key.name, false);
             format!("WHEN kept.undo_op IN ({image_filter}) AND {has_orphans} THEN {name} ")
         };
-        let (parents, children) = (self.parents.iter(), self.children.iter());
-        let put_back = parents.map(|k| case(k, "'delete', 'before'", k.referring()));
-        let taken_away = children.map(|k| case(k, "'insert', 'after'", k.referred()));
+        let parents = self.definition.foreign_keys.iter();
+        let put_back =
+            parents.map(|key| case(&self.table, key, "'delete', 'before'", &key.columns));
+        let children = self.children.iter();
+        let taken_away =
+            children.map(|c| case(&c.child, &c.key, "'insert', 'after'", &c.key.referred));
         format!(
             "SELECT kept.undo_seq, CASE WHEN FALSE THEN NULL {}END AS broken FROM {} AS kept \
              WHERE kept.undo_gid = {} AND kept.undo_seq BETWEEN {} AND {} HAVING broken IS NOT NULL LIMIT 1",

@@ -1,9 +1,9 @@
 //! Applies and purges the undo log on a shard, over a connection of the management account.
 
 use super::lock_records;
-use super::lock_records::{NO_SUCH_TABLE, UNDONE};
+use super::lock_records::UNDONE;
 use super::name::{PROVISIONAL, undo_table};
-use super::setup::undo_tables;
+use super::queries::{delete_if_exists, undo_tables_with, values_if_exists};
 use super::statements::lock_branch;
 use super::table::{literal, purge};
 use super::{
@@ -239,21 +239,15 @@ impl UndoConnection {
     ) -> Result<Option<UndoOutcome>, ShardError> {
         for (log_table, table) in changed {
             let sql = format!(
-                "SELECT COUNT(*) FROM {log_table} WHERE undo_gid = {}",
+                "SELECT 1 FROM {log_table} WHERE undo_gid = {} LIMIT 1",
                 literal(gid)
             );
-            match self.conn.run(&sql).await {
-                Ok(result) if result.number() == Some(0) => {}
-                // The undo table was dropped with its table.
-                Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {}
-                Err(e) => return Err(e),
-                Ok(_) => {
-                    return Ok(Some(UndoOutcome::Blocked {
-                        table: table.clone(),
-                        key: "?".to_string(),
-                        cause: "the table has since been altered outside the proxies".to_string(),
-                    }));
-                }
+            if !values_if_exists(&mut self.conn, &sql).await?.is_empty() {
+                return Ok(Some(UndoOutcome::Blocked {
+                    table: table.clone(),
+                    key: "?".to_string(),
+                    cause: "the table has since been altered outside the proxies".to_string(),
+                }));
             }
         }
         Ok(None)
@@ -268,11 +262,7 @@ pub async fn purge_undo_log<'t>(
     tables: impl IntoIterator<Item = &'t TableName>,
 ) -> Result<(), ShardError> {
     for table in tables {
-        match conn.run(&purge(&undo_table(table), gids)).await {
-            // The undo table was dropped with its table.
-            Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {}
-            other => drop(other?),
-        }
+        delete_if_exists(conn, &purge(&undo_table(table), gids)).await?;
     }
     // Delete the provisional record last: while it exists, recovery finds the branch.
     let gids: Vec<String> = gids.iter().map(literal).collect();
@@ -289,15 +279,15 @@ pub(crate) async fn finalize_commit(
     conn: &mut ServerConn,
     gid: [u8; 16],
 ) -> Result<(), ShardError> {
-    let log_tables = undo_tables(conn).await?;
-    lock_records::signal_and_remove(conn, &log_tables, &[gid]).await?;
+    lock_records::signal_and_remove(conn, &[gid]).await?;
+    let log_tables = undo_tables_with(conn, &format!("undo_gid = {}", literal(&gid))).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {
         let gid_text = literal(&gid);
         let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid_text}");
         conn.run(&sql).await?;
-        for (log_table, _) in &log_tables {
-            conn.run(&purge(log_table, &[gid])).await?;
+        for log_table in &log_tables {
+            delete_if_exists(conn, &purge(log_table, &[gid])).await?;
         }
         conn.run("COMMIT").await.map(drop)
     };
@@ -312,22 +302,18 @@ pub(crate) async fn finalize_commit(
 /// Deletes the undo log of transactions with a gid below `before` that committed without a provisional
 /// record.
 pub async fn purge_abandoned(conn: &mut ServerConn, before: [u8; 16]) -> Result<(), ShardError> {
-    for (log_table, _) in undo_tables(conn).await? {
-        // Uncommitted entries are not visible.
+    // Uncommitted entries are not visible.
+    let is_abandoned = format!(
+        "undo_gid < {} AND undo_gid NOT IN (SELECT p.gid FROM {PROVISIONAL} AS p)",
+        literal(&before)
+    );
+    for log_table in undo_tables_with(conn, &format!("undo_gid < {}", literal(&before))).await? {
         let sql = format!(
-            "SELECT DISTINCT HEX(undo_gid) FROM {log_table} LEFT JOIN {PROVISIONAL} ON gid = undo_gid \
-             WHERE undo_gid < {} AND gid IS NULL LIMIT 1000",
-            literal(&before)
+            "SELECT DISTINCT HEX(undo_gid) FROM {log_table} WHERE {is_abandoned} LIMIT 1000"
         );
-        let result = conn.run(&sql).await?;
-        let gids = result.text_rows().map_err(|e| conn.broken(e))?;
-        let gids: Vec<String> = gids.iter().flatten().map(|g| format!("x'{g}'")).collect();
+        let gids = lock_records::transactions(conn, &sql).await?;
         if !gids.is_empty() {
-            let sql = format!(
-                "DELETE FROM {log_table} WHERE undo_gid IN ({})",
-                gids.join(", ")
-            );
-            conn.run(&sql).await?;
+            delete_if_exists(conn, &purge(&log_table, &gids)).await?;
         }
     }
     Ok(())

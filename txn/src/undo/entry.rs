@@ -70,14 +70,14 @@ pub(super) struct RowState {
     pub(super) seq: u64,
     /// True if the statement only added deltas to numbers (`n = n + 5`).
     pub(super) relative: bool,
-    /// One state per logged column, or `None` if the row is gone.
-    pub(super) columns: Option<Vec<ColumnState>>,
+    /// One state per logged column.
+    pub(super) columns: Vec<ColumnState>,
 }
 
 impl RowState {
     /// Parses a row returned by `UndoTable::inspect`.
     pub(super) fn read(row: &[Option<String>]) -> Option<RowState> {
-        let [Some(seq), Some(relative), columns] = row else {
+        let [Some(seq), Some(relative), Some(columns)] = row else {
             return None;
         };
         let parse_state = |c| match c {
@@ -88,18 +88,10 @@ impl RowState {
             'b' => Some(ColumnState::ChangedByOthersOnly),
             _ => None,
         };
-        let columns = match columns {
-            Some(text) => Some(
-                text.chars()
-                    .map(parse_state)
-                    .collect::<Option<Vec<ColumnState>>>()?,
-            ),
-            None => None,
-        };
         Some(RowState {
             seq: seq.parse().ok()?,
             relative: relative == "1",
-            columns,
+            columns: columns.chars().map(parse_state).collect::<Option<_>>()?,
         })
     }
 }

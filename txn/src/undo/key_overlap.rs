@@ -2,6 +2,7 @@
 //! undo may need that value to be free.
 
 use super::restrictions::NotUndoable;
+use super::table::{is_unique, shares_column};
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ pub(super) fn obstacle(
         for key in keys().filter(|k| k.on_update == Action::Cascade) {
             // A row could become the child of a new parent, which the undo deletes.
             let mut others = keys().filter(|k| k.table == *table && k.name != key.name);
-            let foreign = others.find(|k| k.columns.iter().any(|c| has(&key.columns, c)));
+            let foreign = others.find(|k| shares_column(&k.columns, &key.columns));
             let mut own = definition.unique_keys.iter().filter(|_| name == table);
             let unique = own.find(|u| can_take(key, neighbours.get(&key.table), u));
             if let Some(other) = foreign.map(|k| &k.name).or(unique.map(|u| &u.name)) {
@@ -36,13 +37,7 @@ fn can_take(key: &ForeignKey, parent: Option<&TableDefinition>, unique: &UniqueK
         let mut names = unique.partial.iter().filter_map(|p| p.rsplit_once('('));
         names.any(|(name, _)| name.eq_ignore_ascii_case(column))
     };
-    let is_referred =
-        |u: &UniqueKey| u.partial.is_empty() && u.columns.iter().all(|c| has(&key.referred, c));
     let names_one = key.columns.iter().all(|c| unique.has(c))
-        && parent.is_none_or(|p| p.unique_keys.iter().any(is_referred));
+        && parent.is_none_or(|p| is_unique(p, &key.referred));
     !names_one && key.columns.iter().any(|c| unique.has(c) || is_prefix(c))
-}
-
-fn has(columns: &[String], name: &str) -> bool {
-    columns.iter().any(|c| c.eq_ignore_ascii_case(name))
 }

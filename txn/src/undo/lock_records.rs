@@ -1,9 +1,8 @@
 //! The proxy's side of global row locks: signals each transaction's outcome through a named lock, and deletes
 //! its lock records.
 
-use super::foreign_key_locks::NEW_PARENT;
-use super::name::{PROVISIONAL, lock_table_of};
-use super::setup::undo_tables;
+use super::name::{LOCK_TABLE, NEW_PARENT, PROVISIONAL};
+use super::queries::{delete_if_exists, texts, values_if_exists};
 use super::table::literal;
 use crate::Gid;
 use shard::{ServerConn, ShardError};
@@ -13,12 +12,11 @@ use std::time::Duration;
 pub(super) const COMMITTED: &str = "stays";
 /// The signal that the transaction is being undone, and that the undo needs its row locks.
 pub(super) const UNDONE: &str = "undone";
-/// ER_NO_SUCH_TABLE: the lock table was dropped with its table.
-pub(super) const NO_SUCH_TABLE: u16 = 1146;
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
-/// Maximum number of lock records deleted by one statement, and of transactions that one sweep finds per
-/// table.
+/// Maximum number of lock records deleted by one statement.
 const BATCH_SIZE: u64 = 1_000;
+/// Maximum number of transactions per sweep, and per statement of a sweep.
+const SWEPT_MAX: usize = 10_000;
+const SWEEP_BATCH_SIZE: usize = 500;
 /// Time within which waiting writers notice a signal.
 const SIGNAL_LATENCY: Duration = Duration::from_millis(20);
 
@@ -49,54 +47,39 @@ pub(super) async fn signal_outcome(
     Ok(())
 }
 
-/// Deletes committed transactions' lock records from the lock table of one undo table. Returns the
-/// transactions that still have some, locked by a writer that is waiting for the signal, or has seen it and
-/// may still roll back.
+/// The FROM clause and condition for the lock records of these transactions.
+fn records_of(gids: &[[u8; 16]]) -> String {
+    let list = Vec::from_iter(gids.iter().map(literal)).join(", ");
+    format!("{LOCK_TABLE} FORCE INDEX (gid) WHERE gid IN ({list})")
+}
+
+/// Deletes the lock records of committed transactions. Returns the transactions that still have some, locked
+/// by a writer that is waiting for the signal, or has seen it and may still roll back.
 pub(super) async fn remove(
     conn: &mut ServerConn,
-    log_table: &str,
     gids: &[[u8; 16]],
 ) -> Result<Vec<[u8; 16]>, ShardError> {
-    let (lock_table, list) = (lock_table_of(log_table), gids.iter().map(literal));
-    let list = list.collect::<Vec<_>>().join(", ");
-    let theirs = format!("{lock_table} FORCE INDEX (gid) WHERE gid IN ({list})");
+    let theirs = records_of(gids);
     let delete = format!(
         "DELETE g FROM (SELECT mark FROM {theirs} LIMIT {BATCH_SIZE} FOR UPDATE SKIP LOCKED) AS unlocked \
-         STRAIGHT_JOIN {lock_table} AS g FORCE INDEX (PRIMARY) ON g.mark = unlocked.mark"
+         STRAIGHT_JOIN {LOCK_TABLE} AS g FORCE INDEX (PRIMARY) ON g.mark = unlocked.mark"
     );
-    loop {
-        match conn.run(&delete).await {
-            Ok(result)
-                if result
-                    .ok
-                    .as_ref()
-                    .is_some_and(|o| o.affected_rows >= BATCH_SIZE) => {}
-            Ok(_) => break,
-            Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => {
-                return Ok(Vec::new());
-            }
-            // The table is locked, which must not delay the other tables.
-            Err(ShardError::Server { err, .. }) if err.code == LOCK_WAIT_TIMEOUT => {
-                return Ok(gids.to_vec());
-            }
-            Err(e) => return Err(e),
-        }
-    }
+    while delete_if_exists(conn, &delete).await? >= BATCH_SIZE {}
     transactions(conn, &format!("SELECT DISTINCT HEX(gid) FROM {theirs}")).await
 }
 
-/// Like `remove`, but for several undo tables, and signals the commit meanwhile. For callers that do not keep
-/// their connection.
+/// Like `remove`, and signals the commit meanwhile. For callers that do not keep their connection.
 pub(super) async fn signal_and_remove(
     conn: &mut ServerConn,
-    log_tables: &[(String, String)],
     gids: &[[u8; 16]],
 ) -> Result<(), ShardError> {
     signal_outcome(conn, COMMITTED, (gids, &[])).await?;
-    for (log_table, _) in log_tables {
-        if !remove(conn, log_table, gids).await?.is_empty() {
-            tokio::time::sleep(SIGNAL_LATENCY).await;
-            remove_new_parents(conn, log_table, gids).await?;
+    if !remove(conn, gids).await?.is_empty() {
+        tokio::time::sleep(SIGNAL_LATENCY).await;
+        match remove_new_parents(conn, gids).await {
+            // A writer is slow. The next sweep deletes the rest.
+            Err(ShardError::Server { .. }) => {}
+            other => other?,
         }
     }
     signal_outcome(conn, COMMITTED, (&[], gids)).await
@@ -105,55 +88,39 @@ pub(super) async fn signal_and_remove(
 /// Deletes the lock records of new parents, waiting for their locks. Writers delete other records themselves
 /// once they see the signal, but they share these, and a steady stream of child inserts would never leave one
 /// unlocked.
-async fn remove_new_parents(
-    conn: &mut ServerConn,
-    log_table: &str,
-    gids: &[[u8; 16]],
-) -> Result<(), ShardError> {
-    let (lock_table, list) = (lock_table_of(log_table), gids.iter().map(literal));
-    let theirs = format!("gid IN ({})", list.collect::<Vec<_>>().join(", "));
+async fn remove_new_parents(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<(), ShardError> {
     let find = format!(
-        "SELECT HEX(mark) FROM {lock_table} WHERE {theirs} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT \
-         {BATCH_SIZE}"
+        "SELECT HEX(mark), HEX(gid) FROM {} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT {BATCH_SIZE}",
+        records_of(gids)
     );
-    let mut remove = async || -> Result<(), ShardError> {
-        let result = conn.run(&find).await?;
-        let marks = result.text_rows().map_err(|e| conn.broken(e))?;
-        for mark in marks.iter().flatten() {
-            let sql = format!("DELETE FROM {lock_table} WHERE mark = x'{mark}' AND {theirs}");
-            conn.run(&sql).await?;
-        }
-        Ok(())
-    };
-    match remove().await {
-        // A writer is slow, or the table is gone. The next sweep deletes the rest.
-        Err(ShardError::Server { .. }) => Ok(()),
-        other => other,
-    }
-}
-
-/// Deletes abandoned lock records, whose transactions can no longer be undone.
-pub async fn sweep(conn: &mut ServerConn) -> Result<(), ShardError> {
-    for table in undo_tables(conn).await? {
-        // Lock records commit together with the provisional record; uncommitted ones are not visible.
-        let sql = format!(
-            "SELECT DISTINCT HEX(g.gid) FROM {} AS g LEFT JOIN {PROVISIONAL} AS p ON p.gid = g.gid \
-             WHERE g.gid IS NOT NULL AND p.gid IS NULL LIMIT {BATCH_SIZE}",
-            lock_table_of(&table.0)
-        );
-        let left = transactions(conn, &sql).await?;
-        if !left.is_empty() {
-            signal_and_remove(conn, &[table], &left).await?;
-        }
+    for row in texts(conn, &find).await? {
+        let [mark, gid] = <[String; 2]>::try_from(row).unwrap_or_default();
+        let sql = format!("DELETE FROM {LOCK_TABLE} WHERE mark = x'{mark}' AND gid = x'{gid}'");
+        conn.run(&sql).await?;
     }
     Ok(())
 }
 
-async fn transactions(conn: &mut ServerConn, sql: &str) -> Result<Vec<[u8; 16]>, ShardError> {
-    let rows = match conn.run(sql).await {
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => return Ok(Vec::new()),
-        result => result?.text_rows().map_err(|e| conn.broken(e))?,
-    };
-    let gids = rows.iter().flatten().filter_map(|g| g.parse::<Gid>().ok());
+/// Deletes abandoned lock records, whose transactions can no longer be undone. Returns true if there were any.
+pub async fn sweep(conn: &mut ServerConn) -> Result<bool, ShardError> {
+    // Lock records commit together with the provisional record; uncommitted ones are not visible.
+    let sql = format!(
+        "SELECT DISTINCT HEX(g.gid) FROM {LOCK_TABLE} AS g LEFT JOIN {PROVISIONAL} AS p ON p.gid = g.gid \
+         WHERE g.gid IS NOT NULL AND p.gid IS NULL LIMIT {SWEPT_MAX}"
+    );
+    let abandoned = transactions(conn, &sql).await?;
+    for gids in abandoned.chunks(SWEEP_BATCH_SIZE) {
+        signal_and_remove(conn, gids).await?;
+    }
+    Ok(!abandoned.is_empty())
+}
+
+/// Returns the transactions whose hexadecimal ids a query selects.
+pub(super) async fn transactions(
+    conn: &mut ServerConn,
+    sql: &str,
+) -> Result<Vec<[u8; 16]>, ShardError> {
+    let values = values_if_exists(conn, sql).await?;
+    let gids = values.iter().filter_map(|gid| gid.parse::<Gid>().ok());
     Ok(gids.map(|gid| gid.bytes()).collect())
 }

@@ -1,7 +1,8 @@
 //! Names of the undo tables, triggers, variables and account on a shard.
 
 use catalog::TableName;
-use sql::ident::quote_qualified;
+use errors::{ClientError, TransactionError};
+use sql::ident::quote_string;
 
 /// The proxies' system database on every shard.
 pub(super) const SCHEMA: &str = "shardwright_sys";
@@ -18,8 +19,18 @@ pub(super) const UNDOING: &str = "@shardwright_undoing";
 /// The definer of the triggers: a locked account.
 pub(super) const DEFINER: &str = "`shardwright_undo`@`shardwright_undo`";
 
-/// The definer's privileges on a lock table.
-pub(super) const LOCK_TABLE_PRIVILEGES: &str = "SELECT, INSERT, UPDATE, DELETE";
+/// The lock table, and the procedures that use it.
+pub(super) const LOCK_TABLE: &str = "shardwright_sys.row_lock";
+pub(super) const LOCK_ROWS: &str = "shardwright_sys.lock_rows";
+pub(super) const AWAIT_PARENT: &str = "shardwright_sys.await_parent";
+pub(super) const AWAIT_CHILDREN: &str = "shardwright_sys.await_children";
+/// Suffix of the lock key of a new parent. Readers insert their fences on either side of it.
+pub(super) const NEW_PARENT: &str = "x'0200000000000000'";
+
+/// Columns that an undo table has in addition to those of its base table.
+pub(super) const SYSTEM_COLUMNS: [&str; 4] = ["undo_gid", "undo_seq", "undo_op", "undo_relative"];
+/// Overrides the session's `sql_select_limit`.
+pub(super) const ALL_ROWS: &str = "LIMIT 18446744073709551615";
 
 /// An undo-logged table has an AFTER trigger for each of these events.
 pub(super) const EVENTS: [&str; 3] = ["insert", "update", "delete"];
@@ -61,43 +72,37 @@ pub fn before_images(table: &TableName) -> String {
     )
 }
 
-/// Returns the qualified name of the lock table that belongs to an undo table.
-pub(super) fn lock_table_of(undo_table: &str) -> String {
-    undo_table.replacen(".undo_", ".guard_", 1)
+/// Returns the qualified name of the lock table that earlier versions gave a table.
+pub(super) fn old_lock_table(table: &TableName) -> String {
+    format!("{SCHEMA}.guard_{:016x}", table_hash(table))
 }
 
-pub(super) fn trigger(table: &TableName, event: &str) -> String {
-    format!("{PREFIX}{event}_{:016x}", table_hash(table))
+pub(super) fn trigger(table: &TableName, kind: &str) -> String {
+    format!("{PREFIX}{kind}_{:016x}", table_hash(table))
 }
 
-/// Returns the name of the trigger with this text that serves the foreign keys of `table`. The trigger may be
-/// on another table.
-pub(super) fn link_trigger(table: &TableName, text: &str) -> String {
-    trigger(table, &format!("link_{:016x}", number(text.bytes())))
+/// Returns true if the trigger belongs to the undo log of `table`. It may be on another table.
+pub(super) fn serves(trigger: &str, table: &TableName) -> bool {
+    let rest = trigger.strip_prefix(PREFIX).unwrap_or_default();
+    !rest.starts_with("fence_") && rest.ends_with(&format!("_{:016x}", table_hash(table)))
 }
 
-/// A LIKE pattern for the foreign key triggers that serve one table, or any table.
-pub(super) fn link_triggers(table: Option<&TableName>) -> String {
-    let end = table.map(|t| format!("{:016x}", table_hash(t)));
-    format!("{PREFIX}link_%{}", end.unwrap_or_default())
+pub(super) fn is_link_trigger(trigger: &str) -> bool {
+    trigger.starts_with(&format!("{PREFIX}link_"))
 }
 
-/// A LIKE pattern for the names of all undo triggers.
-pub(super) fn all_triggers() -> String {
-    format!("{PREFIX}%")
+/// Returns an identifier that changes with the body of a trigger or procedure.
+pub(super) fn version(body: &str) -> String {
+    format!("v{:016x}", number(body.bytes()))
 }
 
-/// Statements that revoke the definer's privileges on a table's undo table and lock table.
-pub(super) fn revoke_on_system_tables(table: &TableName) -> [String; 2] {
-    let lock_table = lock_table_of(&undo_table(table));
-    [
-        format!("REVOKE {LOCK_TABLE_PRIVILEGES} ON {lock_table} FROM {DEFINER}"),
-        format!("REVOKE INSERT ON {} FROM {DEFINER}", undo_table(table)),
-    ]
-}
-
-/// Statements that revoke the definer's privileges on the table itself.
-pub(super) fn revoke_on(table: &TableName) -> [String; 2] {
-    let changed = quote_qualified(&table.database, &table.table);
-    ["SELECT, TRIGGER", "UPDATE"].map(|what| format!("REVOKE {what} ON {changed} FROM {DEFINER}"))
+/// SQL that raises an error.
+pub(super) fn signal(error: TransactionError) -> String {
+    let error = ClientError::from(error);
+    format!(
+        "SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {}; ",
+        error.code().sqlstate,
+        error.code().number,
+        quote_string(&error.to_string(), false)
+    )
 }

@@ -1,8 +1,9 @@
 //! Finds rows that a provisional commit has deleted, or whose values it has replaced. No lock shows them, but
 //! an undo would bring them back, so their unique values are not free yet.
 
-use super::lock_records::{COMMITTED, NO_SUCH_TABLE, signal_name};
+use super::lock_records::{COMMITTED, signal_name};
 use super::name::{PROVISIONAL, undo_table};
+use super::queries::NO_SUCH_TABLE;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 

@@ -3,7 +3,6 @@
 //! in batches.
 
 use super::driver::{self, connect};
-use super::name::undo_table;
 use super::setup::has_undo_tables;
 use super::{lock_bypass, lock_records, retention};
 use crate::Gid;
@@ -32,7 +31,7 @@ const FAILING_MAX: Duration = Duration::from_secs(5);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum number of sweeps per undo log retention period.
 const SWEEPS_PER_RETENTION: u32 = 4;
-/// Minimum interval between sweeps that writers request.
+/// Minimum interval between sweeps for lock records. The interval doubles while they find none.
 const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// Age of a transaction at which the sweep deletes its undo log.
 const ABANDONED: Duration = Duration::from_secs(600);
@@ -155,8 +154,10 @@ impl PurgeQueue {
 
     async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService, every: Duration) {
         let mut swept = Instant::now();
+        let mut pause = SWEEP_INTERVAL_MIN;
         loop {
-            let until = every.saturating_sub(swept.elapsed());
+            let until = pause.min(every.saturating_sub(swept.elapsed()));
+            pause = every.min(pause * 2 + SWEEP_INTERVAL_MIN);
             let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= every;
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
@@ -170,8 +171,9 @@ impl PurgeQueue {
                     sweep(handle.privileged_login(), is_due, flushes).await,
                     shard,
                 ) {
+                    (Ok(Swept::AbandonedLocks), _) => pause = Duration::ZERO,
                     // The proxy that created the undo tables may be gone.
-                    (Ok(true), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
+                    (Ok(Swept::Clean), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}
                     (Err(error), _) => {
                         tracing::debug!(%error, "cannot sweep abandoned lock records and \
@@ -212,7 +214,10 @@ impl<'a> Purger<'a> {
     }
 
     async fn run(&self) {
-        let bypass = lock_bypass::driver::run(self.login, &self.queue.has_undo_log);
+        let bypass = async {
+            self.queue.has_undo_log.notified().await;
+            lock_bypass::driver::run(self.login).await;
+        };
         tokio::join!(self.signal_outcome(), self.purge(), bypass);
     }
 
@@ -276,20 +281,18 @@ impl<'a> Purger<'a> {
 
     async fn purge(&self) {
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
-        let (mut with_locks, mut tables) = (BTreeSet::new(), BTreeSet::new());
+        let mut with_locks = BTreeSet::new();
         let (mut conn, mut worked) = (None, Instant::now());
         loop {
             if with_locks.is_empty() {
-                tables.clear();
                 self.has_signalled.notified().await;
                 worked = Instant::now();
             }
             tokio::time::sleep(PURGE_INTERVAL).await;
             let new = self.signalled.take();
             with_locks.extend(&new.gids);
-            tables.extend(new.tables.iter().map(undo_table));
             let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
-            let work = async |c: &mut ServerConn| purge(c, (&gids, &tables), &new).await;
+            let work = async |c: &mut ServerConn| purge(c, &gids, &new).await;
             if let Some(left) = self.with_conn(&mut conn, work).await {
                 (with_locks, worked) = (left, Instant::now());
             }
@@ -306,40 +309,61 @@ impl<'a> Purger<'a> {
     }
 }
 
-/// Deletes the lock records of the given transactions from the given tables, and the undo log of those in
-/// `new`. Returns the transactions that still have lock records.
+/// Deletes the undo log of the transactions in `new`, and the lock records of those `with_locks`. Returns the
+/// transactions that still have lock records.
 async fn purge(
     conn: &mut ServerConn,
-    (with_locks, tables): (&[[u8; 16]], &BTreeSet<String>),
+    with_locks: &[[u8; 16]],
     new: &Batch,
 ) -> Result<BTreeSet<[u8; 16]>, ShardError> {
-    conn.require_writable().await?;
-    let mut left = BTreeSet::new();
-    for gids in with_locks.chunks(BATCH_SIZE) {
-        for log_table in tables {
-            left.extend(lock_records::remove(conn, log_table, gids).await?);
+    // Each commit would wait for the disk and a replica. Any part of the work may be committed alone.
+    conn.run_write("START TRANSACTION").await?;
+    let delete = async {
+        for gids in new.gids.chunks(BATCH_SIZE) {
+            match driver::purge_undo_log(conn, gids, &new.tables).await {
+                // An undo table is locked. That is left to recovery, and must not keep rows locked.
+                Err(ShardError::Server { .. }) => break,
+                other => other?,
+            }
         }
-    }
-    for gids in new.gids.chunks(BATCH_SIZE) {
-        driver::purge_undo_log(conn, gids, &new.tables).await?;
-    }
-    Ok(left)
+        let mut left = BTreeSet::new();
+        for gids in with_locks.chunks(BATCH_SIZE) {
+            left.extend(lock_records::remove(conn, gids).await?);
+        }
+        Ok(left)
+    };
+    let left = delete.await;
+    conn.run("COMMIT").await?;
+    left
 }
 
-/// Sweeps one shard. Returns true if it still has undo tables afterwards.
-async fn sweep(login: &Login, purge_undo_tables: bool, flushes: bool) -> Result<bool, ShardError> {
+/// What a sweep has found on a shard.
+enum Swept {
+    NoUndoLog,
+    Clean,
+    AbandonedLocks,
+}
+
+async fn sweep(login: &Login, purge_undo_tables: bool, flushes: bool) -> Result<Swept, ShardError> {
     let mut conn = connect(login).await?;
     // Without a table list, the statement waits for no transaction.
     if flushes && let Err(error) = conn.run("FLUSH LOCAL TABLES").await {
         tracing::warn!(%error, "cannot close a table with a broken trigger; run FLUSH TABLES on the shard");
     }
+    if !has_undo_tables(&mut conn).await? {
+        return Ok(Swept::NoUndoLog);
+    }
     conn.require_writable().await?;
-    lock_records::sweep(&mut conn).await?;
+    let had_locks = lock_records::sweep(&mut conn).await?;
     if purge_undo_tables {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
         driver::purge_abandoned(&mut conn, before.bytes()).await?;
         retention::remove_unneeded(&mut conn).await?;
     }
-    has_undo_tables(&mut conn).await
+    Ok(if had_locks {
+        Swept::AbandonedLocks
+    } else {
+        Swept::Clean
+    })
 }

@@ -1,11 +1,9 @@
 //! Lets maintenance write to undo-logged tables that no transaction uses, without dropping their triggers.
 
 use super::name::{PROVISIONAL, UNDOING, undo_table};
+use super::queries::values_if_exists;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
-
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
 
 /// Returns true if a provisional commit on this shard has changed the table, and may still be undone.
 pub async fn has_provisional_changes(
@@ -13,14 +11,10 @@ pub async fn has_provisional_changes(
     table: &TableName,
 ) -> Result<bool, ShardError> {
     let sql = format!(
-        "SELECT 1 FROM {PROVISIONAL} AS p JOIN {} AS k ON k.undo_gid = p.gid LIMIT 1",
+        "SELECT 1 FROM {PROVISIONAL} JOIN {} ON undo_gid = provisional.gid LIMIT 1",
         undo_table(table)
     );
-    match conn.run(&sql).await {
-        Ok(found) => Ok(found.number().is_some()),
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(false),
-        Err(e) => Err(e),
-    }
+    Ok(!values_if_exists(conn, &sql).await?.is_empty())
 }
 
 /// Makes the undo triggers skip the global row lock check on this connection. That is safe only on tables

@@ -6,8 +6,6 @@ use std::fmt::{Display, Formatter, Result};
 /// Why a participant cannot write a table in mode `compensating`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotUndoable {
-    /// The table has no primary key on whole columns, so a changed row cannot be found again.
-    NoPrimaryKey,
     /// The table uses this engine instead of InnoDB, so its changes are not transactional.
     NotTransactional(String),
     /// The table is WITH SYSTEM VERSIONING, so its history would retain undone changes.
@@ -19,8 +17,6 @@ pub enum NotUndoable {
     Generated(String),
     /// The table has a column whose name is reserved in undo tables.
     Column(&'static str),
-    /// This trigger does more than assign columns, and would do so again when rows are restored.
-    Trigger(String),
     /// Cascades from this table reach the written table on more paths than a trigger can follow.
     Cascades(TableName),
     /// ON UPDATE CASCADE writes into a key that the undo depends on.
@@ -40,7 +36,6 @@ pub enum NotUndoable {
 impl Display for NotUndoable {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         match self {
-            NotUndoable::NoPrimaryKey => f.write_str("it has no primary key on whole columns"),
             NotUndoable::NotTransactional(engine) => {
                 write!(f, "its engine is {engine}, not InnoDB")
             }
@@ -73,13 +68,6 @@ impl Display for NotUndoable {
                 "updates cascade to it from {table}, whose ENUM column {column} needs a DEFAULT for the \
                  global row lock trigger"
             ),
-            NotUndoable::Trigger(name) => {
-                write!(
-                    f,
-                    "it has a trigger, {name}, which does more than assign columns of its row and would \
-                     fire again when rows are restored"
-                )
-            }
         }
     }
 }

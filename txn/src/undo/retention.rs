@@ -5,8 +5,11 @@
 //! Before relying on a table's triggers, a proxy records an expiry time, under the lock that also covers
 //! dropping them ([`super::setup`]). It stops relying on them well before that time.
 
-use super::name::undo_table;
-use super::setup::{absent, lock, remove, texts, undo_tables, unlock};
+use super::existing_triggers::ExistingTrigger;
+use super::name::{self, undo_table};
+use super::queries::{system_table_comment, system_tables, texts};
+use super::setup::{has_undo_tables, remove};
+use super::setup_lock::{Patience, locked};
 use super::table::UndoTable;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
@@ -65,85 +68,115 @@ pub(super) async fn is_fresh(
     Ok(conn.run(&sql).await?.number() == Some(1))
 }
 
-/// Extends the expiry time of every undo log that has not expired, and removes their tables from `tables`.
-/// Returns false, and does neither, if another proxy holds the setup lock for too long.
+/// Extends the expiry time of every undo log that has not expired, and removes their tables from `tables`,
+/// except those that have the triggers of an earlier version.
 pub async fn renew_all(
     conn: &mut ServerConn,
     retention: Duration,
     tables: &mut Vec<TableName>,
-) -> Result<bool, ShardError> {
-    if !lock(conn).await? {
-        return Ok(false);
-    }
+) -> Result<(), ShardError> {
     let renew = format!(
-        "UPDATE {EXPIRY_TABLE} SET needed_until = GREATEST(needed_until, NOW() + INTERVAL {} SECOND) \
-         WHERE needed_until > NOW()",
-        retention.as_secs()
+        "UPDATE {EXPIRY_TABLE} SET needed_until = NOW() + INTERVAL {} SECOND \
+         WHERE needed_until > NOW() AND needed_until < NOW() + INTERVAL {} SECOND",
+        retention.as_secs(),
+        retention.as_secs() - trust_period(retention).as_secs() / 4
     );
-    let renewed = conn.run_write(&renew).await;
-    unlock(conn).await?;
-    renewed?;
-    let list = format!("SELECT images FROM {EXPIRY_TABLE} WHERE needed_until > NOW()");
-    let retained = BTreeSet::from_iter(texts(conn, &list).await?.concat());
-    tables.retain(|table| !retained.contains(&undo_table(table)));
-    Ok(true)
+    conn.run_write(&renew).await?;
+    let retained = retained(conn, "TRUE").await?;
+    let outdated = BTreeSet::from_iter(system_tables(conn, "guard").await?);
+    tables.retain(|t| {
+        !retained.contains(&undo_table(t)) || outdated.contains(&name::old_lock_table(t))
+    });
+    Ok(())
 }
 
-/// Undo triggers that proxies may rely on but the shard lacks, as (table, trigger name). Triggers that
-/// check foreign keys are not covered.
+/// Returns the names of the undo tables that satisfy a condition and have not expired.
+async fn retained(conn: &mut ServerConn, condition: &str) -> Result<BTreeSet<String>, ShardError> {
+    let sql =
+        format!("SELECT images FROM {EXPIRY_TABLE} WHERE needed_until > NOW() AND {condition}");
+    Ok(BTreeSet::from_iter(texts(conn, &sql).await?.concat()))
+}
+
+async fn is_retained(conn: &mut ServerConn, log_table: &str) -> Result<bool, ShardError> {
+    Ok(!retained(conn, &format!("images = '{log_table}'"))
+        .await?
+        .is_empty())
+}
+
+async fn base_table(
+    conn: &mut ServerConn,
+    log_table: &str,
+) -> Result<Option<TableName>, ShardError> {
+    let comment = system_table_comment(conn, log_table).await?;
+    Ok(comment.and_then(|comment| UndoTable::from_comment(&comment)))
+}
+
+/// Logging triggers that proxies may rely on but the shard lacks, as (table, trigger name).
 pub async fn missing_triggers(
     conn: &mut ServerConn,
 ) -> Result<Vec<(TableName, String)>, ShardError> {
     let mut missing = Vec::new();
-    for (log_table, comment) in undo_tables(conn).await? {
-        let Some(table) = UndoTable::from_comment(&comment) else {
+    if !has_undo_tables(conn).await? {
+        return Ok(missing);
+    }
+    for log_table in retained(conn, "TRUE").await? {
+        let Some(table) = base_table(conn, &log_table).await? else {
             continue;
         };
-        let is_suspect =
-            is_needed(conn, &log_table).await? && !absent(conn, &table).await?.is_empty();
+        let absent = async |conn: &mut ServerConn| {
+            let existing = ExistingTrigger::read(conn, [&table]).await?;
+            let mut names = Vec::from(name::EVENTS.map(|event| name::trigger(&table, event)));
+            names.retain(|name| !existing.iter().any(|trigger| trigger.name == *name));
+            let matters = !names.is_empty()
+                && is_retained(conn, &log_table).await?
+                && !schema::read::columns_of(conn, &table).await?.is_empty();
+            Ok(if matters { names } else { Vec::new() })
+        };
         // A proxy may be creating or dropping them: confirm under its lock.
-        if is_suspect && lock(conn).await? {
-            let names = absent(conn, &table).await;
-            unlock(conn).await?;
-            missing.extend(names?.into_iter().map(|name| (table.clone(), name)));
+        if !absent(conn).await?.is_empty() {
+            let names = locked(conn, &table, Patience::Wait, absent).await?;
+            missing.extend(
+                names
+                    .into_iter()
+                    .flatten()
+                    .map(|name| (table.clone(), name)),
+            );
         }
     }
     Ok(missing)
 }
 
-async fn is_needed(conn: &mut ServerConn, log_table: &str) -> Result<bool, ShardError> {
-    let sql = format!(
-        "SELECT COUNT(*) FROM {EXPIRY_TABLE} WHERE images = '{log_table}' AND needed_until > NOW()"
-    );
-    Ok(conn.run(&sql).await?.number() != Some(0))
-}
-
 /// Drops expired undo tables and their triggers. Tables that are in use are skipped.
 pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
-    for (log_table, comment) in undo_tables(conn).await? {
-        if is_needed(conn, &log_table).await? || !lock(conn).await? {
+    // Once its row is gone, only the setup can renew an undo log.
+    conn.run_write(&format!(
+        "DELETE FROM {EXPIRY_TABLE} WHERE needed_until <= NOW()"
+    ))
+    .await?;
+    let retained = retained(conn, "TRUE").await?;
+    let all = BTreeSet::from_iter(system_tables(conn, "undo").await?);
+    for log_table in all.difference(&retained) {
+        let Some(table) = base_table(conn, log_table).await? else {
             continue;
-        }
-        // Another proxy may have renewed the expiry time before we got the lock.
-        let needed = is_needed(conn, &log_table).await?;
-        let removed = match UndoTable::from_comment(&comment).filter(|_| !needed) {
-            Some(table) => remove(conn, &table).await.map(drop),
-            None => Ok(()),
         };
-        unlock(conn).await?;
-        match removed {
+        let work = async |conn: &mut ServerConn| {
+            let row = format!("SELECT 1 FROM {EXPIRY_TABLE} WHERE images = '{log_table}'");
+            if texts(conn, &row).await?.is_empty() {
+                remove(conn, &table).await?;
+            }
+            Ok(())
+        };
+        match locked(conn, &table, Patience::Yield, work).await {
             // A trigger's table is in use.
             Err(ShardError::Server { err, .. }) => {
                 tracing::debug!(
                     log_table,
                     why = err.message,
-                    "cannot drop an unused undo table and its \
-                    triggers yet"
+                    "cannot drop an unused undo log yet"
                 );
             }
-            other => other?,
+            other => drop(other?),
         }
     }
-    let old = format!("DELETE FROM {EXPIRY_TABLE} WHERE needed_until < NOW() - INTERVAL 1 DAY");
-    conn.run_write(&old).await.map(drop)
+    Ok(())
 }

@@ -4,7 +4,8 @@ use super::column;
 use super::entry::{Change, Entry, Restore};
 use super::name::PROVISIONAL;
 use super::table::{UndoTable, literal};
-use sql::ident::{quote_name, quote_qualified};
+use catalog::definition::{Action, Column};
+use sql::ident::quote_name;
 use std::ops::RangeInclusive;
 
 /// Locks the branch's provisional record, if it exists. Uses NOWAIT, because another proxy may hold the
@@ -34,18 +35,35 @@ pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max
 }
 
 impl UndoTable {
-    /// Join condition on the primary key. `kept` is the alias of the undo table, `t` that of the base table.
+    /// Join condition. `kept` is the alias of the undo table, `t` that of the base table.
     pub(super) fn same_row(&self) -> String {
-        let same = |i: &usize| {
-            let name = quote_name(&self.columns[*i].name);
-            format!("t.{name} = kept.{name}")
-        };
-        let all: Vec<String> = self.key.iter().map(same).collect();
-        all.join(" AND ")
+        self.same_row_as("t", "kept")
     }
 
-    pub(super) fn base_table(&self) -> String {
-        quote_qualified(&self.table.database, &self.table.table)
+    /// SQL condition: `stored`, a row of the table, is the one that `image` identifies.
+    pub(super) fn same_row_as(&self, stored: &str, image: &str) -> String {
+        let same = |c: &Column| {
+            let name = quote_name(&c.name);
+            let identical = column::same(c, stored, image);
+            match c.base_type() {
+                _ if self.identity.is_some() => format!("{stored}.{name} = {image}.{name}"),
+                // Only the plain comparison can use an index.
+                "char" | "varchar" | "binary" | "varbinary" => {
+                    format!("{stored}.{name} <=> {image}.{name} AND {identical}")
+                }
+                _ => identical,
+            }
+        };
+        Vec::from_iter(self.key_columns().map(same)).join(" AND ")
+    }
+
+    /// The clause that limits a statement for one change to one of several identical rows.
+    fn one_copy(&self) -> &'static str {
+        if self.identity.is_some() {
+            ""
+        } else {
+            " LIMIT 1"
+        }
     }
 
     pub(super) fn image_filter(
@@ -70,7 +88,7 @@ impl UndoTable {
         )
     }
 
-    /// Selects and locks the current state of the rows of some changes, newest first.
+    /// Selects and locks the current state of the rows of some changes. Rows that are gone are left out.
     pub(super) fn inspect(
         &self,
         gid: &[u8; 16],
@@ -82,16 +100,25 @@ impl UndoTable {
             let name = quote_name(&c.name);
             let null = ["t", "old", "kept"].map(|row| format!("{row}.{name} IS NULL"));
             let null = null.join(" OR ");
+            let untouched = column::same(c, "old", "kept");
+            // ON DELETE SET NULL is logged in advance, and DELETE IGNORE may then skip it.
+            let not_nulled = format!("kept.{name} IS NULL AND {}", column::same(c, "t", "old"));
             match change {
                 // What a trigger has assigned since may follow from any column, the transaction's too: every
                 // later change of the row is in the way, and none is an amount.
-                Change::Update if self.is_assigned_by_updates() => format!(
-                    "IF({}, IF({as_written}, '=', 'b'), IF({as_written}, 'l', 'n'))",
-                    column::same(c, "old", "kept")
-                ),
+                Change::Update
+                    if self
+                        .definition
+                        .triggers
+                        .iter()
+                        .any(|t| t.event == "BEFORE UPDATE") =>
+                {
+                    format!(
+                        "IF({untouched}, IF({as_written}, '=', 'b'), IF({as_written}, 'l', IF({not_nulled}, '=', 'n')))"
+                    )
+                }
                 Change::Update => format!(
-                    "IF({}, '=', IF({as_written}, 'l', IF({null}, 'n', 'c')))",
-                    column::same(c, "old", "kept")
+                    "IF({untouched} OR {not_nulled}, '=', IF({as_written}, 'l', IF({null}, 'n', 'c')))"
                 ),
                 Change::Insert | Change::Delete => format!("IF({as_written}, 'l', 'c')"),
             }
@@ -101,33 +128,30 @@ impl UndoTable {
             Change::Update => format!(" JOIN {}", self.join_before()),
             Change::Insert | Change::Delete => String::new(),
         };
-        let first = self.key.first().map(|i| self.columns[*i].name.as_str());
         format!(
-            "SELECT kept.undo_seq, kept.undo_relative, IF(t.{} IS NULL, NULL, CONCAT({})) \
-             FROM {} AS kept{before} LEFT JOIN {} AS t ON {} WHERE {} ORDER BY kept.undo_seq DESC FOR UPDATE",
-            quote_name(first.unwrap_or_default()),
+            "SELECT kept.undo_seq, kept.undo_relative, CONCAT({}) FROM {} AS kept{before} \
+             STRAIGHT_JOIN {} AS t ON {} WHERE {}{} FOR UPDATE",
             column_states.join(", "),
             self.name(),
-            self.base_table(),
+            self.table.quoted(),
             self.same_row(),
-            self.image_filter(gid, change.image(), seqs)
+            self.image_filter(gid, change.image(), seqs),
+            self.one_copy()
         )
     }
 
     /// A query for rows to which deleting the inserted rows would cascade, or `None` if there can be none.
     /// The inserted rows are locked by then, so no new children can appear.
     pub(super) fn referring(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> Option<String> {
-        let keys = self.cascades.iter().filter(|c| c.on_delete);
+        let keys = self
+            .children
+            .iter()
+            .filter(|c| c.key.on_delete != Action::Restrict);
         let refers = keys.map(|c| {
-            let same = c.columns.iter().map(|(own, referred)| {
-                let (own, referred) = (quote_name(own), quote_name(referred));
-                format!("c.{own} = kept.{referred}")
-            });
-            let same: Vec<String> = same.collect();
+            let same = column::pairs_equal("c", &c.key.columns, "kept", &c.key.referred);
             format!(
-                "EXISTS (SELECT 1 FROM {} AS c WHERE {})",
-                c.child,
-                same.join(" AND ")
+                "EXISTS (SELECT 1 FROM {} AS c WHERE {same})",
+                c.child.quoted()
             )
         });
         let refers: Vec<String> = refers.collect();
@@ -143,10 +167,21 @@ impl UndoTable {
 
     /// Deletes the rows that the transaction inserted.
     pub(super) fn delete_inserted(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
+        if self.identity.is_none() {
+            // A DELETE with a join can have no LIMIT.
+            let table = self.table.quoted();
+            return format!(
+                "BEGIN NOT ATOMIC FOR image IN (SELECT * FROM {} AS kept WHERE {}) DO \
+                 DELETE FROM {table} WHERE {} LIMIT 1; END FOR; END",
+                self.name(),
+                self.image_filter(gid, "insert", seqs),
+                self.same_row_as(&table, "image")
+            );
+        }
         format!(
             "DELETE t FROM {} AS kept STRAIGHT_JOIN {} AS t ON {} WHERE {}",
             self.name(),
-            self.base_table(),
+            self.table.quoted(),
             self.same_row(),
             self.image_filter(gid, "insert", seqs)
         )
@@ -154,12 +189,11 @@ impl UndoTable {
 
     /// Reinserts the rows that the transaction deleted.
     pub(super) fn reinsert_deleted(&self, gid: &[u8; 16], seqs: &RangeInclusive<u64>) -> String {
-        let stored = self.columns.iter().filter(|c| c.generated.is_none());
-        let names: Vec<String> = stored.map(|c| quote_name(&c.name)).collect();
+        let names: Vec<String> = self.columns.iter().map(|c| quote_name(&c.name)).collect();
         let values: Vec<String> = names.iter().map(|n| format!("kept.{n}")).collect();
         format!(
             "INSERT INTO {} ({}) SELECT {} FROM {} AS kept WHERE {} ORDER BY kept.undo_seq DESC",
-            self.base_table(),
+            self.table.quoted(),
             names.join(", "),
             values.join(", "),
             self.name(),
@@ -174,10 +208,9 @@ impl UndoTable {
         seqs: &RangeInclusive<u64>,
         columns: &[Restore],
     ) -> Option<String> {
-        let set = |(c, how): (&catalog::definition::Column, &Restore)| {
+        let set = |(c, how): (&Column, &Restore)| {
             let name = quote_name(&c.name);
             let value = match how {
-                _ if c.generated.is_some() => return None,
                 // Assign the column explicitly, or ON UPDATE would set it to the current time.
                 Restore::Keep if c.on_update.is_some() => format!("t.{name}"),
                 Restore::Keep => return None,
@@ -191,19 +224,20 @@ impl UndoTable {
         }
         let set: Vec<String> = self.columns.iter().zip(columns).filter_map(set).collect();
         Some(format!(
-            "UPDATE {} AS kept STRAIGHT_JOIN {} STRAIGHT_JOIN {} AS t ON {} SET {} WHERE {}",
+            "UPDATE {} AS kept STRAIGHT_JOIN {} STRAIGHT_JOIN {} AS t ON {} SET {} WHERE {}{}",
             self.name(),
             self.join_before(),
-            self.base_table(),
+            self.table.quoted(),
             self.same_row(),
             set.join(", "),
-            self.image_filter(gid, "after", seqs)
+            self.image_filter(gid, "after", seqs),
+            self.one_copy()
         ))
     }
 
     /// Selects the primary key of a changed row.
     pub(super) fn select_key(&self, gid: &[u8; 16], seq: u64) -> String {
-        let names = self.key.iter().map(|i| quote_name(&self.columns[*i].name));
+        let names = self.key_columns().map(|c| quote_name(&c.name));
         let names: Vec<String> = names.collect();
         format!(
             "SELECT {} FROM {} WHERE undo_gid = {} AND undo_seq = {seq} LIMIT 1",

@@ -1,81 +1,52 @@
 //! Derives a table's undo table, and checks whether it can have one.
 
-use super::constraint_checks::ForeignKeyColumns;
+use super::cascade_update::UpdateCascades;
 use super::global_row_lock::LockedKey;
-use super::lock_bypass::LockBypass;
+use super::name::SYSTEM_COLUMNS;
 use super::restrictions::NotUndoable;
-use super::user_triggers::AssignedColumns;
-use super::{column, generated_columns, name, update_ignore};
+use super::{column, generated_columns, name};
 use catalog::TableName;
-use catalog::definition::{Action, Column, TableDefinition};
-use sql::ident::{quote_qualified, quote_string};
-
-/// Columns that an undo table has in addition to those of its base table.
-const SYSTEM_COLUMNS: [&str; 4] = ["undo_gid", "undo_seq", "undo_op", "undo_relative"];
+use catalog::definition::{Action, Column, TableDefinition, UniqueKey};
+use schema::child_keys::ChildKey;
+use sql::ident::quote_string;
 
 /// Table metadata that the table's own definition does not contain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct UndoMetadata {
+pub(super) struct UndoMetadata {
     /// The storage engine, as the server names it.
     pub engine: String,
     /// True for WITH SYSTEM VERSIONING.
     pub is_versioned: bool,
     /// True if the table has an application-time period.
     pub has_period: bool,
-    /// Columns that are in any index.
+    /// At least the generated columns that are in any index.
     pub indexed: Vec<String>,
-    /// Foreign keys that reference the table, including those that do not cascade.
-    pub referring: Vec<Cascade>,
+    /// At least the foreign keys that lead to the table, directly or through other tables.
+    pub foreign_keys: Vec<ChildKey>,
 }
 
-/// The referential actions of a foreign key. No trigger sees the child rows that they change.
-///
-/// The `Debug` output is hashed into the undo table's comment, so renaming the type or a field changes that
-/// comment.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cascade {
-    /// Name of the foreign key.
-    pub key: String,
-    /// True if deleting the parent row changes or deletes its children.
-    pub on_delete: bool,
-    /// Parent columns whose update changes the children.
-    pub on_update: Vec<String>,
-    /// The quoted, qualified name of the child table.
-    pub child: String,
-    /// Pairs of (child column, referenced column).
-    pub columns: Vec<(String, String)>,
-}
-
-/// A table whose changes can be undone. Generates the SQL for its undo table, lock table and triggers.
+/// A table whose changes can be undone. Generates the SQL for its undo table and triggers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UndoTable {
     pub(super) table: TableName,
-    /// The logged columns: all that are not generated, and the primary key.
+    pub(super) definition: TableDefinition,
+    /// The logged columns: all that are not generated.
     pub(super) columns: Vec<Column>,
-    /// Positions of the primary key in `columns`.
+    /// The index that identifies a row: the primary key, or else a unique key of NOT NULL columns. Without
+    /// one, all columns do, and identical rows are interchangeable.
+    pub(super) identity: Option<String>,
+    /// Positions of the identifying columns in `columns`.
     pub(super) key: Vec<usize>,
-    /// Positions of columns in a unique key, for which the order of changes may matter.
-    pub(super) unique: Vec<usize>,
-    /// Positions of columns whose change UPDATE IGNORE may skip.
-    pub(super) refusable: Vec<usize>,
-    /// The table's foreign keys (`parents`) and those that reference it (`children`).
-    pub(super) parents: Vec<ForeignKeyColumns>,
-    pub(super) children: Vec<ForeignKeyColumns>,
-    /// Keys whose values get lock records, the primary key first.
+    /// The foreign keys that reference the table.
+    pub(super) children: Vec<ChildKey>,
+    pub(super) update_cascades: UpdateCascades,
+    /// Keys whose values get lock records: the identity first, then those whose values can move between rows.
     pub(super) locked_keys: Vec<LockedKey>,
-    /// Referential actions that the triggers must perform themselves or reject.
-    pub(super) cascades: Vec<Cascade>,
-    /// True if the triggers of parent tables may delete rows of this table ([`super::cascade_delete`]).
-    pub(super) accepts_cascades: bool,
-    /// Columns that the table's user triggers assign.
-    pub(super) assigned: Vec<AssignedColumns>,
-    /// The lock-check bypass for the triggers. Set only while they are being created.
-    pub(super) bypass: Option<LockBypass>,
 }
 
 impl UndoTable {
     /// Derives the undo table of a table, or returns why it cannot have one.
-    pub fn of(
+    pub(super) fn of(
         table: &TableName,
         definition: &TableDefinition,
         metadata: &UndoMetadata,
@@ -98,50 +69,61 @@ impl UndoTable {
         {
             return Err(NotUndoable::Column(name));
         }
-        let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
-        let primary = primary
-            .filter(|k| k.partial.is_empty())
-            .ok_or(NotUndoable::NoPrimaryKey)?;
-        let is_logged = |c: &&Column| c.generated.is_none() || primary.has(&c.name);
-        let columns = Vec::from_iter(definition.columns.iter().filter(is_logged).cloned());
-        let assigned = AssignedColumns::of(&definition.triggers, &columns)?;
-        let position = |name: &String| {
-            let mut columns = columns.iter();
-            columns.position(|c| c.name.eq_ignore_ascii_case(name))
+        let columns = Vec::from_iter(
+            definition
+                .columns
+                .iter()
+                .filter(|c| c.generated.is_none())
+                .cloned(),
+        );
+        let locked = |key: &UniqueKey| LockedKey::unique(definition, key);
+        let identifies = |key: &&UniqueKey| {
+            locked(key)
+                .is_some_and(|key| key.columns().all(|c| !c.nullable && c.generated.is_none()))
         };
-        let key = primary.columns.iter().filter_map(position).collect();
-        let in_unique = |c: &Column| {
-            let mut keys = definition.unique_keys.iter();
-            // A prefix key or functional key may involve any column.
-            keys.any(|k| k.has(&c.name) || !k.partial.is_empty())
+        let candidates = definition.unique_keys.iter().filter(identifies);
+        let identity = candidates.min_by_key(|key| key.name != "PRIMARY");
+        let can_move = |key: &&UniqueKey| {
+            identity.is_none_or(|id| {
+                id != *key && !(id.partial.is_empty() && id.columns.iter().all(|c| key.has(c)))
+            })
         };
-        let unique = (0..columns.len()).filter(|i| in_unique(&columns[*i]));
-        let parents = definition.foreign_keys.iter();
-        let children = metadata.referring.iter().map(|c| ForeignKeyColumns {
-            name: c.key.clone(),
-            child: c.child.clone(),
-            parent: quote_qualified(&table.database, &table.table),
-            columns: c.columns.clone(),
-        });
-        let cascades = |c: &&Cascade| c.on_delete || !c.on_update.is_empty();
-        let mut actions = definition.foreign_keys.iter().map(|key| key.on_delete);
+        let others = definition.unique_keys.iter().filter(can_move);
+        let key = match identity.and_then(locked) {
+            Some(key) => key
+                .columns()
+                .filter_map(|c| columns.iter().position(|other| other == c))
+                .collect(),
+            None => (0..columns.len()).collect(),
+        };
+        let children = metadata
+            .foreign_keys
+            .iter()
+            .filter(|c| c.key.table == *table);
         Ok(UndoTable {
             table: table.clone(),
-            accepts_cascades: actions.any(|a| a == Action::Cascade)
-                && !has_delete_trigger(definition),
+            definition: definition.clone(),
+            identity: identity.map(|key| key.name.clone()),
             key,
-            unique: unique.collect(),
-            refusable: update_ignore::refusable(definition, &columns, &metadata.indexed),
-            parents: parents
-                .map(|key| ForeignKeyColumns::of(table, key))
+            children: children.cloned().collect(),
+            update_cascades: UpdateCascades::of(table, &metadata.foreign_keys),
+            locked_keys: identity
+                .into_iter()
+                .chain(others)
+                .filter_map(locked)
                 .collect(),
-            children: children.collect(),
-            locked_keys: LockedKey::all(definition, primary),
             columns,
-            cascades: Vec::from_iter(metadata.referring.iter().filter(cascades).cloned()),
-            assigned,
-            bypass: None,
         })
+    }
+
+    pub(super) fn key_columns(&self) -> impl Iterator<Item = &Column> {
+        self.key.iter().map(|position| &self.columns[*position])
+    }
+
+    /// Returns true if the triggers of parent tables may delete rows of this table ([`super::cascade_delete`]).
+    pub(super) fn accepts_cascades(&self) -> bool {
+        let mut keys = self.definition.foreign_keys.iter();
+        keys.any(|key| key.on_delete == Action::Cascade) && !has_delete_trigger(&self.definition)
     }
 
     /// Returns the name of the base table.
@@ -158,17 +140,19 @@ impl UndoTable {
     fn shape(&self) -> String {
         let columns = self.columns.iter().map(column::log_definition);
         let key = self.key.iter().map(|i| format!(", {i}"));
-        let assigned = self.assigned.iter().map(AssignedColumns::shape);
-        let definition: String = columns.chain(key).chain(assigned).collect();
+        let definition: String = columns.chain(key).collect();
         format!("{:016x}", name::number(definition.bytes()))
     }
 
-    /// Returns the undo table's comment: the layout hash, a hash of the cascades that its triggers reject,
-    /// the length of the database name, and the base table's name. The length separates database from table.
-    pub(super) fn comment(&self) -> String {
-        let refused = name::number(format!("{:?}", self.cascades).bytes());
-        let (length, table) = (self.table.database.len(), &self.table);
-        format!("{} {refused:016x} {length} {table}", self.shape())
+    /// Returns the undo table's comment: the layout hash, an unused field, the length of the database name,
+    /// and the base table's name. The length separates database from table.
+    fn comment(&self) -> String {
+        format!(
+            "{} - {} {}",
+            self.shape(),
+            self.table.database.len(),
+            self.table
+        )
     }
 
     /// Returns true if an undo table with this comment matches the table's current layout.
@@ -190,7 +174,7 @@ impl UndoTable {
         format!(
             "CREATE TABLE IF NOT EXISTS {} (undo_gid BINARY(16) NOT NULL, undo_seq BIGINT UNSIGNED NOT NULL, \
              undo_op ENUM('insert','delete','before','after') NOT NULL, undo_relative BOOL NOT NULL, {}, \
-             PRIMARY KEY (undo_gid, undo_seq, undo_op)) ENGINE=InnoDB COMMENT={}",
+             PRIMARY KEY (undo_gid, undo_seq, undo_op)) ENGINE=InnoDB STATS_PERSISTENT=0 COMMENT={}",
             self.name(),
             columns.join(", "),
             quote_string(&self.comment(), false)
@@ -204,6 +188,20 @@ pub(super) fn has_delete_trigger(definition: &TableDefinition) -> bool {
         .triggers
         .iter()
         .any(|t| t.event.ends_with("DELETE"))
+}
+
+/// Returns true if no two rows have the same values in these columns.
+pub(super) fn is_unique(definition: &TableDefinition, columns: &[String]) -> bool {
+    let mut keys = definition.unique_keys.iter();
+    keys.any(|key| key.partial.is_empty() && key.columns.iter().all(|c| has_column(columns, c)))
+}
+
+fn has_column(columns: &[String], name: &str) -> bool {
+    columns.iter().any(|c| c.eq_ignore_ascii_case(name))
+}
+
+pub(super) fn shares_column(a: &[String], b: &[String]) -> bool {
+    a.iter().any(|name| has_column(b, name))
 }
 
 /// Formats a gid as a SQL hexadecimal literal.

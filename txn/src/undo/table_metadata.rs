@@ -1,82 +1,198 @@
-//! Reads the table metadata that undo needs besides columns, unique keys and triggers.
+//! Reads what an undo log depends on: a table, and the tables that foreign keys relate it to.
 
-use super::setup::texts;
-use super::{Cascade, UndoMetadata};
+use super::cascade_graph::CascadeGraph;
+use super::queries::texts;
+use super::table::{UndoMetadata, has_delete_trigger};
+use super::{NotUndoable, UndoTable, column, name};
 use catalog::TableName;
+use catalog::definition::Action;
+use schema::child_keys;
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_qualified, quote_string};
+use sql::ident::quote_string;
+use std::collections::{BTreeMap, BTreeSet};
 
+/// Reads a table's definition from the server and derives its undo table. Returns `None` if the table does
+/// not exist.
 pub(super) async fn read(
     conn: &mut ServerConn,
     table: &TableName,
-) -> Result<UndoMetadata, ShardError> {
-    let (db, name) = (
+) -> Result<Option<Result<UndoTable, NotUndoable>>, ShardError> {
+    let Some(info) = schema::read::table(conn, table).await? else {
+        return Ok(None);
+    };
+    let mut metadata = table_options(conn, table).await?;
+    if info
+        .definition
+        .columns
+        .iter()
+        .any(|c| c.generated.is_some())
+    {
+        let sql = format!(
+            "SELECT DISTINCT COLUMN_NAME FROM information_schema.STATISTICS WHERE {}",
+            is_table(table)
+        );
+        metadata.indexed = texts(conn, &sql).await?.concat();
+    }
+    metadata.foreign_keys = child_keys::read_if_referenced(conn, table).await?;
+    Ok(Some(UndoTable::of(table, &info.definition, &metadata)))
+}
+
+/// Returns true if the existing undo table, which has this comment, can hold the table's rows.
+pub(super) async fn fits(
+    conn: &mut ServerConn,
+    undo: &UndoTable,
+    comment: &str,
+) -> Result<bool, ShardError> {
+    if undo.has_shape(comment) || undo.definition.triggers.is_empty() {
+        return Ok(undo.has_shape(comment));
+    }
+    // Earlier versions hashed the user's triggers into the shape too.
+    let log = TableName::new(name::SCHEMA, &undo.name()[name::SCHEMA.len() + 1..]);
+    let columns = schema::read::columns_of(conn, &log).await?;
+    let logged = columns.iter().skip(name::SYSTEM_COLUMNS.len());
+    Ok(logged
+        .map(column::log_definition)
+        .eq(undo.columns.iter().map(column::log_definition)))
+}
+
+/// SQL condition for a table in information_schema.
+pub(super) fn is_table(table: &TableName) -> String {
+    format!(
+        "TABLE_SCHEMA = {} AND TABLE_NAME = {}",
         quote_string(&table.database, false),
-        quote_string(&table.table, false),
-    );
-    let is_it = format!("TABLE_SCHEMA = {db} AND TABLE_NAME = {name}");
-    let sql = format!(
-        "SELECT COALESCE(ENGINE, TABLE_TYPE), TABLE_TYPE FROM information_schema.TABLES WHERE {is_it}"
-    );
-    let mut kind = texts(conn, &sql).await?.into_iter().flatten();
-    let (engine, kind) = (kind.next().unwrap_or_default(), kind.next());
-    let sql =
-        format!("SELECT DISTINCT COLUMN_NAME FROM information_schema.STATISTICS WHERE {is_it}");
-    Ok(UndoMetadata {
-        engine,
-        is_versioned: kind.as_deref() == Some("SYSTEM VERSIONED"),
-        has_period: kind.as_deref() == Some("BASE TABLE") && has_period(conn, table).await?,
-        indexed: texts(conn, &sql).await?.concat(),
-        referring: referring(conn, &db, &name).await?,
-    })
+        quote_string(&table.table, false)
+    )
 }
 
 /// Parses SHOW CREATE TABLE, because information_schema has no periods before MariaDB 11.4.
-async fn has_period(conn: &mut ServerConn, table: &TableName) -> Result<bool, ShardError> {
-    let table = quote_qualified(&table.database, &table.table);
-    let result = conn.run(&format!("SHOW CREATE TABLE {table}")).await?;
-    // Read bytes: defaults of binary columns are shown unescaped.
-    let (_, rows) = result.rows().map_err(|e| conn.broken(e))?;
-    let shown = rows.iter().filter_map(|row| row.get(1)?.as_deref());
-    let mut lines = shown.flat_map(|text| text.split(|b| *b == b'\n'));
-    Ok(lines.any(|line| line.starts_with(b"  PERIOD FOR ")))
+async fn table_options(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<UndoMetadata, ShardError> {
+    let sql = format!(
+        "SELECT COALESCE(ENGINE, TABLE_TYPE), TABLE_TYPE FROM information_schema.TABLES WHERE {}",
+        is_table(table)
+    );
+    let [engine, kind] =
+        <[String; 2]>::try_from(texts(conn, &sql).await?.concat()).unwrap_or_default();
+    let mut metadata = UndoMetadata {
+        engine,
+        is_versioned: kind == "SYSTEM VERSIONED",
+        ..UndoMetadata::default()
+    };
+    if kind == "BASE TABLE" {
+        let result = conn
+            .run(&format!("SHOW CREATE TABLE {}", table.quoted()))
+            .await?;
+        // Read bytes: defaults of binary columns are shown unescaped.
+        let (_, rows) = result.rows().map_err(|e| conn.broken(e))?;
+        let shown = rows.iter().filter_map(|row| row.get(1)?.as_deref());
+        let mut lines = shown.flat_map(|text| text.split(|b| *b == b'\n'));
+        metadata.has_period = lines.any(|line| line.starts_with(b"  PERIOD FOR "));
+    } else if kind == "SEQUENCE" {
+        metadata.engine = kind;
+    }
+    Ok(metadata)
 }
 
-/// Reads the foreign keys that reference a table. `db` and `table` are quoted string literals.
-async fn referring(
+/// Reads the tables that foreign keys relate to a table.
+pub(super) async fn family(
     conn: &mut ServerConn,
-    db: &str,
-    table: &str,
-) -> Result<Vec<Cascade>, ShardError> {
-    let sql = format!(
-        "SELECT CONSTRAINT_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, DELETE_RULE, UPDATE_RULE \
-         FROM information_schema.REFERENTIAL_CONSTRAINTS \
-         WHERE UNIQUE_CONSTRAINT_SCHEMA = {db} AND REFERENCED_TABLE_NAME = {table} ORDER BY 1, 2, 3"
+    undo: &UndoTable,
+) -> Result<CascadeGraph, ShardError> {
+    let mut family = CascadeGraph {
+        table: undo.table.clone(),
+        definitions: BTreeMap::from([(undo.table.clone(), undo.definition.clone())]),
+        indexes: BTreeMap::new(),
+        logged: BTreeMap::new(),
+    };
+    let mut ancestors = Vec::from_iter(
+        undo.definition
+            .foreign_keys
+            .iter()
+            .map(|key| key.table.clone()),
     );
-    let mut found = Vec::new();
-    for row in texts(conn, &sql).await? {
-        let Ok([schema, child, key, delete, update]) = <[String; 5]>::try_from(row) else {
-            continue;
-        };
-        let cascades = |rule: &str| !["RESTRICT", "NO ACTION"].contains(&rule);
-        let (on_delete, on_update) = (cascades(&delete), cascades(&update));
-        let [in_schema, of_child, of_key] = [&schema, &child, &key].map(|n| quote_string(n, false));
-        let sql = format!(
-            "SELECT COLUMN_NAME, REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE \
-             WHERE TABLE_SCHEMA = {in_schema} AND TABLE_NAME = {of_child} AND CONSTRAINT_NAME = {of_key} \
-             ORDER BY ORDINAL_POSITION"
-        );
-        let columns = texts(conn, &sql).await?.into_iter();
-        let pair = |row: Vec<String>| <[String; 2]>::try_from(row).ok().map(|[a, b]| (a, b));
-        let columns: Vec<(String, String)> = columns.filter_map(pair).collect();
-        let referred = columns.iter().map(|(_, referred)| referred.clone());
-        found.push(Cascade {
-            key,
-            on_delete,
-            on_update: referred.filter(|_| on_update).collect(),
-            child: quote_qualified(&schema, &child),
-            columns,
-        });
+    while let Some(name) = ancestors.pop() {
+        if add(conn, &mut family, &name).await? {
+            let keys = family.definitions[&name].foreign_keys.iter();
+            ancestors.extend(
+                keys.filter(|key| key.changes_rows())
+                    .map(|key| key.table.clone()),
+            );
+        }
     }
-    Ok(found)
+    for moved in &undo.update_cascades.moved {
+        add(conn, &mut family, &moved.child).await?;
+    }
+    add_descendants(conn, &mut family, undo).await?;
+    if family.has_cascades() || undo.has_delete_actions() {
+        for name in family.definitions.keys() {
+            family
+                .indexes
+                .insert(name.clone(), indexes(conn, name).await?);
+        }
+    }
+    Ok(family)
+}
+
+/// Returns false if the table is already in the family, or does not exist.
+async fn add(
+    conn: &mut ServerConn,
+    family: &mut CascadeGraph,
+    name: &TableName,
+) -> Result<bool, ShardError> {
+    if !family.definitions.contains_key(name)
+        && let Some(info) = schema::read::table(conn, name).await?
+    {
+        family.definitions.insert(name.clone(), info.definition);
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+/// Adds the children, and the tables whose rows [`super::cascade_delete`] logs, with their children.
+async fn add_descendants(
+    conn: &mut ServerConn,
+    family: &mut CascadeGraph,
+    undo: &UndoTable,
+) -> Result<(), ShardError> {
+    let mut due = undo.children.clone();
+    let mut expanded = BTreeSet::from([undo.table.clone()]);
+    while let Some(child_keys::ChildKey { child, key }) = due.pop() {
+        add(conn, family, &child).await?;
+        let is_logged = match key.on_delete {
+            Action::Restrict => false,
+            Action::Cascade if key.table == undo.table => family
+                .definitions
+                .get(&child)
+                .is_some_and(has_delete_trigger),
+            _ => true,
+        };
+        if is_logged && let Some(Ok(logged)) = read(conn, &child).await? {
+            if key.on_delete == Action::Cascade && expanded.insert(child.clone()) {
+                due.extend(logged.children.clone());
+            }
+            family.logged.insert(child, logged);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the indexes that can look up whole values of a table, with their columns.
+async fn indexes(
+    conn: &mut ServerConn,
+    table: &TableName,
+) -> Result<BTreeMap<String, Vec<String>>, ShardError> {
+    let sql = format!(
+        "SELECT INDEX_NAME, IF(SUB_PART IS NULL, COLUMN_NAME, '') FROM information_schema.STATISTICS \
+         WHERE {} AND INDEX_TYPE = 'BTREE' AND IGNORED = 'NO' ORDER BY INDEX_NAME, SEQ_IN_INDEX",
+        is_table(table)
+    );
+    let mut indexes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for row in texts(conn, &sql).await? {
+        if let Ok([index, column]) = <[String; 2]>::try_from(row) {
+            indexes.entry(index).or_default().push(column);
+        }
+    }
+    Ok(indexes)
 }

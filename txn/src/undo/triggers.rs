@@ -1,123 +1,121 @@
-//! The triggers that write the undo log and take global row locks on the changed rows.
+//! The triggers that write the undo log and take global row locks on the changed rows. The server parses them
+//! into every open instance of their table, at about 15 KiB per statement or condition.
 
 use super::bulk_insert;
-use super::bulk_insert::{CHECKS_ON, MAY_BULK};
-use super::column;
-use super::name::{self, DEFINER, GID, LOCK_TABLE_PRIVILEGES, RELATIVE};
+use super::global_row_lock::RowChange;
+use super::lock_bypass::LockBypass;
+use super::name::{self, DEFINER, GID, RELATIVE, SYSTEM_COLUMNS, UNDOING};
 use super::table::UndoTable;
-use errors::{ClientError, TransactionError};
-use sql::ident::{quote_name, quote_qualified, quote_string};
+use catalog::TableName;
+use sql::ident::{quote_name, quote_qualified};
 
-/// The row images that an event's trigger logs, as (`undo_op`, `OLD` or `NEW`).
-type Images = &'static [(&'static str, &'static str)];
+/// Errors for a missing column, collation, privilege, index or table: a table has changed since the trigger
+/// was created. The next participant transaction repairs the trigger.
+pub(super) const OUTDATED: &str = "1054, 1136, 1142, 1143, 1146, 1176, 1267";
 
-const EVENTS: [(&str, Images); 3] = [
-    ("insert", &[("insert", "NEW")]),
-    ("update", &[("before", "OLD"), ("after", "NEW")]),
-    ("delete", &[("delete", "OLD")]),
-];
+/// A trigger that a table's undo log needs.
+#[derive(Debug)]
+pub(super) struct UndoTrigger {
+    /// The table itself, or one that foreign keys relate it to.
+    pub(super) on: TableName,
+    pub(super) name: String,
+    /// The timing and event, in upper case.
+    pub(super) when: String,
+    pub(super) body: String,
+}
 
-impl UndoTable {
-    /// Returns the name and CREATE statement of each trigger, in creation order. The logging triggers, one
-    /// per event, fire after all others, so they see the stored values.
-    pub fn triggers(&self, has_snapshot_isolation: bool) -> Vec<(String, String)> {
-        let logging = EVENTS.map(|(event, images)| {
-            let name = name::trigger(&self.table, event);
-            let lock_check = self.lock_check(event, has_snapshot_isolation);
-            let sql = format!(
-                "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} AFTER {event} ON {} FOR EACH ROW \
-                 BEGIN {}{}END",
-                quote_qualified(&self.table.database, &name),
-                quote_qualified(&self.table.database, &self.table.table),
-                bulk_insert::refusal(event),
-                self.unless_bypassed(lock_check + &self.log_images(event, images))
-            );
-            (name, sql)
-        });
-        let wrappers = self.assigned.iter().flat_map(|a| a.triggers(&self.table));
-        wrappers.chain(logging).collect()
+impl UndoTrigger {
+    /// The label of the trigger's block, by which an existing trigger is recognized as up to date.
+    pub(super) fn label(&self) -> String {
+        name::version(&self.body)
     }
 
-    /// Returns the statements that create the triggers' definer and grant its privileges.
-    pub fn grant(&self) -> [String; 4] {
-        let table = quote_qualified(&self.table.database, &self.table.table);
-        // Assigning a column of NEW requires UPDATE.
-        let update = if self.assigned.is_empty() {
-            ""
-        } else {
-            ", UPDATE"
+    /// Returns the statement that creates the trigger, or replaces it atomically.
+    pub(super) fn create(&self, precedes: Option<&str>) -> String {
+        let order = precedes.map(|other| format!("PRECEDES {} ", quote_name(other)));
+        format!(
+            "CREATE OR REPLACE DEFINER={DEFINER} TRIGGER {} {} ON {} FOR EACH ROW {}{}: BEGIN {}END",
+            quote_qualified(&self.on.database, &self.name),
+            self.when,
+            self.on.quoted(),
+            order.unwrap_or_default(),
+            self.label(),
+            self.body
+        )
+    }
+}
+
+impl UndoTable {
+    /// Returns the logging triggers, one per event.
+    pub(super) fn logging_triggers(&self, bypass: &LockBypass) -> Vec<UndoTrigger> {
+        let changes = [
+            RowChange::Insert { new: "NEW" },
+            RowChange::Update {
+                old: "OLD",
+                new: "NEW",
+            },
+            RowChange::Delete { old: "OLD" },
+        ];
+        let trigger = |(event, change): (&str, RowChange<'_>)| {
+            let mut log = self.log_images(change);
+            if let RowChange::Update { .. } = change {
+                log = self.refuse_irreversible_cascades() + &self.unless_skipped(&log);
+            }
+            let body = format!(
+                "{}IF {GID} IS NOT NULL OR {} AND {UNDOING} IS NULL THEN {}\
+                 IF {GID} IS NOT NULL THEN {log}END IF; END IF; ",
+                bulk_insert::refusal(event),
+                self.may_conflict(change, bypass),
+                self.lock_rows(change)
+            );
+            UndoTrigger {
+                on: self.table.clone(),
+                name: name::trigger(&self.table, event),
+                when: format!("AFTER {}", event.to_uppercase()),
+                body,
+            }
         };
-        [
-            format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
-            format!("GRANT INSERT ON {} TO {DEFINER}", self.name()),
-            format!(
-                "GRANT {LOCK_TABLE_PRIVILEGES} ON {} TO {DEFINER}",
-                self.lock_table_name()
-            ),
-            format!("GRANT SELECT, TRIGGER{update} ON {table} TO {DEFINER}"),
-        ]
+        name::EVENTS.into_iter().zip(changes).map(trigger).collect()
+    }
+
+    /// Returns a trigger that checks this table's global row locks along foreign keys. Writes continue if it
+    /// is outdated.
+    pub(super) fn link_trigger(&self, when: &str, on: &TableName, body: &str) -> UndoTrigger {
+        let place = name::number(format!("{when} {on}").bytes());
+        UndoTrigger {
+            on: on.clone(),
+            name: name::trigger(&self.table, &format!("link_{place:016x}")),
+            when: when.to_uppercase(),
+            body: format!("DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {body}"),
+        }
     }
 
     /// SQL that logs the row images. UUID_SHORT() increases with every call on a server, so it orders changes
     /// across tables.
-    fn log_images(&self, event: &str, images: Images) -> String {
-        let row = |(op, from): &(&str, &str)| {
-            let values = self.columns.iter().map(|c| {
-                let name = quote_name(&c.name);
-                format!(", {from}.{name}")
-            });
-            let values: String = values.collect();
-            format!("({GID}, seq, '{op}', {RELATIVE} IS TRUE{values})")
+    pub(super) fn log_images(&self, change: RowChange<'_>) -> String {
+        let names = Vec::from_iter(self.columns.iter().map(|c| quote_name(&c.name)));
+        let image = |seq: &str, op: &str, row: &str| {
+            let values: String = names.iter().map(|name| format!(", {row}.{name}")).collect();
+            format!("({GID}, {seq}, '{op}', {RELATIVE} IS TRUE{values})")
         };
-        let rows: Vec<String> = images.iter().map(row).collect();
-        let end_bypass = self.bypass.as_ref().map(|bypass| bypass.end());
-        let insert = format!("INSERT INTO {} VALUES {}; ", self.name(), rows.join(", "));
-        let insert = match event {
-            "update" => self.unless_skipped(&insert),
-            _ => insert,
-        };
-        format!(
-            "IF {GID} IS NOT NULL THEN BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {}{}\
-             IF {MAY_BULK} THEN {CHECKS_ON}END IF; {insert}END; END IF; ",
-            self.refuse(event),
-            end_bypass.unwrap_or_default()
-        )
-    }
-
-    /// SQL that rejects updates which cascade to other rows, since no trigger sees those.
-    fn refuse(&self, event: &str) -> String {
-        let cascades = self.cascades.iter();
-        let cascades = cascades.filter(|c| event == "update" && !c.on_update.is_empty());
-        let refused = cascades.map(|cascade| {
-            let (when, refusal) = (
-                self.changes(&cascade.on_update),
-                refuse_cascade(&cascade.key),
-            );
-            format!("IF {when} THEN {refusal}END IF; ")
-        });
-        refused.collect()
-    }
-
-    /// SQL condition: an update changes one of these columns.
-    fn changes(&self, columns: &[String]) -> String {
-        let changed = columns.iter().map(|name| {
-            let mut known = self.columns.iter();
-            match known.find(|c| c.name.eq_ignore_ascii_case(name)) {
-                Some(column) => format!("NOT ({})", column::same(column, "OLD", "NEW")),
-                None => "TRUE".to_string(),
+        let insert = format!(
+            "INSERT INTO {} ({}, {}) VALUES",
+            self.name(),
+            SYSTEM_COLUMNS.join(", "),
+            names.join(", ")
+        );
+        match change {
+            RowChange::Insert { new } => {
+                format!("{insert} {}; ", image("UUID_SHORT()", "insert", new))
             }
-        });
-        changed.collect::<Vec<_>>().join(" OR ")
+            RowChange::Delete { old } => {
+                format!("{insert} {}; ", image("UUID_SHORT()", "delete", old))
+            }
+            RowChange::Update { old, new } => format!(
+                "BEGIN DECLARE seq BIGINT UNSIGNED DEFAULT UUID_SHORT(); {insert} {}, {}; END; ",
+                image("seq", "before", old),
+                image("seq", "after", new)
+            ),
+        }
     }
-}
-
-/// SQL that fails because the action of this foreign key could not be undone.
-pub(super) fn refuse_cascade(key: &str) -> String {
-    let key = key.to_string();
-    let error = ClientError::from(TransactionError::CascadeNotUndoable { key });
-    let (code, text) = (error.code(), quote_string(&error.to_string(), false));
-    format!(
-        "SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {text}; ",
-        code.sqlstate, code.number
-    )
 }

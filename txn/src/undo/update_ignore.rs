@@ -2,54 +2,95 @@
 //! foreign key or partitioning rejects a change, MariaDB still fires the AFTER triggers, with values that
 //! were never stored.
 
-use super::column;
+use super::global_row_lock::LockedKey;
+use super::lock_procedures::BIG_SELECTS;
 use super::table::UndoTable;
-use catalog::definition::{Column, TableDefinition};
+use super::{column, name};
+use catalog::definition::Column;
+use errors::TransactionError;
 use sql::ident::quote_name;
 
 /// The alias under which the trigger reads its own table.
 const AS_STORED: &str = "shardwright_as_stored";
 
-/// Returns the positions in `columns` whose change can be rejected. Every key that can reject a change has an
-/// index, and an indexed generated column may depend on any column.
-pub(super) fn refusable(
-    definition: &TableDefinition,
-    columns: &[Column],
-    indexed: &[String],
-) -> Vec<usize> {
-    let indexed: Vec<&Column> = indexed
-        .iter()
-        .filter_map(|n| definition.column(n))
-        .collect();
-    let may_follow = |c: &Column| {
-        let mut all = indexed.iter();
-        all.any(|i| i.generated.is_some() || i.name == c.name)
-    };
-    let places = 0..columns.len();
-    places.filter(|i| may_follow(&columns[*i])).collect()
-}
-
 impl UndoTable {
-    /// Wraps `then`, for an AFTER UPDATE trigger, so that it runs only if the update was stored. The read
-    /// locks only what the writer has already locked; a plain read would see an old snapshot, or start one.
-    pub(super) fn unless_skipped(&self, then: &str) -> String {
-        let as_before = |row: &str| {
-            let columns = self.refusable.iter().map(|i| &self.columns[*i]);
-            let same: Vec<String> = columns.map(|c| column::same(c, "OLD", row)).collect();
-            same.join(" AND ")
+    /// Returns the logged columns whose change can be rejected. The partitioning columns are in every unique
+    /// key, and a generated column may depend on any column.
+    fn refusable(&self) -> Vec<&Column> {
+        let own = self
+            .definition
+            .foreign_keys
+            .iter()
+            .flat_map(|key| &key.columns);
+        let referred = self.children.iter().flat_map(|c| &c.key.referred);
+        let mut in_keys = Vec::from_iter(
+            own.chain(referred)
+                .filter_map(|name| self.definition.column(name)),
+        );
+        in_keys.extend(self.locked_keys.iter().flat_map(LockedKey::columns));
+        let may_follow = |c: &&Column| {
+            in_keys
+                .iter()
+                .any(|k| k.generated.is_some() || k.name == c.name)
         };
-        let key = self.key.iter().map(|i| {
-            let name = quote_name(&self.columns[*i].name);
-            format!("{AS_STORED}.{name} = OLD.{name}")
+        self.columns.iter().filter(may_follow).collect()
+    }
+
+    /// Wraps `then`, for an AFTER UPDATE trigger, so that it runs only if the update was stored. A plain read
+    /// would see an old snapshot, or start one.
+    pub(super) fn unless_skipped(&self, then: &str) -> String {
+        let refusable = self.refusable();
+        if refusable.is_empty() {
+            return then.to_string();
+        }
+        let as_before = |row| column::all_same(refusable.iter().copied(), "OLD", row);
+        let read = |value: &str, hint: &str, row| {
+            format!(
+                "(SELECT {value} FROM {} AS {AS_STORED}{hint} WHERE {} LIMIT 1 LOCK IN SHARE MODE)",
+                self.table.quoted(),
+                self.same_row_as(AS_STORED, row)
+            )
+        };
+        let check = if let Some(index) = &self.identity {
+            // The read locks only what the writer has already locked.
+            let hint = format!(" FORCE INDEX ({})", quote_name(index));
+            format!(
+                "IF {} THEN LEAVE stored_row; END IF; ",
+                read(&as_before(AS_STORED), &hint, "OLD")
+            )
+        } else {
+            let table = self.table.to_string();
+            format!(
+                "{BIG_SELECTS}IF {} IS NULL THEN LEAVE stored_row; ELSEIF ({}) AND {} THEN {}END IF; ",
+                read("1", "", "NEW"),
+                self.may_be_rejected_for_twin(),
+                read("1", "", "OLD"),
+                name::signal(TransactionError::IdenticalRowsNotUndoable { table })
+            )
+        };
+        format!(
+            "stored_row: BEGIN IF NOT ({}) THEN {check}END IF; {then}END; ",
+            as_before("NEW")
+        )
+    }
+
+    /// SQL condition: the update may have been rejected although a row with exactly its values exists.
+    fn may_be_rejected_for_twin(&self) -> String {
+        let referred = self
+            .children
+            .iter()
+            .filter_map(|c| LockedKey::of(&self.definition, &c.key.referred));
+        let leaves_children = referred.map(|key| format!(" OR {}", key.differs("OLD", "NEW")));
+        let is_duplicate = self.locked_keys.iter().map(|key| {
+            format!(
+                " OR {} AND {} IS NOT NULL",
+                key.differs("OLD", "NEW"),
+                key.hash("", "NEW", 1)
+            )
         });
         format!(
-            "BEGIN DECLARE is_skipped BOOL DEFAULT FALSE; IF NOT ({}) THEN \
-             SET is_skipped = (SELECT {} FROM {} AS {AS_STORED} FORCE INDEX (PRIMARY) WHERE {} \
-             LIMIT 1 LOCK IN SHARE MODE); END IF; IF is_skipped IS NOT TRUE THEN {then}END IF; END; ",
-            as_before("NEW"),
-            as_before(AS_STORED),
-            self.base_table(),
-            key.collect::<Vec<_>>().join(" AND ")
+            "FALSE{}",
+            String::from_iter(leaves_children.chain(is_duplicate))
         )
     }
 }

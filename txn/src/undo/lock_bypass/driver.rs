@@ -1,144 +1,171 @@
-//! Grants the lock-check bypass on a shard for as long as it has undo tables. One proxy does this for all.
+//! Grants the lock-check bypass on a shard. One proxy does this for all.
 
-use super::{LockBypass, first_lock_record, grant_all};
+use super::{BUCKETS, LockBypass, LockClass, LockKind};
 use crate::undo::driver::connect;
-use crate::undo::name::{self, lock_table_of};
-use crate::undo::setup::{sys_tables, undo_tables};
-use crate::undo::table::UndoTable;
-use catalog::TableName;
-use shard::account::lock_name;
+use crate::undo::name::LOCK_TABLE;
+use crate::undo::queries::texts;
+use shard::account::bypass_lock_name;
 use shard::{Login, ServerConn, ShardError};
-use sql::ident::quote_string;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
 
-/// How long one statement grants the bypass. A table whose lock records are deleted meanwhile waits for the
-/// next round.
-const HELD: Duration = Duration::from_secs(1);
-/// Pause after lock records have appeared. A transaction that ends the bypass waits a few milliseconds, so
-/// this should be rare.
-const PAUSE_AFTER_LOCKS: Duration = Duration::from_millis(250);
-/// With many tables, both periods grow to this multiple of the time taken to check them, up to `ROUND_MAX`.
-const REST_FACTOR: u32 = 20;
-const ROUND_MAX: Duration = Duration::from_secs(5);
-/// How long one connection is used. By then the shard may have a new primary or be removed.
-const TERM: Duration = Duration::from_secs(60);
+/// The pause between two rounds. It runs on the server, so that the proxy notices a kill at once.
+const PAUSE: &str = "DO SLEEP(1)";
+/// The pause before a new connection grants, which bounds the rate of kills.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// A frozen server never finishes a round, and the shard may get a new primary.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Retry interval after a failure, or while another proxy grants the bypass.
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum number of tables per shard that get the bypass. Each takes two short queries, during which there
-/// is no bypass.
-const TABLES_MAX: usize = 256;
-/// Time limit of the search for a lock record. Deleted records pile up while old snapshots retain them, and
-/// transactions wait for that search.
-const SEARCH_S: f32 = 0.05;
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a class stays without the bypass after it had lock records. Ending one bypass interrupts all, so
+/// the time doubles for a class that keeps coming back.
+const REST_MIN: Duration = Duration::from_secs(2);
+const REST_MAX: Duration = Duration::from_secs(60);
+/// Time limit of the search for lock records. Deleted ones pile up while old snapshots retain them.
+const SEARCH_S: f32 = 0.2;
 
-/// The granting connection never waits for a lock and stays out of the slow query log.
-const SETTINGS: &str = "SET SESSION innodb_lock_wait_timeout = 0, lock_wait_timeout = 0, autocommit = 1, \
-                        max_statement_time = 0, long_query_time = 60";
-/// Dirty reads let the search find lock records of open transactions, so that the locking read rarely hits
-/// one. If it does and the record is rolled back, the record's transaction keeps a lock on the gap into which
-/// others insert theirs.
-const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
+/// The connection stays out of the slow query log, and does not outlive a frozen proxy for long.
+const SETTINGS: &str = "SET SESSION lock_wait_timeout = 0, autocommit = 1, max_statement_time = 0, \
+                        long_query_time = 60, wait_timeout = 2";
 
-/// Runs for the lifetime of the proxy. `has_undo_log` signals that the shard has undo tables.
-pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>, has_undo_log: &Notify) {
+/// The period for which a class does not get the bypass.
+struct Rest {
+    since: Instant,
+    length: Duration,
+}
+
+/// The classes that have had lock records.
+#[derive(Default)]
+struct UsedClasses(BTreeMap<LockClass, Rest>);
+
+impl UsedClasses {
+    fn note(&mut self, class: LockClass) {
+        let length = match self.0.get(&class) {
+            Some(rest) if rest.since.elapsed() < rest.length => rest.length,
+            Some(rest) if rest.since.elapsed() < REST_MAX => REST_MAX.min(rest.length * 2),
+            _ => REST_MIN,
+        };
+        let since = Instant::now();
+        self.0.insert(class, Rest { since, length });
+    }
+
+    fn is_resting(&self, class: &LockClass) -> bool {
+        let rest = self.0.get(class);
+        rest.is_some_and(|rest| rest.since.elapsed() < rest.length)
+    }
+
+    /// Notes the classes of the lock records that a read at this isolation level sees.
+    async fn search(
+        &mut self,
+        conn: &mut ServerConn,
+        level: &str,
+    ) -> Result<BTreeSet<LockClass>, ShardError> {
+        conn.run(&format!("SET TRANSACTION ISOLATION LEVEL {level}"))
+            .await?;
+        let sql = format!(
+            "SET STATEMENT max_statement_time = {SEARCH_S} FOR SELECT DISTINCT bucket << 8 | kinds \
+             FROM {LOCK_TABLE} FORCE INDEX (gid) WHERE gid IS NOT NULL AND kinds"
+        );
+        let mut found = BTreeSet::new();
+        for value in texts(conn, &sql).await?.concat() {
+            let [bucket, kinds] = value
+                .parse::<u16>()
+                .map_err(|e| conn.broken(e))?
+                .to_be_bytes();
+            found.extend(classes_of(bucket).filter(|class| kinds & class.kind as u8 != 0));
+        }
+        found.iter().for_each(|class| self.note(*class));
+        Ok(found)
+    }
+}
+
+fn classes_of(bucket: u8) -> impl Iterator<Item = LockClass> {
+    LockKind::ALL
+        .into_iter()
+        .map(move |kind| LockClass { bucket, kind })
+}
+
+/// The connection that holds the bypass locks.
+struct Granter {
+    conn: ServerConn,
+    bypass: LockBypass,
+    /// The classes whose bypass it does not hold.
+    withheld: Vec<LockClass>,
+}
+
+impl Granter {
+    /// Returns `None` if another proxy grants the bypass, or there is no lock table.
+    async fn open(login: &Login, used: &mut UsedClasses) -> Result<Option<Granter>, ShardError> {
+        let mut conn = connect(login).await?;
+        // The killed connection may still be closing.
+        let take_lock = format!("SELECT GET_LOCK({}, 0.1)", bypass_lock_name());
+        if conn.run(&take_lock).await?.number() != Some(1) {
+            return Ok(None);
+        }
+        let Some(bypass) = LockBypass::read(&mut conn).await? else {
+            return Ok(None);
+        };
+        conn.run(SETTINGS).await?;
+        conn.require_writable().await?;
+        // Find the class that has ended the last bypass, before its lock records are purged.
+        used.search(&mut conn, "READ UNCOMMITTED").await?;
+        tokio::time::sleep(FIRST_PAUSE).await;
+        let withheld = (0..BUCKETS).flat_map(classes_of).collect();
+        Ok(Some(Granter {
+            conn,
+            bypass,
+            withheld,
+        }))
+    }
+
+    async fn round(&mut self, used: &mut UsedClasses) -> Result<(), ShardError> {
+        // A replica receives lock records without running triggers. Its promotion kills this connection.
+        self.conn.require_writable().await?;
+        if !self.withheld.is_empty() {
+            used.search(&mut self.conn, "READ UNCOMMITTED").await?;
+        }
+        if !self.withheld.iter().all(|class| used.is_resting(class)) {
+            self.grant(used).await?;
+        }
+        self.conn.run(PAUSE).await.map(drop)
+    }
+
+    async fn grant(&mut self, used: &mut UsedClasses) -> Result<(), ShardError> {
+        let checking_lock = self.bypass.checking_lock();
+        let announce = format!("SELECT GET_LOCK({checking_lock}, 0)");
+        if self.conn.run(&announce).await?.number() != Some(1) {
+            return Ok(());
+        }
+        // The first read misses only committed records that an open transaction has deleted or taken over.
+        let mut found = used.search(&mut self.conn, "READ UNCOMMITTED").await?;
+        found.extend(used.search(&mut self.conn, "READ COMMITTED").await?);
+        let mut calls = String::new();
+        self.withheld.retain(|class| {
+            let is_used = found.contains(class) || used.is_resting(class);
+            if !is_used {
+                calls += &format!("GET_LOCK({}, 0), ", self.bypass.granted_lock(*class));
+            }
+            is_used
+        });
+        let sql = format!("DO {calls}RELEASE_LOCK({checking_lock})");
+        self.conn.run(&sql).await.map(drop)
+    }
+}
+
+/// Runs for the lifetime of the proxy. `login` is `None` while the shard is not in the cluster.
+pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>) {
+    use tokio::time::{sleep, timeout};
+    let mut used = UsedClasses::default();
     loop {
-        has_undo_log.notified().await;
-        while let Some(login) = login() {
-            // A frozen server never finishes the statement, and the shard may get a new primary.
-            let ended = tokio::time::timeout(2 * TERM, term(&login)).await;
-            match ended.unwrap_or(Ok(true)) {
-                Ok(true) => {}
-                Ok(false) => break,
-                Err(error) => {
-                    tracing::debug!(%error, "cannot grant the lock-check bypass; writers check global row \
-                        locks on every write");
-                    break;
-                }
+        while let Some(primary) = login()
+            && let Ok(Ok(Some(mut granter))) =
+                timeout(ROUND_TIMEOUT, Granter::open(&primary, &mut used)).await
+        {
+            while login().is_some_and(|now| now.host == primary.host && now.port == primary.port)
+                && let Ok(Ok(())) = timeout(ROUND_TIMEOUT, granter.round(&mut used)).await
+            {
             }
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
-}
-
-/// Grants the bypass over one connection for `TERM`. Returns false if there are no undo tables or another
-/// proxy grants it.
-async fn term(login: &Login) -> Result<bool, ShardError> {
-    let (mut conn, began) = (connect(login).await?, Instant::now());
-    // The previous term's connection may still be closing.
-    let take_lock = format!("SELECT GET_LOCK({}, 1)", lock_name("bypass"));
-    if conn.run(&take_lock).await?.number() != Some(1) {
-        return Ok(false);
-    }
-    conn.run(SETTINGS).await?;
-    conn.run(ISOLATION).await?;
-    while began.elapsed() < TERM {
-        let asked = Instant::now();
-        let log_tables = undo_tables(&mut conn).await?;
-        if log_tables.is_empty() {
-            return Ok(false);
-        }
-        let (lock_tables, granted_at) = (candidates(&mut conn, &log_tables).await?, Instant::now());
-        let rest = (asked.elapsed() * REST_FACTOR).min(ROUND_MAX);
-        if !lock_tables.is_empty() {
-            conn.run(&grant_all(&lock_tables, HELD.max(rest))).await?;
-        }
-        if granted_at.elapsed() < HELD.max(rest) {
-            tokio::time::sleep(PAUSE_AFTER_LOCKS.max(rest)).await;
-        }
-    }
-    Ok(true)
-}
-
-/// Returns the lock tables that appear to have no lock records.
-async fn candidates(
-    conn: &mut ServerConn,
-    log_tables: &[(String, String)],
-) -> Result<Vec<(String, LockBypass)>, ShardError> {
-    let comments: BTreeMap<_, _> = sys_tables(conn, "guard").await?.into_iter().collect();
-    let mut found = Vec::new();
-    for (log_table, comment) in log_tables.iter().take(TABLES_MAX) {
-        let lock_table = lock_table_of(log_table);
-        let bypass = comments
-            .get(&lock_table)
-            .and_then(|c| LockBypass::from_comment(c));
-        let (Some(bypass), Some(table)) = (bypass, UndoTable::from_comment(comment)) else {
-            continue;
-        };
-        let search = format!(
-            "SET STATEMENT max_statement_time = {SEARCH_S} FOR SELECT 1 {}",
-            first_lock_record(&lock_table)
-        );
-        if number(conn, &search).await? == Ok(None)
-            && number(conn, &count_bypass_triggers(&table, &bypass)).await?
-                == Ok(Some(name::EVENTS.len() as u64))
-        {
-            found.push((lock_table, bypass));
-        }
-    }
-    Ok(found)
-}
-
-/// A query that counts the table's triggers that end the bypass.
-fn count_bypass_triggers(table: &TableName, bypass: &LockBypass) -> String {
-    let names = name::EVENTS.map(|event| format!("'{}'", name::trigger(table, event)));
-    format!(
-        "SELECT COUNT(*) FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
-         AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME IN ({}) AND LOCATE({}, ACTION_STATEMENT) > 0",
-        quote_string(&table.database, false),
-        quote_string(&table.table, false),
-        names.join(", "),
-        bypass.checking_lock()
-    )
-}
-
-/// Returns the number that a query selects, or the server's error code, so that one locked or dropped table
-/// does not affect the others.
-async fn number(conn: &mut ServerConn, sql: &str) -> Result<Result<Option<u64>, u16>, ShardError> {
-    match conn.run(sql).await {
-        Ok(result) => Ok(Ok(result.number())),
-        Err(ShardError::Server { err, .. }) => Ok(Err(err.code)),
-        Err(e) => Err(e),
+        sleep(RETRY_INTERVAL).await;
     }
 }
