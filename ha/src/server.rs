@@ -12,6 +12,7 @@ use mysql_async::{Conn, OptsBuilder, Row, SslOpts};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// ER_NO_SUCH_THREAD.
 const NO_SUCH_THREAD: u16 = 1094;
@@ -19,10 +20,12 @@ const NO_SUCH_THREAD: u16 = 1094;
 const SHUTTING_DOWN: u16 = 1053;
 /// How long a killed holder of a named lock usually gets to end, in seconds.
 pub(crate) const LOCK_WAIT_S: u32 = 2;
+/// Timeout for a probe of a connected server.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// How often, and at which interval, the rollback of prepared XA branches is tried.
 const ROLLBACK_ATTEMPTS_MAX: u32 = 100;
-const ROLLBACK_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
+const ROLLBACK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The management account of a shard. All its instances have the same one.
 #[derive(Clone, Default)]

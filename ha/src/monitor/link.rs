@@ -1,14 +1,12 @@
 //! The connection to one instance. An instance that is known to be down never delays a round of probes.
 
 use crate::observation::{Probe, ProbeFailure};
-use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S};
+use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, PROBE_TIMEOUT};
 use catalog::Instance;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Timeout for a probe of a connected server.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Timeout for connecting and a first probe.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -3,7 +3,7 @@
 //! `information_schema.PROCESSLIST` is no use here: its temporary table needs a working disk.
 
 use super::status::{number, text};
-use super::{InstanceConn, InstanceError, NamedValues};
+use super::{InstanceConn, InstanceError, NamedValues, PROBE_TIMEOUT};
 use crate::observation::SlowCommit;
 use shard::GtidSet;
 use std::time::{Duration, Instant};
@@ -88,6 +88,19 @@ impl Thread {
     }
 }
 
+/// Returns the failure of a probe that still waits on the server, if there is one.
+fn hanging_probe(threads: Vec<Thread>) -> Option<InstanceError> {
+    let hangs = threads
+        .iter()
+        .any(|t| t.age_s >= PROBE_TIMEOUT.as_secs() && t.statement == "show replica status");
+    hangs.then(
+        || match threads.into_iter().find(Thread::writes_relay_log) {
+            Some(receiver) => InstanceError::RelayLogStalled(receiver.state),
+            None => InstanceError::Timeout,
+        },
+    )
+}
+
 impl InstanceConn {
     async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
         let rows = self.rows("SHOW PROCESSLIST").await?;
@@ -150,17 +163,10 @@ impl InstanceConn {
         }))
     }
 
-    /// Fails if an earlier probe still waits for a receiver that cannot write. Each further one would hang
-    /// too, until the server has no connections left.
+    /// Fails if an earlier probe still waits, usually for a receiver that cannot write. Each further one
+    /// would hang too, until the server has no connections left.
     pub(crate) async fn check_no_probe_hangs(&mut self) -> Result<(), InstanceError> {
-        let threads = self.threads().await?;
-        let hangs = threads
-            .iter()
-            .any(|t| t.age_s >= SLOW_S && t.statement == "show replica status");
-        match threads.into_iter().find(Thread::writes_relay_log) {
-            Some(receiver) if hangs => Err(InstanceError::RelayLogStalled(receiver.state)),
-            _ => Ok(()),
-        }
+        hanging_probe(self.threads().await?).map_or(Ok(()), Err)
     }
 
     /// Returns true if an applier waits for a table, and is at least `behind_s` seconds behind.
@@ -198,5 +204,37 @@ impl InstanceConn {
             tokio::time::sleep(KILL_POLL_INTERVAL).await;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observation::ProbeFailure;
+
+    fn failure(probe_age_s: u64, receiver_state: &str) -> Option<ProbeFailure> {
+        let receiver = Thread {
+            id: 1,
+            is_system: true,
+            age_s: 60,
+            state: receiver_state.to_string(),
+            statement: String::new(),
+        };
+        let probe = Thread {
+            id: 2,
+            is_system: false,
+            age_s: probe_age_s,
+            state: "starting".to_string(),
+            statement: "show replica status".to_string(),
+        };
+        hanging_probe(vec![receiver, probe]).map(|error| error.failure())
+    }
+
+    #[test]
+    fn no_probe_follows_one_that_has_just_timed_out() {
+        let full = "waiting for someone to free space";
+        assert_eq!(failure(0, full), None);
+        assert_eq!(failure(1, full), Some(ProbeFailure::DiskStalled));
+        assert_eq!(failure(1, ""), Some(ProbeFailure::Silent));
     }
 }
