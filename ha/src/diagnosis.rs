@@ -335,12 +335,17 @@ pub fn is_due_for_rebuild(set: &ReplicaSet<'_>, replica: &Instance) -> bool {
     matches!(replica.state, InstanceState::Quarantined { .. })
         && set
             .errant(replica)
-            .is_some_and(|errant| allows_rebuild(set, &errant))
+            .is_some_and(|errant| allows_rebuild(set, replica, &errant))
 }
 
-fn allows_rebuild(set: &ReplicaSet<'_>, errant: &GtidSet) -> bool {
+fn allows_rebuild(set: &ReplicaSet<'_>, replica: &Instance, errant: &GtidSet) -> bool {
     let failed = &set.shard.replication.failed_primaries;
+    // Hidden ones cannot be saved, because nothing tells where they begin.
+    let is_hidden = set
+        .earlier(replica)
+        .is_some_and(|status| status.has_hidden_errant(set.shard.primary()));
     set.policy.rebuilds
+        && !is_hidden
         && !errant.is_empty()
         && errant.servers().all(|server| failed.contains(&server))
 }
@@ -349,7 +354,7 @@ fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemK
     let rebuild = format!("shardctl instance rebuild {}", replica.name);
     if let InstanceState::Quarantined { errant } = &replica.state {
         let known = set.errant(replica).or_else(|| errant.parse().ok());
-        let advice = if known.is_some_and(|errant| allows_rebuild(set, &errant)) {
+        let advice = if known.is_some_and(|errant| allows_rebuild(set, replica, &errant)) {
             "it is rebuilt once they are saved: if this lasts, see shardctl audit".to_string()
         } else {
             format!("copy them from its binlog if you need them, then run {rebuild}")

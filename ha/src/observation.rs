@@ -283,6 +283,15 @@ impl ServerStatus {
         })
     }
 
+    /// Returns true if `primary` lacks the server's last transaction, but has later ones of the same origin.
+    /// MariaDB's GTIDs cannot show that; only the primary's refusal does.
+    pub(crate) fn has_hidden_errant(&self, primary: &Instance) -> bool {
+        self.source_if(primary).is_some_and(|source| {
+            BINLOG_READ_FAILURE.contains(&source.receiver_errno)
+                && source.error.contains("missing the GTID")
+        })
+    }
+
     /// Returns true if the applier has stopped at a damaged relay log.
     pub fn cannot_read_relay_log(&self) -> bool {
         let source = self.source.as_ref();
@@ -461,6 +470,9 @@ impl<'a> ReplicaSet<'a> {
     /// Returns the transactions of a replica that the primary lacks; `None` if that cannot be told yet.
     pub fn errant(&self, replica: &Instance) -> Option<GtidSet> {
         let (primary, status) = (self.primary()?, self.earlier(replica)?);
+        if status.has_hidden_errant(self.shard.primary()) {
+            return Some(status.executed.position());
+        }
         let errant = status.executed.minus(&primary.executed);
         // MySQL sends a transaction before it counts it as executed.
         Some(match status.source_if(self.shard.primary()) {

@@ -119,6 +119,10 @@ impl FailoverMachine {
         (replica, status): (&Instance, &ServerStatus),
         acknowledge: bool,
     ) -> Vec<ServerAction> {
+        // A restart would clear the error for which the replica is about to be quarantined.
+        if status.has_hidden_errant(set.shard.primary()) {
+            return Vec::new();
+        }
         let start = ServerAction::StartReplication { acknowledge };
         let is_stopped = status.source.as_ref().is_some_and(|s| !s.is_applying);
         let is_damaged = is_stopped && self.resets.contains_key(&replica.id);

@@ -206,7 +206,7 @@ fn no_acknowledged_commit_is_lost_and_the_shard_recovers() {
     let terms =
         seeds.map(|seed| run(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}")));
     assert!(
-        terms.map(u64::from).sum::<u64>() > 0,
+        terms.map(u64::from).sum::<u64>() > 0 || number("SHARDWRIGHT_SEED").is_some(),
         "no failover happened"
     );
 }

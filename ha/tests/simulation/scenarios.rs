@@ -4,8 +4,8 @@
 use crate::World;
 use crate::leader::Leader;
 use crate::servers::PROXY;
-use catalog::Command;
 use catalog::replication::{InstanceCommand, PrimaryChangeKind};
+use catalog::{Command, InstanceId, InstanceState};
 
 /// More rounds than any of the operations, or a failover, takes.
 const ROUNDS: u32 = 200;
@@ -172,6 +172,37 @@ fn a_failed_primary_is_rebuilt_only_after_a_lossless_failover_and_once_saved() {
         }));
     };
     assert_eq!(rebuilds(accept_loss), 0);
+}
+
+#[test]
+fn errant_transactions_are_found_after_their_origin_is_the_primary_again() {
+    let mut world = World::protected(0);
+    world.servers.crash(2);
+    world.run_rounds(ROUNDS);
+    for other in [1, PROXY] {
+        world.servers.cut(0, other);
+    }
+    assert!(world.commits_resume());
+    world.servers.heal();
+    // Server 2 gets the errant transactions of server 0, and stays away until that is the primary again.
+    world.servers.rebuild(2, 0);
+    world.servers.crash(2);
+    world.run_rounds(ROUNDS);
+    assert_eq!(world.rebuilds, 1);
+    assert!(world.survives_loss_of_primary());
+
+    world.servers.revive(2);
+    world.run_rounds(ROUNDS);
+    let state = &world.shard().instance(InstanceId(3)).unwrap().state;
+    assert!(
+        matches!(state, InstanceState::Quarantined { .. }),
+        "{state:?}"
+    );
+    assert_eq!(world.rebuilds, 1);
+
+    world.repair();
+    world.run_rounds(ROUNDS);
+    assert!(world.is_protected(), "{:?}", world.shard());
 }
 
 #[test]

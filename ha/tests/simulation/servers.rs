@@ -15,6 +15,8 @@ use std::time::Duration;
 pub(crate) const PROXY: usize = usize::MAX;
 const TICK: Duration = Duration::from_millis(50);
 const NET_TIMEOUT_S: u64 = 2;
+/// How MariaDB's error 1236 begins for a position in a gap of the binlog.
+const MISSING_GTID: &str = "The binlog on the master is missing the GTID";
 
 /// A rule that the servers or their driver deliberately violate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +72,8 @@ pub(crate) struct Server {
     source: Option<usize>,
     is_receiving: bool,
     is_reported_stopped: bool,
+    /// The message of the error 1236 that has stopped the receiver.
+    refusal: Option<&'static str>,
     is_applying: bool,
     last_heard: Duration,
     /// The replicas that have an account here.
@@ -90,6 +94,12 @@ impl Server {
         self.marker == TermMarker::Primary(term)
     }
 
+    /// Returns true if the binlog lacks the transaction, but has a later one of the same server.
+    fn skips(&self, gtid: Gtid) -> bool {
+        let mut later = self.log[..self.applied].iter().skip(gtid.1);
+        !self.has(gtid) && later.any(|other| other.0 == gtid.0)
+    }
+
     fn discard_relay_log(&mut self) {
         self.log.truncate(self.applied);
     }
@@ -103,10 +113,12 @@ impl Server {
         }
         (self.acknowledges, self.is_reported_stopped) = (acknowledge, false);
         (self.is_receiving, self.is_applying) = (true, true);
+        self.refusal = None;
         true
     }
 
     fn detach(&mut self) {
+        self.refusal = None;
         self.discard_relay_log();
         (self.source, self.acknowledges) = (None, false);
         (self.is_receiving, self.is_applying) = (false, false);
@@ -160,6 +172,7 @@ impl Servers {
         let server = &mut self.all[n];
         server.discard_relay_log();
         server.waiting.clear();
+        server.refusal = None;
         (server.life, server.has_session) = (Life::Dead, false);
         (server.is_read_only, server.requires_ack) = (false, false);
         if self.bug != Some(Bug::MarkerSurvivesRestart) {
@@ -211,16 +224,19 @@ impl Servers {
         self.all[to].life == Life::Up && !self.cuts.contains(&(from, to))
     }
 
-    /// Returns the source that a replica is connected to.
-    fn connection(&self, n: usize) -> Option<usize> {
+    /// Returns the source that a replica can log in to.
+    fn login(&self, n: usize) -> Option<usize> {
         let replica = &self.all[n];
         let source = replica.source.filter(|s| self.reaches(n, *s))?;
-        let is_prefix = replica
-            .log
-            .last()
-            .is_none_or(|last| self.all[source].has(*last));
         let is_running = replica.life == Life::Up && replica.is_receiving;
-        (is_running && is_prefix && self.all[source].accounts.contains(&n)).then_some(source)
+        (is_running && self.all[source].accounts.contains(&n)).then_some(source)
+    }
+
+    /// Returns the source that a replica is connected to.
+    fn connection(&self, n: usize) -> Option<usize> {
+        let last = self.all[n].log.last();
+        self.login(n)
+            .filter(|source| last.is_none_or(|last| self.all[*source].has(*last)))
     }
 
     pub(crate) fn release(&mut self, n: usize, up_to: usize) {
@@ -234,6 +250,13 @@ impl Servers {
     pub(crate) fn tick(&mut self, rng: &mut Rng) {
         self.now += TICK;
         for n in 0..self.all.len() {
+            if let Some(source) = self.login(n)
+                && let Some(&last) = self.all[n].log.last()
+                && self.all[source].skips(last)
+            {
+                self.all[n].is_receiving = false;
+                self.all[n].refusal = Some(MISSING_GTID);
+            }
             if let Some(source) = self.connection(n) {
                 self.all[n].last_heard = self.now;
                 if rng.bool() && !self.all[n].is_disk_stalled {
@@ -322,7 +345,12 @@ impl Servers {
             } else {
                 ReceiverState::Running
             },
-            receiver_errno: if is_denied { 1045 } else { 0 },
+            receiver_errno: match replica.refusal {
+                Some(_) => 1236,
+                None if is_denied => 1045,
+                None => 0,
+            },
+            error: replica.refusal.unwrap_or_default().to_string(),
             is_applying: replica.is_applying,
             busy_receiver: (replica.is_disk_stalled && replica.is_receiving)
                 .then(BusyReceiver::default),
