@@ -58,6 +58,8 @@ pub(crate) struct WriteSet {
     pub may_delete: bool,
     /// The statement may lock the rows that it only reads, whatever the isolation level.
     pub locks_reads: bool,
+    /// The statement modifies no row, not even in a temporary table.
+    pub changes_nothing: bool,
 }
 
 impl Default for WriteSet {
@@ -72,6 +74,7 @@ impl Default for WriteSet {
             may_delete: true,
             // Between statements, the proxy reads only metadata.
             locks_reads: false,
+            changes_nothing: false,
         }
     }
 }
@@ -111,6 +114,7 @@ impl WriteSet {
             tokens.any(|t| text[t.range()].eq_ignore_ascii_case(word))
         };
         Self {
+            changes_nothing: only_reads(planned),
             may_delete: !tables.is_empty() && (has_word(b"DELETE") || has_word(b"REPLACE")),
             locks_reads: planned.flags.locking
                 || planned.flags.stored_code
@@ -136,6 +140,20 @@ impl WriteSet {
         }
         self
     }
+}
+
+/// Returns true for a statement that can only read rows or change the session's state.
+fn only_reads(planned: &PlannedStatement) -> bool {
+    let is_read = matches!(
+        planned.statement,
+        Statement::Query
+            | Statement::Do
+            | Statement::Explain(_)
+            | Statement::Handler
+            | Statement::Set(sql::set::Set::Session(_))
+            | Statement::SqlPrepare(_)
+    );
+    is_read && !planned.flags.stored_code && !planned.flags.analyzes_dml
 }
 
 /// A planned statement.

@@ -1,4 +1,5 @@
 //! Two-phase commit as a pure state machine: it returns the next request and consumes the responses.
+//! Participants that commit provisionally are compensated if the coordinator does not commit.
 
 use catalog::ShardId;
 
@@ -9,6 +10,17 @@ pub struct Branch {
     pub shard: ShardId,
     /// What the transaction has done there.
     pub work: BranchWork,
+    /// How the branch is prepared, if it is a participant that has written.
+    pub preparation: Preparation,
+}
+
+/// How a participant awaits the coordinator's decision. One transaction may use both ways.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Preparation {
+    /// XA PREPARE: the changes stay invisible until the branch is committed.
+    Xa,
+    /// A provisional commit: the changes are visible, and only compensation removes them.
+    Provisional,
 }
 
 /// What a branch has done, which decides its part in the commit protocol.
@@ -28,7 +40,7 @@ pub enum BranchWork {
 pub enum CommitStep {
     /// Commit these branches in one phase, without a decision record: at most one of them has written.
     CommitOnePhase(Vec<ShardId>),
-    /// Prepare these participants in parallel.
+    /// Prepare these participants in parallel, each by its [`Preparation`].
     Prepare(Vec<ShardId>),
     /// Ask these branches, in parallel, whether they are still open on their shards' primaries.
     Confirm(Vec<ShardId>),
@@ -40,6 +52,8 @@ pub enum CommitStep {
     Commit(Vec<ShardId>),
     /// Roll back these branches in parallel.
     RollBack(Vec<ShardId>),
+    /// Undo the provisional commits on these shards, over other connections. Finding none is a success.
+    Compensate(Vec<ShardId>),
     /// The protocol has finished.
     Done(CommitVerdict),
 }
@@ -67,8 +81,16 @@ pub enum CommitVerdict {
         /// Shards that have not confirmed the commit yet. Recovery commits their branches.
         late: Vec<ShardId>,
     },
-    /// The transaction is rolled back, for this reason.
+    /// The transaction is rolled back, for this reason, and none of its changes is visible. A provisional
+    /// commit whose request is still in flight may yet arrive; recovery undoes it.
     RolledBack(String),
+    /// The transaction is aborted, but provisional commits may be visible until recovery has undone them.
+    CompensationPending {
+        /// Why the transaction was aborted.
+        cause: String,
+        /// Why the compensation failed.
+        why: String,
+    },
     /// The coordinator's decision is unknown. Recovery will commit or roll back all branches alike.
     InDoubt(String),
     /// The only shard that was written did not respond, so it may or may not have committed. No other shard
@@ -92,6 +114,7 @@ enum State {
     QueryingDecision(String),
     Committing,
     RollingBack(String),
+    Compensating(String),
 }
 
 /// The state machine of one distributed COMMIT.
@@ -100,6 +123,8 @@ pub struct Commit {
     coordinator: Branch,
     /// All branches except the coordinator's.
     participants: Vec<Branch>,
+    /// The participants that were asked to commit provisionally and have not refused.
+    provisional: Vec<ShardId>,
     state: State,
 }
 
@@ -109,10 +134,11 @@ impl Commit {
         let mut commit = Self {
             coordinator,
             participants,
+            provisional: Vec::new(),
             state: State::Preparing,
         };
         let step = if commit.is_two_phase() {
-            CommitStep::Prepare(commit.participants_that(BranchWork::Wrote))
+            commit.prepare()
         } else {
             commit.confirm()
         };
@@ -120,8 +146,24 @@ impl Commit {
     }
 
     /// Returns true if several branches have written, so that the commit needs a decision record.
-    pub fn is_two_phase(&self) -> bool {
+    fn is_two_phase(&self) -> bool {
         self.writers().nth(1).is_some()
+    }
+
+    /// Returns true if a participant has, or may have, committed provisionally.
+    pub fn has_provisional(&self) -> bool {
+        !self.provisional.is_empty()
+    }
+
+    /// Returns true if the current step needs a permit of the [commit gate](crate::commit_gate), which is
+    /// then held until the verdict: a consistent snapshot must not see the changes of only some shards.
+    pub fn needs_gate(&self) -> bool {
+        match self.state {
+            State::Preparing => self.has_provisional(),
+            // The wait for a snapshot must not fall between the confirmation and the decision.
+            State::Confirming | State::Deciding => self.is_two_phase(),
+            _ => false,
+        }
     }
 
     /// Consumes the responses to the previous step and returns the next step.
@@ -134,7 +176,15 @@ impl Commit {
             (State::Preparing, None) => self.confirm(),
             (State::Confirming, None) => self.reach_commit_point(),
             // Some participants may be prepared, but the coordinator has no decision and rolls back.
-            (State::Preparing | State::Confirming, Some(why)) => self.roll_back(why, true),
+            (State::Preparing, Some(why)) => {
+                for (shard, response) in responses {
+                    if matches!(response, BranchResponse::Refused(_)) {
+                        self.provisional.retain(|other| other != shard);
+                    }
+                }
+                self.roll_back(why, true)
+            }
+            (State::Confirming, Some(why)) => self.roll_back(why, true),
             (State::OnePhase, _) => {
                 let writer = self.writers().next();
                 self.release(one_phase_verdict(writer, responses))
@@ -162,7 +212,13 @@ impl Commit {
                 let late = late.map(|(shard, _)| *shard).collect();
                 CommitStep::Done(CommitVerdict::Committed { late })
             }
-            (State::RollingBack(why), _) => CommitStep::Done(CommitVerdict::RolledBack(why)),
+            (State::RollingBack(cause), _) => self.compensate(cause),
+            (State::Compensating(cause), None) => {
+                CommitStep::Done(CommitVerdict::RolledBack(cause))
+            }
+            (State::Compensating(cause), Some(why)) => {
+                CommitStep::Done(CommitVerdict::CompensationPending { cause, why })
+            }
         }
     }
 
@@ -187,6 +243,21 @@ impl Commit {
             holders.push(self.coordinator.shard);
         }
         holders
+    }
+
+    /// Returns the participants that still have a transaction to commit or roll back.
+    fn unfinished_participants(&self) -> Vec<ShardId> {
+        let shards = self.participants.iter().map(|b| b.shard);
+        shards.filter(|s| !self.provisional.contains(s)).collect()
+    }
+
+    fn prepare(&mut self) -> CommitStep {
+        for branch in &self.participants {
+            if branch.work == BranchWork::Wrote && branch.preparation == Preparation::Provisional {
+                self.provisional.push(branch.shard);
+            }
+        }
+        CommitStep::Prepare(self.participants_that(BranchWork::Wrote))
     }
 
     /// Confirms the locks. This is the last step before the commit point: a later loss goes unnoticed.
@@ -221,20 +292,30 @@ impl Commit {
 
     fn commit(&mut self) -> CommitStep {
         self.state = State::Committing;
-        if self.participants.is_empty() {
+        let unfinished = self.unfinished_participants();
+        if unfinished.is_empty() {
             CommitStep::Done(CommitVerdict::Committed { late: Vec::new() })
         } else {
-            CommitStep::Commit(self.participants.iter().map(|b| b.shard).collect())
+            CommitStep::Commit(unfinished)
         }
     }
 
     fn roll_back(&mut self, why: String, include_coordinator: bool) -> CommitStep {
         self.state = State::RollingBack(why);
-        let mut all: Vec<ShardId> = self.participants.iter().map(|b| b.shard).collect();
+        let mut all = self.unfinished_participants();
         if include_coordinator {
             all.push(self.coordinator.shard);
         }
         CommitStep::RollBack(all)
+    }
+
+    /// Compensates after the rollback, so that the other branches hold no locks while the undo waits.
+    fn compensate(&mut self, cause: String) -> CommitStep {
+        if !self.has_provisional() {
+            return CommitStep::Done(CommitVerdict::RolledBack(cause));
+        }
+        self.state = State::Compensating(cause);
+        CommitStep::Compensate(self.provisional.clone())
     }
 }
 
@@ -276,7 +357,11 @@ mod tests {
         } else {
             BranchWork::Read
         };
-        Branch { shard, work }
+        Branch {
+            shard,
+            work,
+            preparation: Preparation::Xa,
+        }
     }
 
     fn lost() -> BranchResponse {
@@ -310,6 +395,25 @@ mod tests {
         assert_eq!(
             done,
             CommitStep::Done(CommitVerdict::RolledBack("gone".to_string()))
+        );
+    }
+
+    #[test]
+    fn provisional_commit_is_compensated_unless_it_was_refused() {
+        let participant = Branch {
+            preparation: Preparation::Provisional,
+            ..of(WROTE, true)
+        };
+        let (mut commit, _) = Commit::begin(of(COORDINATOR, true), vec![participant]);
+        let refused = commit.clone().next(&[(WROTE, Refused("full".to_string()))]);
+        assert_eq!(refused, CommitStep::RollBack(vec![WROTE, COORDINATOR]));
+        assert_eq!(
+            commit.next(&[(WROTE, lost())]),
+            CommitStep::RollBack(vec![COORDINATOR])
+        );
+        assert_eq!(
+            commit.next(&[(COORDINATOR, Done)]),
+            CommitStep::Compensate(vec![WROTE])
         );
     }
 

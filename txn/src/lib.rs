@@ -9,6 +9,7 @@
 //! At COMMIT they are prepared, the coordinator commits together with a decision record in
 //! `shardwright_sys.branch`, and then they commit. A proxy that later finds a prepared branch tries to insert
 //! an abort record under the same key. If that succeeds, the coordinator has not committed and never will.
+//! In mode `compensating`, the coordinator is the first shard written, and participants commit provisionally.
 
 pub mod best_effort;
 pub mod commit;

@@ -35,8 +35,7 @@ struct Transaction {
     /// True if the proxy ended one of those before it had tried to commit the changes.
     has_released_early: bool,
     phase: Phase,
-    /// Mode `compensating`: branches that have, or may have, committed provisionally.
-    provisional: Vec<ShardId>,
+    has_passed_gate: bool,
     commit: Commit,
     step: CommitStep,
     verdict: Option<CommitVerdict>,
@@ -44,7 +43,7 @@ struct Transaction {
 }
 
 impl Transaction {
-    fn begin(n: u32, random: &mut Random, shards: &mut Shards) -> Self {
+    fn begin(n: u32, mode: Mode, random: &mut Random, shards: &mut Shards) -> Self {
         let coordinator = ShardId(random.below(SHARDS));
         let gid = Gid::new(Duration::from_secs(u64::from(n)), coordinator, [n as u8; 6]);
         let work = |random: &mut Random| match random.below(6) {
@@ -56,12 +55,17 @@ impl Transaction {
         for shard in (0..SHARDS).map(ShardId).filter(|s| *s != coordinator) {
             if random.below(3) > 0 {
                 let work = work(random);
-                others.push(Branch { shard, work });
+                others.push(Branch {
+                    shard,
+                    work,
+                    preparation: mode.preparation(shard),
+                });
             }
         }
         let coordinator_branch = Branch {
             shard: coordinator,
             work: work(random),
+            preparation: mode.preparation(coordinator),
         };
         let all = others.iter().chain([&coordinator_branch]);
         let having = |work| Vec::from_iter(all.clone().filter(|b| b.work == work).map(|b| b.shard));
@@ -79,7 +83,7 @@ impl Transaction {
             has_lost_locks: false,
             has_released_early: false,
             phase: Phase::NotBegun,
-            provisional: Vec::new(),
+            has_passed_gate: false,
             commit,
             step,
             verdict: None,
@@ -113,23 +117,20 @@ impl Transaction {
     }
 
     /// Sends one step and feeds the responses to the state machine.
-    fn advance(&mut self, mode: Mode, random: &mut Random, shards: &mut Shards) {
+    fn advance(&mut self, random: &mut Random, shards: &mut Shards) -> Result<(), String> {
+        self.has_passed_gate |= self.commit.needs_gate();
         self.watch_locks(shards);
         let responses: Vec<(ShardId, BranchResponse)> = match &self.step {
             CommitStep::Done(verdict) => {
                 self.verdict = Some(verdict.clone());
                 // The remaining connections are closed.
                 shards.disconnect(self.gid);
-                return;
+                return Ok(());
             }
             CommitStep::Prepare(list) => {
                 let prepare =
                     |s: &mut Shards, gid, shard, delivery| s.prepare(Xid { gid, shard }, delivery);
-                let responses = self.all(list, random, prepare, shards);
-                if mode == Mode::Compensating {
-                    self.provisional = list.clone();
-                }
-                responses
+                self.all(list, random, prepare, shards)
             }
             CommitStep::Confirm(list) => self.all(list, random, Shards::confirm, shards),
             CommitStep::Decide => self.all(
@@ -147,28 +148,29 @@ impl Transaction {
                 };
                 vec![(self.coordinator, response)]
             }
-            CommitStep::Commit(list) | CommitStep::CommitOnePhase(list) => self.all(
-                &self.not_provisional(list),
-                random,
-                |s, gid, shard, delivery| s.commit(gid, shard, delivery),
-                shards,
-            ),
-            CommitStep::RollBack(list) => {
-                let rest = self.not_provisional(list);
-                let roll_back =
-                    |s: &mut Shards, gid, shard, delivery| s.roll_back(gid, shard, delivery);
-                let undo = |s: &mut Shards, gid, shard, delivery| s.undo(gid, shard, delivery);
-                let mut responses = self.all(&rest, random, roll_back, shards);
-                responses.extend(self.all(&self.provisional, random, undo, shards));
-                responses
+            CommitStep::Commit(list) | CommitStep::CommitOnePhase(list) => {
+                self.all(list, random, Shards::commit, shards)
             }
+            CommitStep::RollBack(list) => self.all(list, random, Shards::roll_back, shards),
+            CommitStep::Compensate(list) => self.all(list, random, Shards::undo, shards),
         };
         self.step = self.commit.next(&responses);
+        self.check_visibility(shards)
     }
 
-    fn not_provisional(&self, list: &[ShardId]) -> Vec<ShardId> {
-        let rest = list.iter().filter(|s| !self.provisional.contains(s));
-        rest.copied().collect()
+    /// Checks what other sessions can see after a step, before recovery has repaired anything.
+    fn check_visibility(&self, shards: &Shards) -> Result<(), String> {
+        let gid = self.gid;
+        if self.changed.iter().all(|s| shards.times(gid, *s) == 0) {
+            return Ok(());
+        }
+        if self.changed.len() > 1 && !self.has_passed_gate {
+            return Err(format!("{gid} is visible without a permit of the gate"));
+        }
+        if matches!(self.step, CommitStep::Done(CommitVerdict::RolledBack(_))) {
+            return Err(format!("{gid} is visible, but is reported as rolled back"));
+        }
+        Ok(())
     }
 
     fn all(
@@ -212,7 +214,9 @@ impl Transaction {
             Some(CommitVerdict::Committed { .. }) if !is_there => {
                 Err(format!("{} is lost", self.gid))
             }
-            Some(CommitVerdict::RolledBack(why)) if there > 0 => Err(format!(
+            Some(
+                CommitVerdict::RolledBack(why) | CommitVerdict::CompensationPending { why, .. },
+            ) if there > 0 => Err(format!(
                 "{} is committed, but was reported as rolled back: {why}",
                 self.gid
             )),
@@ -241,7 +245,7 @@ fn recover(recovery: &mut Recovery, shards: &mut Shards, random: &mut Random, al
 fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
     let (mut random, mut shards) = (Random::new(seed), Shards::new(mode, bug));
     let mut recoveries = [Recovery::default(), Recovery::default()];
-    let begin = |n| Transaction::begin(n, &mut random, &mut shards);
+    let begin = |n| Transaction::begin(n, mode, &mut random, &mut shards);
     let mut all: Vec<Transaction> = (0..TRANSACTIONS).map(begin).collect();
     while all.iter().any(|t| !t.is_over()) {
         match random.below(24) {
@@ -263,7 +267,7 @@ fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
                         shards.disconnect(t.gid);
                         t.dead = true;
                     }
-                    _ => t.advance(mode, &mut random, &mut shards),
+                    _ => t.advance(&mut random, &mut shards)?,
                 }
             }
         }
@@ -288,7 +292,7 @@ fn commits_are_atomic_under_faults() {
         None => 0..number("SHARDWRIGHT_SEEDS").unwrap_or(1000),
     };
     for seed in seeds {
-        for mode in [Mode::Xa, Mode::Compensating] {
+        for mode in [Mode::Xa, Mode::Compensating, Mode::Mixed] {
             if let Err(what) = run(seed, mode, None) {
                 panic!("seed {seed}, {mode:?}: {what}");
             }
@@ -309,6 +313,8 @@ fn simulation_detects_injected_bugs() {
         (xa, Bug::TrustsReplacedPrimary),
         (compensating, Bug::TrustsReplacedPrimary),
         (compensating, Bug::UndoesNonAtomically),
+        (compensating, Bug::HidesFailedUndo),
+        (Mode::Mixed, Bug::HidesFailedUndo),
         (xa, Bug::CoordinatorCommitsFirst),
         (compensating, Bug::CoordinatorCommitsFirst),
     ] {

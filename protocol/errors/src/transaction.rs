@@ -142,9 +142,9 @@ area! {
          can break replication; use auto, or set transactions.xa_with_replicas in the configuration";
 
     /// In `compensating` mode, changes on participant shards must be undoable. A table whose changes cannot
-    /// be undone can be modified only on the coordinator, which is the transaction's first shard.
+    /// be undone can be modified only on the coordinator, the first shard that the transaction writes.
     NotUndoable { table: String, shard: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Table {table} cannot be modified on shard {shard} in a transaction that began on another shard: \
+        "Table {table} cannot be modified on shard {shard} in a transaction that wrote to another shard: \
          {why}. Modify it first, use a separate transaction, or use another shardwright_transaction_mode";
 
     /// In `compensating` mode, triggers write the undo log, and they do not fire for rows that a foreign key
@@ -171,7 +171,7 @@ area! {
 
     /// In `compensating` mode, the proxy must know which tables a statement modifies on a participant shard.
     /// It cannot determine that for a stored program or an EXECUTE, so these can run only on the
-    /// transaction's first shard, the coordinator.
+    /// transaction's first written shard, the coordinator.
     StoredProgramNotUndoable { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The statement runs a stored program or EXECUTE on participant shard {shard}, where its changes \
          could not be undone; run it first in the transaction, or in a separate transaction";

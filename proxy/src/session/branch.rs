@@ -7,7 +7,7 @@ use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId, TableName};
 use peers::call::TableBits;
 use shard::commands::status::{Scope, StatusVariables};
-use shard::{BranchName, Lease, NextTransaction, ServerConn, Settings, ShardError};
+use shard::{Lease, NextTransaction, ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;
 use txn::commit::BranchWork;
@@ -109,8 +109,6 @@ pub(crate) struct Branch {
     pub has_locked: bool,
     /// The tables that the transaction may have changed, not counting cascades.
     pub written: TableBits,
-    /// The transaction's changes are undo-logged, starting with its first statement.
-    pub is_undo_logged: bool,
     /// Tables for which the transaction may have written undo log entries.
     pub undo_tables: Vec<TableName>,
     /// The reasons to hold the connection apart from the transaction.
@@ -168,7 +166,6 @@ impl Branch {
             wrote: false,
             has_locked: false,
             written: TableBits::default(),
-            is_undo_logged: false,
             undo_tables: Vec::new(),
             pins: Pins::default(),
             lock_names: LockNames::default(),
@@ -296,7 +293,7 @@ impl Branch {
         &mut self,
         (all, wanted): (&Rc<Settings>, &Rc<Settings>),
         database: Option<&Rc<str>>,
-        (open, name): (Option<&OpenTransaction>, Option<BranchName>),
+        (open, xid): (Option<&OpenTransaction>, Option<Rc<str>>),
         next: Option<&NextTransaction>,
     ) -> Result<(), ShardError> {
         // User variables that exist only on the pinned connection must not be reset.
@@ -305,15 +302,13 @@ impl Branch {
         conn.plan_session(settings, database);
         if !self.open {
             let savepoints = open.map_or(&[][..], |o| &o.savepoints);
-            let is_named = open.is_some() && !self.pins.locked_tables;
-            self.is_undo_logged = is_named && matches!(name, Some(BranchName::UndoLogged(_)));
-            match (open, name) {
+            match (open, xid) {
                 // START TRANSACTION would release the table locks.
                 (Some(_), _) if self.pins.locked_tables => {
                     conn.plan_transaction_under_locks(is_autocommit(all), savepoints);
                 }
-                (Some(open), Some(name)) => {
-                    conn.plan_named_branch(&name, next, open.begin, savepoints);
+                (Some(open), Some(xid)) => {
+                    conn.plan_branch(&xid, next, open.begin, savepoints);
                 }
                 _ => conn.plan_transaction(next, open.map(|o| o.begin), savepoints),
             }

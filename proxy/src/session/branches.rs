@@ -1,5 +1,6 @@
 //! A session's shard connections, at most one per shard, and the transaction that spans them.
 
+mod coordinator;
 mod failover;
 mod replica_use;
 mod replicas;
@@ -22,7 +23,7 @@ use shard::{BranchName, Isolation, NextTransaction, Settings, ShardCalls, ShardE
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
-use txn::{TransactionMode, Xid};
+use txn::TransactionMode;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// ER_LOCK_DEADLOCK.
@@ -255,12 +256,28 @@ impl Branches {
         shard: ShardId,
         user_variables: bool,
     ) -> Result<&mut Branch, ExecError> {
+        if self.write_set.changes_nothing
+            && self.mode(worker, client) == TransactionMode::Compensating
+        {
+            // The statement must not choose the coordinator. A view may lock the rows that it reads.
+            let branch = self
+                .acquire_to_read(worker, client, shard, user_variables)
+                .await?;
+            branch.has_locked = true;
+            return Ok(branch);
+        }
         let admitted = if worker.may_fail_over() {
             Box::pin(self.admit(worker, client, shard)).await?
         } else {
             None
         };
-        let logged_tables = self.ensure_undo_log(worker, client, shard).await?;
+        let participant = self.name_writer(worker, client, shard)?;
+        let logged_tables = if matches!(participant, Some(BranchName::UndoLogged(_))) {
+            // Boxed so that the futures of other writes do not include the state of a shard login.
+            Box::pin(self.set_up_undo_log(worker, shard)).await?
+        } else {
+            Rc::default()
+        };
         drop(admitted);
         let is_relative = self.write_set.is_relative;
         let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
@@ -281,6 +298,9 @@ impl Branches {
             };
             branch.conn()?.plan_no_bulk(settings);
         }
+        if let Some(name) = participant {
+            branch.conn()?.plan_participant(name);
+        }
         if !logged_tables.is_empty() {
             branch.conn()?.plan_relative_updates(is_relative);
         }
@@ -289,7 +309,8 @@ impl Branches {
                 branch.undo_tables.push(table.clone());
             }
         }
-        Ok(branch)
+        self.choose_first_writer(worker)?;
+        self.held(shard)
     }
 
     /// Fails if user variables would be read anywhere but on the only connection that has them.
@@ -314,7 +335,7 @@ impl Branches {
         if user_variables {
             self.check_variables(Some(shard))?;
         }
-        let name = self.name_branch(worker, client, shard)?;
+        let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
         let database = client.database.on_servers();
         if client.database.is_virtual()
@@ -349,7 +370,7 @@ impl Branches {
         let (open, next) = (self.transaction.open(), self.next.as_ref());
         let planned = match self.list.iter_mut().find(|b| b.shard == shard) {
             None => Ok(()),
-            Some(branch) => branch.plan(settings, database, (open, name), next),
+            Some(branch) => branch.plan(settings, database, (open, xid), next),
         };
         match planned {
             Ok(()) => {
@@ -399,67 +420,6 @@ impl Branches {
             Box::pin(branch.start_counting()).await?;
         }
         Ok(branch)
-    }
-
-    /// Returns the name for a new branch of the transaction, if it is a participant that can be prepared. The
-    /// first branch is the coordinator: it is a plain transaction with no overhead, and commits last.
-    pub(super) fn name_branch(
-        &mut self,
-        worker: &Worker,
-        client: &ClientState,
-        shard: ShardId,
-    ) -> Result<Option<BranchName>, ExecError> {
-        let is_open = self.get(shard).is_some_and(|b| b.open);
-        let Some(coordinator_id) = self.list.iter().find(|b| b.open && !b.can_prepare()) else {
-            return Ok(None);
-        };
-        let coordinator_id = coordinator_id.shard;
-        if is_open || coordinator_id == shard {
-            return Ok(None);
-        }
-        if self.transaction == Transaction::Idle {
-            // A server opened the transaction implicitly, under autocommit=0 or in a stored program.
-            self.transaction.open_explicitly();
-        }
-        let locked = self.locked().next().is_some();
-        let Some(open) = self.transaction.open_mut() else {
-            return Ok(None);
-        };
-        let next = self.next.as_ref().and_then(|n| n.read_only);
-        if locked || open.begin.read_only.or(next) == Some(true) {
-            return Ok(None);
-        }
-        // The mode is fixed for the whole transaction, even if the shards change meanwhile.
-        let mode = *open
-            .mode
-            .get_or_insert_with(|| client.transaction_mode(worker));
-        match mode {
-            TransactionMode::BestEffort => return Ok(None),
-            TransactionMode::Single => {
-                let catalog = worker.catalog();
-                let name = |s| catalog.shard_name(s).to_string();
-                let (coordinator, shard) = (name(coordinator_id), name(shard));
-                return Err(TransactionError::SecondShard { coordinator, shard }.into());
-            }
-            TransactionMode::Xa if open.gid.is_none() => {
-                if let Some(shard) = worker.shared.xa_risk() {
-                    return Err(TransactionError::XaUnsafe { shard }.into());
-                }
-            }
-            TransactionMode::Xa | TransactionMode::Auto | TransactionMode::Compensating => {}
-        }
-        let gid = match open.gid {
-            Some(gid) => gid,
-            None => txn::recovery_service::new_gid(&worker.catalog(), coordinator_id)
-                .ok_or(TransactionError::NoTransactionId)?,
-        };
-        open.gid = Some(gid);
-        Ok(Some(match mode {
-            TransactionMode::Compensating if worker.catalog().engine_of(shard).has_undo_log() => {
-                BranchName::UndoLogged(gid.to_string().into())
-            }
-            _ => BranchName::Xa(Xid { gid, shard }.to_string().into()),
-        }))
     }
 
     /// Records each server's transaction state, and releases connections with no transaction and no pin.

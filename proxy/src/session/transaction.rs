@@ -11,7 +11,7 @@ pub(crate) struct OpenTransaction {
     pub begin: Begin,
     /// The savepoints, oldest first.
     pub savepoints: Vec<String>,
-    /// The global transaction id, assigned with the first participant branch.
+    /// The global transaction id, assigned once there is a second branch and the coordinator is known.
     pub gid: Option<Gid>,
     /// The commit mode, fixed when a second shard is used.
     pub mode: Option<TransactionMode>,
@@ -69,6 +69,11 @@ impl Transaction {
     /// Returns true if the proxy opened the transaction for an autocommit read.
     pub(crate) fn is_hidden(&self) -> bool {
         self.open().is_some_and(|o| o.is_hidden)
+    }
+
+    /// Returns true if the transaction uses several shards in mode `compensating`.
+    pub(crate) fn is_compensating(&self) -> bool {
+        self.open().and_then(|o| o.mode) == Some(TransactionMode::Compensating)
     }
 
     /// Returns the global transaction id, if there is one.

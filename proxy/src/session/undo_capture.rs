@@ -1,44 +1,20 @@
 //! Undo logging in mode `compensating`: changes on participant shards are logged so that they can be undone.
 
 use super::branches::Branches;
-use super::client_state::ClientState;
 use super::exec_error::ExecError;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use router::plan::ddl::steps::shards_of;
-use shard::BranchName;
 use std::rc::Rc;
 use txn::in_doubt::age;
 use txn::undo::policy::cascade_children;
 use txn::undo::setup::UndoSetup;
 
 impl Branches {
-    /// Enables undo logging before the running statement changes rows on a participant. Returns the logged
-    /// tables, which is none on a shard that needs no undo log.
-    pub(super) async fn ensure_undo_log(
-        &mut self,
-        worker: &Worker,
-        client: &ClientState,
-        shard: ShardId,
-    ) -> Result<Rc<[TableName]>, ExecError> {
-        let open = self.get(shard).filter(|b| b.open).map(|b| b.is_undo_logged);
-        let is_logged = match open {
-            Some(is_logged) => is_logged,
-            None => {
-                let name = self.name_branch(worker, client, shard)?;
-                matches!(name, Some(BranchName::UndoLogged(_)))
-            }
-        };
-        if is_logged {
-            // Boxed so that the futures of other writes do not include the state of a shard login.
-            Box::pin(self.set_up_undo_log(worker, shard)).await
-        } else {
-            Ok(Rc::default())
-        }
-    }
-
-    async fn set_up_undo_log(
+    /// Ensures that the running statement's changes on a participant can be undone. Returns the logged
+    /// tables.
+    pub(super) async fn set_up_undo_log(
         &mut self,
         worker: &Worker,
         shard: ShardId,

@@ -37,9 +37,11 @@ pub(super) async fn run(
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
             check_safe_update(&s.worker, &plan.changes)?;
-            s.branches.write_set = plan.changes.clone();
+            let outer = std::mem::replace(&mut s.branches.write_set, plan.changes.clone());
             // Send the whole text, with the inner statement's requirements for the connection.
-            let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
+            let done = leased::run(s, shard, None, Run { plan, ..run }).await;
+            s.branches.write_set = outer;
+            let done = done?;
             if !plan.flags.stored_code
                 && let Some(branch) = s.branches.get(shard)
             {

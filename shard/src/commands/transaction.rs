@@ -21,8 +21,6 @@ pub(crate) enum TransactionKind {
     Prepared(Rc<str>),
     /// Started by START TRANSACTION, and undo-logged under this transaction id.
     UndoLogged(Rc<str>),
-    /// An undo-logged branch that has committed provisionally; the coordinator decides the outcome.
-    Provisional,
 }
 
 impl TransactionKind {
@@ -168,7 +166,6 @@ impl ServerConn {
                 self.plan_stop_undo_logging();
                 self.put_query(b"COMMIT").await
             }
-            TransactionKind::Provisional => self.put_query(b"DO 0").await,
         }
     }
 
@@ -218,8 +215,6 @@ impl ServerConn {
                 self.plan_stop_undo_logging();
                 self.put_query(b"ROLLBACK").await?;
             }
-            // Recovery compensates it.
-            TransactionKind::Provisional => self.put_query(b"DO 0").await?,
         }
         self.flush().await
     }

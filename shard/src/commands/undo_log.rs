@@ -2,7 +2,6 @@
 //! changed rows while the transaction id is set on the connection (`txn::undo`).
 
 use super::transaction::TransactionKind;
-use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
 use std::rc::Rc;
@@ -13,39 +12,33 @@ const STOP_UNDO_LOGGING: &str = "@shardwright_gid = NULL";
 /// The id of a participant branch, and the mechanism by which it awaits the commit decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BranchName {
-    /// The branch is prepared with XA; holds the xid in the syntax of XA statements.
+    /// The branch is prepared on PostgreSQL; holds the xid in the syntax of XA statements.
     Xa(Rc<str>),
     /// The branch commits provisionally and can be compensated; holds the hexadecimal transaction id.
     UndoLogged(Rc<str>),
 }
 
 impl ServerConn {
-    /// Plans the start of a participant branch, either XA or undo-logged.
-    pub fn plan_named_branch(
-        &mut self,
-        name: &BranchName,
-        next: Option<&NextTransaction>,
-        begin: Begin,
-        savepoints: &[String],
-    ) {
+    /// Plans to turn the open or planned transaction, which has no changes yet, into a participant. Does
+    /// nothing if it already is one.
+    pub fn plan_participant(&mut self, name: BranchName) {
+        if self.is_branch() || self.has_planned_name() {
+            return;
+        }
         match name {
-            BranchName::Xa(xid) => self.plan_branch(xid, next, begin, savepoints),
-            BranchName::UndoLogged(gid) => {
-                self.plan_undo_logged_branch(gid, next, begin, savepoints)
+            BranchName::UndoLogged(gid) => self.plan_undo_logging(gid, false),
+            BranchName::Xa(xid) => {
+                // Only the adapter knows this statement: PostgreSQL needs no name before it prepares.
+                let sql = format!("XA NAME {xid}");
+                self.plan(Section::Transaction, &sql, Effect::Branch(xid));
             }
         }
     }
 
-    /// Plans the start of a branch whose changes are undo-logged under `gid` (hexadecimal).
-    fn plan_undo_logged_branch(
-        &mut self,
-        gid: &Rc<str>,
-        next: Option<&NextTransaction>,
-        begin: Begin,
-        savepoints: &[String],
-    ) {
-        self.plan_transaction(next, Some(begin), savepoints);
-        self.plan_undo_logging(gid.clone(), false);
+    /// Returns true if an unsent prefix makes the transaction a participant.
+    pub(super) fn has_planned_name(&self) -> bool {
+        let mut effects = self.planned_effects(Section::Transaction).iter();
+        effects.any(|effect| matches!(effect, Effect::Branch(_) | Effect::UndoLogged(_)))
     }
 
     fn plan_undo_logging(&mut self, gid: Rc<str>, relative_updates: bool) {
@@ -89,18 +82,6 @@ impl ServerConn {
     /// Returns true if the connection's changes are undo-logged.
     pub fn is_undo_logged(&self) -> bool {
         matches!(self.begun, TransactionKind::UndoLogged(_))
-    }
-
-    /// Returns true if the branch has committed provisionally, and is compensated if the transaction aborts.
-    pub(crate) fn is_provisional(&self) -> bool {
-        matches!(self.begun, TransactionKind::Provisional)
-    }
-
-    /// Detaches the connection from its provisional commit once the outcome is decided.
-    pub fn leave_provisional(&mut self) {
-        if self.is_provisional() {
-            self.begun = TransactionKind::Local;
-        }
     }
 
     /// Queues a COMMIT together with the record that marks it as provisional.

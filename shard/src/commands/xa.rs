@@ -34,7 +34,7 @@ impl ServerConn {
     }
 
     /// Plans the start of an XA branch. `xid` is in the syntax of XA statements.
-    pub(super) fn plan_branch(
+    pub fn plan_branch(
         &mut self,
         xid: &Rc<str>,
         next: Option<&NextTransaction>,
@@ -88,6 +88,8 @@ impl ServerConn {
 
     /// Sends the statements that prepare the branch, without waiting for the response.
     pub async fn send_prepare(&mut self) -> Result<(), ShardError> {
+        // The branch's first write was never sent, so it has no changes.
+        let is_unwritten = self.has_planned_name();
         self.unplan_all();
         match self.begun.clone() {
             TransactionKind::Xa(xid) => {
@@ -97,13 +99,13 @@ impl ServerConn {
             }
             TransactionKind::UndoLogged(gid) => self.put_provisional_commit(&gid).await?,
             // This transaction cannot be prepared, so the commit must not rely on it.
-            _ if self.in_transaction => {
+            _ if self.in_transaction && !is_unwritten => {
                 return Err(self.broken(
                     "cannot prepare a transaction branch that \
                 has no id",
                 ));
             }
-            // Nothing has been sent to this shard yet.
+            // No write has been sent to this shard yet.
             _ => self.put_query(b"DO 0").await?,
         }
         self.flush().await
@@ -119,7 +121,7 @@ impl ServerConn {
         self.confirm_commit().await?;
         self.begun = match std::mem::take(&mut self.begun) {
             TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
-            TransactionKind::UndoLogged(_) => TransactionKind::Provisional,
+            TransactionKind::UndoLogged(_) => TransactionKind::Local,
             other => other,
         };
         Ok(())

@@ -162,6 +162,65 @@ async fn tables_that_cannot_be_undone_are_refused_at_the_statement() {
 }
 
 #[tokio::test]
+async fn the_first_shard_written_is_the_coordinator() {
+    let (mut c, _, [a, b]) = session("first_written").await;
+    let setup = [
+        "CREATE TABLE h1 (id INT PRIMARY KEY, g DOUBLE AS (id / 3) STORED) SHARD BY SINGLE ON s1",
+        "CREATE TABLE h2 (id INT PRIMARY KEY, g DOUBLE AS (id / 3) STORED) SHARD BY SINGLE ON s2",
+        "CREATE VIEW w AS SELECT id FROM h1",
+        &format!("INSERT INTO t VALUES ({a}, 0)"),
+        // Gives `t` an undo log on the first shard.
+        "BEGIN",
+        &format!("INSERT INTO t VALUES ({b}, 0)"),
+        &format!("UPDATE t SET v = 0 WHERE id = {a}"),
+        "COMMIT",
+    ];
+    run(&mut c, &setup).await;
+    let read = format!("SELECT v FROM t WHERE id = {a}");
+    let lock = format!("{read} FOR UPDATE");
+    let starts: [&[&str]; 7] = [
+        &["BEGIN", &read],
+        &["BEGIN", &lock, "SAVEPOINT p"],
+        &["BEGIN", "SELECT * FROM t FOR UPDATE"],
+        &["BEGIN", "SELECT * FROM w"],
+        &["BEGIN", "SET @n = (SELECT COUNT(*) FROM h1)"],
+        &["START TRANSACTION WITH CONSISTENT SNAPSHOT"],
+        &["SET autocommit = 0", &read],
+    ];
+    let update = format!("UPDATE t SET v = v + 1 WHERE id = {a}");
+    for (id, start) in starts.into_iter().enumerate() {
+        // Only a coordinator can write to a table whose generated column depends on the session.
+        run(&mut c, start).await;
+        run(
+            &mut c,
+            &[
+                &format!("INSERT INTO h2 (id) VALUES ({id})"),
+                &update,
+                "COMMIT",
+            ],
+        )
+        .await;
+    }
+    assert_eq!(number(&mut c, "SELECT COUNT(*) FROM h2").await, Some(7));
+    assert_eq!(number(&mut c, &read).await, Some(7));
+    run(&mut c, &["DELETE FROM h2 WHERE id = 0"]).await;
+    assert_eq!(
+        error_of(&mut c, "INSERT INTO h1 (id) VALUES (1)").await.0,
+        1235
+    );
+    // The shard that supplies the rows is only read.
+    run(
+        &mut c,
+        &[
+            "COMMIT",
+            &format!("INSERT INTO h1 (id) SELECT id FROM t WHERE id = {b}"),
+            "COMMIT",
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn undo_logged_tables_can_be_altered_and_dropped() {
     // Use a private cluster: nothing can be undone on a shard while an undo-logged table is locked there.
     let cluster = Cluster::start("changes", 2, &[]);

@@ -3,7 +3,7 @@
 
 use catalog::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
-use txn::commit::BranchResponse;
+use txn::commit::{BranchResponse, Preparation};
 use txn::recovery::Decision;
 use txn::{Gid, Xid};
 
@@ -23,10 +23,11 @@ impl Random {
     }
 
     pub(crate) fn delivery(&mut self) -> Delivery {
-        match self.below(12) {
+        match self.below(14) {
             0 => Delivery::RequestLost,
             1 => Delivery::ResponseLost,
             2 => Delivery::Late,
+            3 => Delivery::Refused,
             _ => Delivery::Fine,
         }
     }
@@ -40,6 +41,8 @@ pub(crate) enum Delivery {
     ResponseLost,
     /// The request arrives after its sender has stopped waiting.
     Late,
+    /// The server returns an error and does nothing.
+    Refused,
 }
 
 /// An injected protocol violation.
@@ -57,6 +60,8 @@ pub(crate) enum Bug {
     CoordinatorCommitsFirst,
     /// The response of a replaced primary counts as a confirmation of locks.
     TrustsReplacedPrimary,
+    /// An undo that has failed is reported as complete.
+    HidesFailedUndo,
 }
 
 /// How participants wait for the coordinator's decision.
@@ -66,6 +71,18 @@ pub(crate) enum Mode {
     Xa,
     /// Committed provisionally, with an undo log.
     Compensating,
+    /// Compensating, except that the first two shards have no undo log, like PostgreSQL.
+    Mixed,
+}
+
+impl Mode {
+    pub(crate) fn preparation(self, shard: ShardId) -> Preparation {
+        match self {
+            Mode::Xa => Preparation::Xa,
+            Mode::Mixed if shard.0 < 2 => Preparation::Xa,
+            Mode::Mixed | Mode::Compensating => Preparation::Provisional,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -183,6 +200,7 @@ impl Shards {
         let lost = || BranchResponse::Lost(format!("{delivery:?}"));
         match delivery {
             Delivery::Fine => done(),
+            Delivery::Refused => BranchResponse::Refused("an error".to_string()),
             Delivery::ResponseLost => {
                 done();
                 lost()
@@ -201,13 +219,14 @@ impl Shards {
         {
             self.at(coordinator).decide(gid, false);
         }
-        let (lies, mode) = (self.bug == Some(Bug::PreparesNothing), self.mode);
+        let lies = self.bug == Some(Bug::PreparesNothing);
+        let preparation = self.mode.preparation(xid.shard);
         let shard = self.at(xid.shard);
         Self::respond(delivery, || {
             if lies && shard.open.contains(&xid.gid) {
                 BranchResponse::Done
             } else {
-                shard.prepare(xid.gid, mode)
+                shard.prepare(xid.gid, preparation)
             }
         })
     }
@@ -233,13 +252,13 @@ impl Shards {
 
     /// Delivers or drops the delayed requests.
     pub(crate) fn deliver_late(&mut self, random: &mut Random) {
-        let mode = self.mode;
         for (gid, shard, what) in std::mem::take(&mut self.late) {
             if random.below(2) == 0 {
+                let preparation = self.mode.preparation(shard);
                 let shard = self.at(shard);
                 shard.open.insert(gid);
                 match what {
-                    Late::Prepare => shard.prepare(gid, mode),
+                    Late::Prepare => shard.prepare(gid, preparation),
                     Late::Decide => shard.decide(gid, false),
                 };
             }
@@ -275,6 +294,9 @@ impl Shards {
 
     /// Undoes a provisional commit.
     pub(crate) fn undo(&mut self, gid: Gid, shard: ShardId, delivery: Delivery) -> BranchResponse {
+        if self.bug == Some(Bug::HidesFailedUndo) && delivery == Delivery::Refused {
+            return BranchResponse::Done;
+        }
         let apart =
             self.bug == Some(Bug::UndoesNonAtomically) && delivery == Delivery::ResponseLost;
         let shard = self.at(shard);
@@ -317,13 +339,13 @@ impl Shards {
 }
 
 impl Shard {
-    fn prepare(&mut self, gid: Gid, mode: Mode) -> BranchResponse {
+    fn prepare(&mut self, gid: Gid, preparation: Preparation) -> BranchResponse {
         if !self.open.remove(&gid) {
             return BranchResponse::Lost("the connection is gone".to_string());
         }
-        match mode {
-            Mode::Xa => drop(self.prepared.insert(gid)),
-            Mode::Compensating => {
+        match preparation {
+            Preparation::Xa => drop(self.prepared.insert(gid)),
+            Preparation::Provisional => {
                 self.committed.insert(gid, 1);
                 self.provisional.insert(gid);
             }

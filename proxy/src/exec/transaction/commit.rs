@@ -38,6 +38,12 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
     s.branches.check_aborted().await?;
     let gid = s.branches.transaction.gid();
     s.client.transactions.last_gid = gid.or(s.client.transactions.last_gid);
+    let is_compensating = s.branches.transaction.is_compensating();
+    let gid = gid.or_else(|| {
+        // Nothing was written, so any branch can coordinate, and the id is recorded nowhere.
+        let first = s.branches.iter().find(|b| is_compensating && b.open)?;
+        txn::recovery_service::new_gid(&s.worker.catalog(), first.shard)
+    });
     if gid.is_none() {
         best_effort::check_branches_live(s).await?;
     }
@@ -56,7 +62,9 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
         s.branches.transaction = Transaction::Idle;
         return Ok(());
     }
-    let done = match gid.filter(|_| branches.iter().any(Branch::can_prepare)) {
+    let has_participants =
+        is_compensating && branches.len() > 1 || branches.iter().any(Branch::can_prepare);
+    let done = match gid.filter(|_| has_participants) {
         Some(gid) => {
             let _own = s.worker.shared.recovery.local.begin(gid);
             Box::pin(two_phase::run(s, gid, &mut branches)).await

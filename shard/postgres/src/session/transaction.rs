@@ -247,13 +247,13 @@ impl Session {
     }
 
     async fn end_branch(&mut self, mut c: Cursor<'_>) -> Outcome {
-        let verb = c.eat_one(&["END", "PREPARE", "COMMIT", "ROLLBACK"]);
+        let verb = c.eat_one(&["NAME", "END", "PREPARE", "COMMIT", "ROLLBACK"]);
         let (verb, name) = verb
             .zip(branch_name(&mut c))
             .ok_or_else(|| unsupported("this XA statement"))?;
         let is_own = self.transaction.prepared.as_ref() == Some(&name);
         match (verb, self.backend.is_in_transaction()) {
-            ("END", _) => Ok(()),
+            ("NAME" | "END", _) => Ok(()),
             ("PREPARE", true) => {
                 self.backend
                     .end(&format!("PREPARE TRANSACTION {}", literal(&name)))

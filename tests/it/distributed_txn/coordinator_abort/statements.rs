@@ -21,8 +21,8 @@ async fn abort_then_commit(c: &mut Conn, sql: &str) {
         contents(&mut shards[1]).await,
     ];
     let mut provisional = Vec::new();
-    run(c, &BEGIN).await;
-    run(c, &[sql]).await;
+    // The participant's branch is the older one, and starts its undo log later.
+    run(c, &["BEGIN", "SELECT v FROM t WHERE id = 2", BEGIN[1], sql]).await;
     let meanwhile = async { provisional = contents(&mut shards[1]).await };
     let ((code, text), gid) = abort_commit(c, meanwhile).await;
     // Recovery may have started the undo, and may take longer than COMMIT waits for it.

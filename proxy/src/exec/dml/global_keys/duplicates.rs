@@ -55,7 +55,7 @@ pub(in crate::exec::dml) async fn insert(
     mut write: impl RowWriter,
 ) -> Result<u64, ExecError> {
     if let Some(first) = rows.first() {
-        // The first branch coordinates, and may make changes that cannot be undone.
+        // The first shard written coordinates, and may make changes that cannot be undone.
         s.branches
             .acquire(&s.worker, &s.client, first.shard, false)
             .await?;

@@ -110,8 +110,7 @@ fn is_locked(s: &Session) -> bool {
 }
 
 fn non_atomic_mode(s: &Session) -> Option<TransactionMode> {
-    let fixed = s.branches.transaction.open().and_then(|open| open.mode);
-    let mode = fixed.unwrap_or_else(|| s.client.transaction_mode(&s.worker));
+    let mode = s.branches.mode(&s.worker, &s.client);
     matches!(mode, TransactionMode::Single | TransactionMode::BestEffort).then_some(mode)
 }
 

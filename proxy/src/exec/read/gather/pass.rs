@@ -10,8 +10,9 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
-use catalog::TableName;
+use catalog::{Table, TableName};
 use router::plan::select::gather::GatherRoute;
+use txn::TransactionMode;
 
 /// The outcome of a gather pass.
 pub(super) enum PassOutcome {
@@ -36,14 +37,24 @@ pub(super) async fn run(
     let mut budget = Budget::new(&s.worker);
     gather.clear(&s.worker).await?;
     let steps = s.branches.steps.clone();
+    // In mode `compensating`, a shard that only supplies rows must not become the coordinator.
+    let writes = locking.staged.is_some_and(|staged| {
+        s.branches.mode(&s.worker, &s.client) != TransactionMode::Compensating
+            || staged
+                .targets
+                .iter()
+                .any(|t| reads_table_or_parent(route, t))
+    });
     loop {
         let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
         let sources = Sources::new(worker, client, &mut s.branches, count_reads(route));
-        let mut sources = match locking.staged {
-            _ if locking.is_dry_run => sources.outside_transaction(isolation),
+        let mut sources = if locking.is_dry_run {
+            sources.outside_transaction(isolation)
+        } else if writes {
             // Connections must be set up for writing before the transaction uses the tables.
-            Some(_) => sources.writing(),
-            None => sources,
+            sources.writing()
+        } else {
+            sources
         };
         let work = async {
             if locking.is_dry_run && !connect(&mut sources, route).await {
@@ -57,11 +68,7 @@ pub(super) async fn run(
                 Progress::PushdownFailed(_) => sources.abandon().await,
                 Progress::FirstRows(_) => {
                     // As above: the merged read would acquire its connections for reading only.
-                    for shard in fetcher
-                        .next_shards()
-                        .iter()
-                        .filter(|_| locking.staged.is_some())
-                    {
+                    for shard in fetcher.next_shards().iter().filter(|_| writes) {
                         sources.conn(*shard).await?;
                     }
                 }
@@ -89,6 +96,13 @@ pub(super) async fn run(
     cancellable(&s.worker, &s.io, &s.client.info, views).await??;
     let (bytes, targets) = (budget.bytes, fetcher.targets);
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
+}
+
+/// Returns true if the route reads `target`, or a table to which its foreign keys refer.
+fn reads_table_or_parent(route: &GatherRoute, target: &Table) -> bool {
+    let keys = &target.definition.foreign_keys;
+    let mut names = route.tables.iter().map(|t| &t.table.name);
+    names.any(|name| *name == target.name || keys.iter().any(|key| key.table == *name))
 }
 
 /// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting

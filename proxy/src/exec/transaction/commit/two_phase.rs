@@ -10,7 +10,7 @@ use catalog::ShardId;
 use errors::TransactionError;
 use shard::{CallStep, ServerConn, ShardError};
 use std::time::{Duration, Instant};
-use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict};
+use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict, Preparation};
 use txn::recovery::Decision;
 use txn::{Gid, Xid};
 
@@ -48,59 +48,36 @@ pub(super) async fn run(
 ) -> Result<bool, ExecError> {
     let (mut commit, step) = begin(gid.coordinator(), branches)?;
     let mut step = refuse_unless_member(s, &mut commit, step).await;
-    let (gate, tables) = (s.worker.shared.commits.clone(), written_tables(branches));
-    // Consistent snapshots are taken only while no commit holds a `gate_permit`.
-    let (mut ended, mut gate_permit) = (None, None);
-    // Participants that committed before the coordinator, and are compensated if it does not commit.
-    let (mut provisional, mut undone) = (Vec::new(), Ok(()));
+    let mut gate_permit = None;
+    let mut ended: Option<ExecError> = None;
     let began = Instant::now();
     let verdict = loop {
-        let (mut list, request) = match step {
+        if gate_permit.is_none() && commit.needs_gate() {
+            let gate = &s.worker.shared.commits;
+            gate_permit = Some(gate.pass(gid, written_tables(branches)).await);
+        }
+        let (list, request) = match step {
             CommitStep::Done(verdict) => break verdict,
-            CommitStep::Prepare(list) => {
-                provisional = compensation::compensable(branches, &list);
-                if !provisional.is_empty() {
-                    gate_permit = Some(gate.pass(gid, tables).await);
-                }
-                (list, CommitRequest::Prepare)
-            }
-            CommitStep::Confirm(list) => {
-                // The wait for a snapshot must not fall between the confirmation and the decision.
-                if gate_permit.is_none() && commit.is_two_phase() {
-                    gate_permit = Some(gate.pass(gid, tables).await);
-                }
-                (list, CommitRequest::Confirm)
-            }
-            CommitStep::Decide => {
-                if gate_permit.is_none() {
-                    gate_permit = Some(gate.pass(gid, tables).await);
-                }
-                (vec![gid.coordinator()], CommitRequest::Decide(gid))
-            }
+            CommitStep::Prepare(list) => (list, CommitRequest::Prepare),
+            CommitStep::Confirm(list) => (list, CommitRequest::Confirm),
+            CommitStep::Decide => (vec![gid.coordinator()], CommitRequest::Decide(gid)),
             CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => {
                 (list, CommitRequest::Commit)
             }
             CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
+            CommitStep::Compensate(list) => {
+                let responses = Box::pin(compensation::undo(s, gid, &list)).await;
+                step = commit.next(&responses);
+                continue;
+            }
             CommitStep::QueryDecision => {
-                if !provisional.is_empty() {
-                    // Recovery keeps their rows locked while the coordinator is unreachable.
-                    s.worker.shared.recovery.expedite(gid);
-                }
                 let resolved = resolve_lost_commit(s, gid, &mut commit, began, ended.is_some());
                 step = Box::pin(resolved).await;
                 continue;
             }
         };
-        if matches!(request, CommitRequest::Commit | CommitRequest::RollBack) {
-            list.retain(|shard| !provisional.contains(shard));
-        }
         let (responses, ended_now) = run_round(s, branches, &list, request).await;
         ended = ended.or(ended_now);
-        if matches!(request, CommitRequest::Prepare) {
-            provisional = compensation::retain_committed(branches, provisional, &responses);
-        } else if matches!(request, CommitRequest::RollBack) {
-            undone = Box::pin(compensation::undo(s, gid, &provisional)).await;
-        }
         step = commit.next(&responses);
     };
     if let CommitVerdict::Committed { late } = &verdict
@@ -116,7 +93,7 @@ pub(super) async fn run(
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(s, gid, branches);
     }
-    conclude(s, gid, verdict, (ended, undone)).map(|()| is_complete)
+    conclude(s, gid, verdict, ended).map(|()| is_complete)
 }
 
 /// Turns the first step of a two-phase commit into a rollback if consistent snapshots would not wait for it.
@@ -135,6 +112,11 @@ fn begin(coordinator: ShardId, branches: &[Branch]) -> Result<(Commit, CommitSte
     let state = |b: &Branch| txn::commit::Branch {
         shard: b.shard,
         work: b.work(),
+        preparation: if b.lease.is_undo_logged() {
+            Preparation::Provisional
+        } else {
+            Preparation::Xa
+        },
     };
     let participants = branches
         .iter()
@@ -154,6 +136,10 @@ async fn resolve_lost_commit(
     began: Instant,
     is_ended: bool,
 ) -> CommitStep {
+    if commit.has_provisional() {
+        // Recovery keeps the provisional rows locked while the coordinator is unreachable.
+        s.worker.shared.recovery.expedite(gid);
+    }
     let response = if is_ended {
         BranchResponse::Lost(SESSION_ENDED.to_string())
     } else {
@@ -358,7 +344,7 @@ fn conclude(
     s: &Session,
     gid: Gid,
     verdict: CommitVerdict,
-    (ended, undone): (Option<ExecError>, Result<(), String>),
+    ended: Option<ExecError>,
 ) -> Result<(), ExecError> {
     let shared = &s.worker.shared;
     let error = match verdict {
@@ -377,13 +363,13 @@ fn conclude(
         CommitVerdict::RolledBack(cause) => {
             count(&shared.metrics.commits_refused);
             shared.recovery.expedite(gid);
-            match undone {
-                Ok(()) => TransactionError::RolledBack { cause },
-                Err(why) => {
-                    let gid = gid.to_string();
-                    TransactionError::CompensationPending { gid, cause, why }
-                }
-            }
+            TransactionError::RolledBack { cause }
+        }
+        CommitVerdict::CompensationPending { cause, why } => {
+            count(&shared.metrics.commits_refused);
+            shared.recovery.expedite(gid);
+            let gid = gid.to_string();
+            TransactionError::CompensationPending { gid, cause, why }
         }
         CommitVerdict::InDoubt(cause) => {
             count(&shared.metrics.commits_in_doubt);
