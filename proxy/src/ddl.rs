@@ -14,6 +14,7 @@ pub(crate) mod table;
 
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write;
+use crate::idle_connections::IdleConnections;
 use crate::session::branches::Branches;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
@@ -44,6 +45,8 @@ struct DdlExecutor<'s> {
     has_query: bool,
     /// Connections that hold locks on the tables being changed.
     table_locks: Vec<LockedTables>,
+    /// The connections of [`Self::read_metadata`].
+    metadata_readers: IdleConnections,
     /// If set, the statement waits only briefly for a metadata lock, and is repeated until this time.
     lock_retries_until: Option<tokio::time::Instant>,
     /// The catalog at the start of the statement.
@@ -67,6 +70,7 @@ impl<'s> DdlExecutor<'s> {
             definer_mode: DefinerMode::NoDefiner,
             has_query: false,
             table_locks: Vec::new(),
+            metadata_readers: IdleConnections::default(),
             lock_retries_until: None,
             initial_catalog: s.worker.catalog(),
             planned_keys: None,

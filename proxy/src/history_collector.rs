@@ -1,8 +1,10 @@
 //! Moves the workers' statistics into the history, and marks changes of the cluster in it.
 
+use crate::catalog_diff::changed_tables;
 use crate::process_state::Shared;
 use crate::worker_request::WorkerRequest;
-use catalog::{Catalog, Table};
+use catalog::global_index::is_index_table;
+use catalog::{Catalog, TableName};
 use meta_client::clock::now_ms;
 use stats::history::{Marker, MarkerKind};
 use std::sync::Arc;
@@ -33,23 +35,16 @@ fn changes(old: &Catalog, new: &Catalog) -> Vec<(MarkerKind, String)> {
             changes.push((MarkerKind::Cutover, text));
         }
     }
-    let differs = |table: &Arc<Table>, other: &Catalog| {
-        other
-            .tables
-            .get(&table.name)
-            .is_none_or(|t| t.definition != table.definition)
+    let differs = |name: &&TableName| {
+        let before = old.tables.get(*name).map(|table| &table.definition);
+        let after = new.tables.get(*name).map(|table| &table.definition);
+        before != after && !is_index_table(&name.table)
     };
-    if !Arc::ptr_eq(&old.tables, &new.tables) && changes.is_empty() {
-        let changed = new.visible_tables().filter(|t| differs(t, old));
-        let dropped = old
-            .visible_tables()
-            .filter(|t| !new.tables.contains_key(&t.name));
-        let names = Vec::from_iter(
-            changed
-                .chain(dropped)
-                .take(NAMES_MAX)
-                .map(|t| t.name.to_string()),
-        );
+    if changes.is_empty() {
+        let changed = changed_tables(&old.tables, &new.tables)
+            .into_iter()
+            .filter(differs);
+        let names = Vec::from_iter(changed.take(NAMES_MAX).map(TableName::to_string));
         changes.extend((!names.is_empty()).then(|| schema_change(&names.join(", "))));
     }
     // The catalog does not hold secondary indexes, so only its job shows that one was created.

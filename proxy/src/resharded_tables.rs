@@ -1,10 +1,12 @@
 //! Tracks the tables that are being or have been resharded or altered, and which statements they affect.
 
+use crate::catalog_diff::changed_tables;
 use catalog::reshard::named_locks;
-use catalog::{Catalog, Job, JobId, Reshard, TableName, Tables};
+use catalog::{Catalog, Job, JobId, Reshard, Table, TableName, Tables};
 use router::IdentifierSet;
 use router::views::Views;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -105,13 +107,53 @@ fn jobs_on(
     reshards.chain(alters).collect()
 }
 
+/// Returns the tables that are `altered`, or are being or have been resharded.
+fn tracked_tables<'c>(
+    catalog: &'c Catalog,
+    altered: &BTreeMap<TableName, Instant>,
+) -> Vec<&'c Arc<Table>> {
+    let moving = catalog.reshards.values().flat_map(|job| &job.spec.tables);
+    let mut names = BTreeSet::from_iter(altered.keys());
+    names.extend(moving.map(|table| &table.name));
+    if !catalog.moved.is_empty() {
+        let moved = catalog
+            .tables
+            .values()
+            .filter(|table| catalog.moved.contains_key(&table.id));
+        names.extend(moved.map(|table| &table.name));
+    }
+    Vec::from_iter(
+        names
+            .into_iter()
+            .filter_map(|name| catalog.tables.get(name)),
+    )
+}
+
+/// The views of one version of the catalog's tables.
+#[derive(Debug, Default)]
+struct ViewCache {
+    tables: Arc<Tables>,
+    views: Views,
+}
+
+impl ViewCache {
+    /// Returns the views of `catalog`, and parses only those that have changed.
+    fn follow(&mut self, catalog: &Catalog) -> &Views {
+        for name in changed_tables(&self.tables, &catalog.tables) {
+            self.views.update(catalog, name);
+        }
+        self.tables = catalog.tables.clone();
+        &self.views
+    }
+}
+
 /// The resharded tables of one catalog, with the views over them.
 #[derive(Debug, Default)]
 pub(crate) struct ReshardedTables {
     pub epoch: u64,
     all: Vec<(Vec<TableName>, ReshardState)>,
-    /// Cached view definitions, parsed again only when a table has changed.
-    views: Option<(Arc<Tables>, Rc<Views>)>,
+    /// Shared with the sets of later catalogs.
+    views: Rc<RefCell<ViewCache>>,
     /// The tables of current and recent ALTER TABLE jobs, with the last time that the job was seen.
     altered: BTreeMap<TableName, Instant>,
     /// When the buffering of each ALTER TABLE job expires.
@@ -129,15 +171,12 @@ impl ReshardedTables {
         if catalog.reshards.is_empty() && catalog.moved.is_empty() && altered.is_empty() {
             return ReshardedTables {
                 epoch,
+                views: self.views.clone(),
                 ..ReshardedTables::default()
             };
         }
-        let known = self.views.as_ref();
-        let known = known.filter(|(tables, _)| Arc::ptr_eq(tables, &catalog.tables));
-        let views = match known {
-            Some((_, views)) => views.clone(),
-            None => Views::of(catalog).into(),
-        };
+        let mut cache = self.views.borrow_mut();
+        let views = cache.follow(catalog);
         let pause = Duration::from_millis(catalog.integer_setting("online_ddl_pause_ms_max"));
         let expiry = |id| {
             self.expiries
@@ -148,14 +187,11 @@ impl ReshardedTables {
         let buffering = catalog.jobs.iter().filter(|(_, job)| job.is_buffering());
         let expiries: BTreeMap<_, _> = buffering.map(|(id, _)| (*id, expiry(id))).collect();
         let mut all = Vec::new();
-        for table in catalog.tables.values() {
+        for table in tracked_tables(catalog, &altered) {
             let arrived = catalog.moved.get(&table.id).copied();
             let mut jobs = jobs_on(catalog, &table.name, &expiries);
-            if jobs.is_empty() && (arrived.is_some() || altered.contains_key(&table.name)) {
-                jobs.push((None, Buffering::Off));
-            }
             if jobs.is_empty() {
-                continue;
+                jobs.push((None, Buffering::Off));
             }
             let mut names = vec![table.name.clone()];
             names.extend(views.over(&names));
@@ -175,7 +211,7 @@ impl ReshardedTables {
         ReshardedTables {
             epoch,
             all,
-            views: Some((catalog.tables.clone(), views)),
+            views: self.views.clone(),
             altered,
             expiries,
         }

@@ -19,6 +19,7 @@ mod request_handler;
 mod scheduling;
 pub(crate) mod text_caches;
 mod undo_after_cutover;
+mod undo_invalidation;
 mod undo_maintenance;
 mod undo_setup;
 mod undo_table_cache;
@@ -312,6 +313,7 @@ impl Worker {
         let idle_ms = self.shared.config.idle_timeout_s.get().saturating_mul(1000);
         self.shared.registry.end_idle(self.index, idle_ms);
         self.close_idle_connections();
+        self.undo_tables.connections.close_expired();
         self.user_shares.forget_unused();
         self.publish_counts();
     }

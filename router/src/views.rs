@@ -22,7 +22,8 @@ use crate::table_references::{CommonPlacement, ReferencedTables, referenced_tabl
 use catalog::SameName;
 use catalog::{Catalog, KeyColumn, Placement, Sharding, Table, TableDefinition, TableName};
 use errors::DdlError;
-use sql::{Flavor, LexMode, Lexed, Statement};
+use sql::{Flavor, LexMode, Lexed, Op, Statement, TokenKind};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How the rows of a view's query are distributed.
@@ -149,43 +150,83 @@ fn view_references(catalog: &Catalog, view: &Table) -> Option<(ReferencedTables,
     Some((names, lexed))
 }
 
+/// The qualified names in a view's stored query, which include all its tables, whether or not they exist.
+fn qualified_names(catalog: &Catalog, view: &TableName) -> Option<BTreeSet<TableName>> {
+    let text = catalog
+        .tables
+        .get(view)?
+        .definition
+        .view
+        .as_ref()?
+        .as_bytes();
+    let flavor = Flavor::default().with_lower_case_names(catalog.lower_case_names);
+    let lexed = Lexed::new(text, LexMode::default(), flavor).ok()?;
+    let name = |token| sql::ident::name_of(text, token);
+    let dotted = lexed
+        .tokens
+        .windows(3)
+        .filter(|w| w[1].kind == TokenKind::Op(Op::Dot));
+    let names = dotted.filter_map(|w| Some(TableName::new(name(w[0])?, name(w[2])?)));
+    Some(names.collect())
+}
+
 /// The views of a catalog, each with the tables that it references. Built once and queried for many tables.
-#[derive(Debug)]
-pub struct Views(Vec<(TableName, Vec<TableName>)>);
+#[derive(Debug, Clone, Default)]
+pub struct Views {
+    tables_by_view: BTreeMap<TableName, BTreeSet<TableName>>,
+    views_by_table: BTreeMap<TableName, BTreeSet<TableName>>,
+}
 
 impl Views {
     /// Collects the views of a catalog.
     pub fn of(catalog: &Catalog) -> Views {
-        let views = catalog.tables.values().filter(|t| t.is_view());
-        let views = views.filter_map(|v| {
-            let tables = view_references(catalog, v)?.0.tables;
-            let tables = tables.iter().map(|t| t.name.clone());
-            Some((v.name.clone(), tables.collect()))
-        });
-        Views(views.collect())
+        let mut views = Views::default();
+        for view in catalog.tables.values().filter(|t| t.is_view()) {
+            views.update(catalog, &view.name);
+        }
+        views
+    }
+
+    /// Follows the creation, change or removal of the catalog's entry `name`, which need not be a view.
+    pub fn update(&mut self, catalog: &Catalog, name: &TableName) {
+        for table in self.tables_by_view.remove(name).unwrap_or_default() {
+            let mut views = self.views_by_table.remove(&table).unwrap_or_default();
+            views.remove(name);
+            if !views.is_empty() {
+                self.views_by_table.insert(table, views);
+            }
+        }
+        let Some(tables) = qualified_names(catalog, name) else {
+            return;
+        };
+        for table in &tables {
+            let views = self.views_by_table.entry(table.clone()).or_default();
+            views.insert(name.clone());
+        }
+        self.tables_by_view.insert(name.clone(), tables);
     }
 
     /// The views that depend on any of `tables`, directly or through other views, in dependency order.
     pub fn over(&self, tables: &[TableName]) -> Vec<TableName> {
-        type View = (TableName, Vec<TableName>);
-        let (mut over, mut left): (Vec<&View>, Vec<&View>) = (Vec::new(), self.0.iter().collect());
-        loop {
-            let is_over =
-                |t: &TableName| tables.contains(t) || over.iter().any(|(view, _)| view == t);
-            let (more, others): (Vec<_>, Vec<_>) = left
+        let mut over: Vec<&TableName> = Vec::new();
+        let mut level = BTreeSet::from_iter(tables);
+        while !level.is_empty() {
+            let views = level
                 .into_iter()
-                .partition(|(_, named)| named.iter().any(is_over));
-            if more.is_empty() {
-                break;
-            }
-            over.extend(more);
-            left = others;
+                .filter_map(|table| self.views_by_table.get(table));
+            level = views
+                .flatten()
+                .filter(|view| !over.contains(view))
+                .collect();
+            over.extend(level.iter().copied());
         }
-        let names_other =
-            |(_, named): &View, over: &[&View]| over.iter().any(|(view, _)| named.contains(view));
+        let names_other = |view: &TableName, over: &[&TableName]| {
+            let named = self.tables_by_view.get(view);
+            named.is_some_and(|named| over.iter().any(|other| named.contains(*other)))
+        };
         let mut out = Vec::new();
         while let Some(next) = over.iter().position(|v| !names_other(v, &over)) {
-            out.push(over.remove(next).0.clone());
+            out.push(over.remove(next).clone());
         }
         out
     }

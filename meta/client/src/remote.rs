@@ -7,7 +7,7 @@ use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, Heartbeats, MemberChange, MetaError, MetaService, ProxyView};
 use catalog::format::LATEST_FORMAT;
-use catalog::{Catalog, Change, ChangeResult, Fence, PeerPort, Registration, State};
+use catalog::{Catalog, Change, ChangeResult, Command, Fence, PeerPort, Registration, State};
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -92,6 +92,7 @@ struct Inner {
     draining: AtomicBool,
     /// True while the catalog comes from the cache file because no node has responded yet.
     cached: AtomicBool,
+    cache_writer: Mutex<cache::CacheWriter>,
     /// True during shutdown, when the proxy must not register again.
     leaving: AtomicBool,
     renew_now: Notify,
@@ -118,6 +119,7 @@ impl RemoteMeta {
             reached: AtomicU64::new(0),
             draining: AtomicBool::new(false),
             cached: AtomicBool::new(false),
+            cache_writer: Mutex::default(),
             leaving: AtomicBool::new(false),
             renew_now: Notify::new(),
             config,
@@ -140,9 +142,9 @@ impl RemoteMeta {
         match (got.map(|n| n.catalog), cached) {
             (Ok(Some(c)), Some(Ok(newer))) if newer.epoch > c.epoch => {
                 self.check_history(&newer).await?;
-                self.publish(newer);
+                self.publish(newer, &[]);
             }
-            (Ok(Some(c)), _) => self.publish(c),
+            (Ok(Some(c)), _) => self.publish(c, &[]),
             (Err(e @ (MetaError::Unauthorized | MetaError::Rejected(_))), _) => return Err(e),
             (Err(error), Some(Ok(c))) => {
                 tracing::warn!(
@@ -230,9 +232,12 @@ impl RemoteMeta {
         until.is_some_and(|t| Instant::now() < t)
     }
 
-    fn publish(&self, catalog: Catalog) {
+    /// Caches and announces a catalog. `commands` lead to it from the current one, and are empty if unknown.
+    fn publish(&self, catalog: Catalog, commands: &[Command]) {
+        let writer = self.0.cache_writer.lock();
+        let mut writer = writer.unwrap_or_else(PoisonError::into_inner);
         if let Some(path) = &self.0.config.cache
-            && let Err(error) = cache::write(path, &catalog)
+            && let Err(error) = writer.store(path, &catalog, commands)
         {
             tracing::warn!(path = %path.display(), %error, "cannot write the catalog cache");
         }
@@ -363,7 +368,7 @@ impl RemoteMeta {
         if let Some(whole) = update.catalog {
             // A node that lags behind the previous one must not roll the catalog back.
             if whole.epoch > now.epoch {
-                self.publish(whole);
+                self.publish(whole, &[]);
             }
         } else if !update.changes.is_empty() {
             let mut next = (*now).clone();
@@ -376,7 +381,7 @@ impl RemoteMeta {
                     }
                 }
             }
-            self.publish(next);
+            self.publish(next, &update.changes);
         }
         self.0.catalog.borrow().epoch
     }

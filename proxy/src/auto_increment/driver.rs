@@ -5,7 +5,7 @@ use super::lease::{Generations, Surroundings};
 use super::sequence::{IdAction, IdRequest, IdResult, Requester, Sequence, SequenceSpec};
 use crate::metrics::Metrics;
 use catalog::sequence::{LeasedIds, SequenceClaim, SequenceGrant};
-use catalog::{Catalog, Change, ChangeResult, JobId, JobKind, Placement, Table, TableId};
+use catalog::{Catalog, Change, ChangeResult, JobId, JobKind, Placement, Table, TableId, Tables};
 use meta_client::{MetaError, MetaService};
 use peers::call::ids::{BorrowIds, BorrowedIds, IdRefusal};
 use peers::{CallRefused, PeerError, Peers};
@@ -63,6 +63,8 @@ struct Entry {
 struct Entries {
     /// The epoch of the catalog that the sequences have followed.
     epoch: u64,
+    /// The tables of that catalog.
+    followed_tables: Arc<Tables>,
     tables: BTreeMap<TableId, Entry>,
     generations: Generations,
 }
@@ -150,7 +152,9 @@ impl Sequences {
         let mut entries = self.lock();
         let catalog = self.0.meta.watch().borrow().clone();
         let followed = std::mem::replace(&mut entries.epoch, catalog.epoch);
-        if followed == catalog.epoch || entries.tables.is_empty() {
+        let before = std::mem::replace(&mut entries.followed_tables, catalog.tables.clone());
+        let is_job_step = Arc::ptr_eq(&before, &catalog.tables) && !catalog.jobs.is_empty();
+        if followed == catalog.epoch || is_job_step || entries.tables.is_empty() {
             return;
         }
         let with_ids = catalog

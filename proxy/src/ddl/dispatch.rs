@@ -19,7 +19,7 @@ use router::analyze::unknown_call::stored_calls;
 use router::plan::Pin;
 use router::table_references::{CommonPlacement, referenced_tables};
 use sql::cursor::Cursor;
-use sql::ddl::{CreateTable, Ddl};
+use sql::ddl::{AlterAction, CreateTable, Ddl};
 use sql::shard_by::PartitionAction;
 use sql::splice::Splices;
 use tokio::time::Instant;
@@ -67,10 +67,11 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
     }
     if let Err(error) = &done {
         ownership::record_client_failure(s, error);
-    } else if s.branches.locked().next().is_none() {
+    }
+    if s.branches.locked().next().is_none() {
         Box::pin(
             s.worker
-                .restore_undo_logs(run.catalog, &s.client.ddl.changed),
+                .restore_undo_logs(run.catalog, &s.client.ddl.outdated_undo_logs),
         )
         .await;
     }
@@ -91,6 +92,7 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_syntax(s, ddl, run).await?;
     let origin = ownership::origin(s, ddl, run, is_repeatable(ddl, run));
     s.client.ddl.origin = Some(Box::new(origin));
+    s.client.ddl.removes_tables = removes_tables(ddl);
     s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
@@ -127,6 +129,18 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     executor.warn_of_broken_routines(run);
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
+}
+
+/// Returns true if the statement drops, replaces or renames tables.
+fn removes_tables(ddl: &Ddl) -> bool {
+    match ddl {
+        Ddl::DropTable { .. } | Ddl::DropDatabase { .. } | Ddl::RenameTable { .. } => true,
+        Ddl::CreateTable(t) => t.or_replace,
+        Ddl::AlterTable { actions, .. } => actions
+            .iter()
+            .any(|a| matches!(a, AlterAction::RenameTo(_))),
+        _ => false,
+    }
 }
 
 /// Returns false if the statement discards data and may leave the schema as it was, so that nobody can tell

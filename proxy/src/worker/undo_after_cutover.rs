@@ -8,6 +8,7 @@ use super::undo_table_cache::PendingUndoLog;
 use crate::resharded_tables::ReshardState;
 use catalog::{Catalog, Job};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 use txn::undo::policy::is_set_up_ahead;
@@ -16,11 +17,14 @@ impl Worker {
     /// Notes the tables that were cut over or altered between the worker's catalog and `next`.
     pub(super) fn note_cutovers(&self, next: &Catalog) {
         let mut pending = self.undo_tables.after_cutover.borrow_mut();
-        pending.retain(|_, log| next.tables.contains_key(&log.table));
+        let now = self.catalog();
+        if !Arc::ptr_eq(&now.tables, &next.tables) {
+            pending.retain(|_, log| next.tables.contains_key(&log.table));
+        }
         if !is_set_up_ahead(next, self.flavor.get()) {
             return;
         }
-        let (now, mut names) = (self.catalog(), Vec::new());
+        let mut names = Vec::new();
         let is_new = |epoch: &u64| *epoch > now.epoch;
         if next.moved.values().any(is_new) {
             let moved = next

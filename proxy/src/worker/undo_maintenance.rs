@@ -4,42 +4,73 @@
 //! table, including the one that needs the trigger, and an older snapshot cannot use a new lock table.
 
 use super::Worker;
-use super::undo_setup::related;
+use super::undo_invalidation::{OutdatedLogs, with_dependents};
+use super::undo_setup::is_stable;
+use super::undo_table_cache::{UndoLogState, UndoTable};
+use crate::catalog_diff::changed_tables;
 use catalog::{Catalog, ShardId, Table, TableName};
 use futures_util::future::join_all;
 use router::plan::ddl::steps::shards_of;
-use shard::ShardError;
+use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
-use std::time::Duration;
-use txn::undo::driver::connect;
+use std::time::{Duration, Instant};
 use txn::undo::policy::is_set_up_ahead;
 use txn::undo::retention::{renew_all, trust_period};
 
-/// The pause after a catalog change, so that a series of changes causes one pass.
+/// The pause after a catalog change, in which the session that has changed a table restores its undo log.
 const SETTLE: Duration = Duration::from_millis(500);
 /// The first pause after a pass that found a table in use. It doubles, because each attempt delays the
 /// table's statements.
 const RETRY_MIN: Duration = Duration::from_secs(2);
+
+/// The purpose of a pass over the shards.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Compares each undo log with its table, after a schema change.
+    Restore,
+    /// Sets up the undo logs that do not exist.
+    SetUp,
+    /// Like `SetUp`, and renews the existing logs even if none is missing.
+    Renew,
+}
 
 impl Worker {
     /// Gives every table an undo log and renews them, for the lifetime of the proxy.
     pub(crate) async fn maintain_undo_logs(&self) {
         // Renewing twice per trust period spares the sessions from doing it.
         let interval = trust_period(self.shared.transactions.undo_log_retention()) / 2;
-        let (mut updates, mut retry) = (self.shared.meta.watch(), RETRY_MIN);
+        let mut updates = self.shared.meta.watch();
+        let mut settled = updates.borrow_and_update().clone();
+        let mut retry = RETRY_MIN;
+        let mut renew_at = Instant::now();
         loop {
-            let catalog = updates.borrow_and_update().clone();
-            self.set_catalog(catalog);
-            let pause = if self.prepare_undo_logs(None).await {
+            self.set_catalog(self.shared.catalog());
+            let catalog = self.catalog();
+            // A change during the pause causes another pass.
+            let recent = changed_tables(&settled.tables, &catalog.tables);
+            let recent = BTreeSet::from_iter(recent.into_iter().cloned());
+            let tables = catalog.tables.values().map(|table| &**table);
+            let tables = Vec::from_iter(tables.filter(|table| !recent.contains(&table.name)));
+            let began = Instant::now();
+            let pass = if began < renew_at {
+                Pass::SetUp
+            } else {
+                Pass::Renew
+            };
+            let pause = if self.prepare_undo_logs(&catalog, &tables, pass).await {
                 retry = RETRY_MIN;
                 supervisor::succeeded();
-                interval
+                if pass == Pass::Renew {
+                    renew_at = began + interval;
+                }
+                renew_at.saturating_duration_since(Instant::now())
             } else {
                 let pause = retry.min(interval);
                 retry = pause * 2;
                 pause
             };
             let _ = tokio::time::timeout(pause, updates.changed()).await;
+            settled = self.shared.catalog();
             tokio::time::sleep(SETTLE).await;
         }
     }
@@ -47,29 +78,26 @@ impl Worker {
     /// Restores the undo logs that a schema change of `changed` has dropped or outdated, before the client
     /// can use those tables. `before` is the catalog before the change.
     pub(crate) async fn restore_undo_logs(&self, before: &Catalog, changed: &[TableName]) {
-        let (now, mut affected) = (self.catalog(), BTreeSet::new());
+        let now = self.catalog();
         if changed.is_empty() || !is_set_up_ahead(&now, self.flavor.get()) {
             return;
         }
-        for catalog in [before, &now] {
-            for table in changed.iter().filter_map(|name| catalog.tables.get(name)) {
-                let parents = table.definition.foreign_keys.iter().map(|key| &key.table);
-                let others = parents.chain(related(catalog, &table.name));
-                affected.extend(others.chain([&table.name]).cloned());
-                affected.extend(table.index_tables());
-            }
+        let mut affected = with_dependents(before, &now, changed.iter().collect());
+        for table in changed.iter().filter_map(|name| now.tables.get(name)) {
+            affected.extend(table.index_tables());
         }
-        self.prepare_undo_logs(Some(&affected)).await;
+        let tables = affected.iter().filter_map(|name| now.tables.get(name));
+        let tables = Vec::from_iter(tables.map(|table| &**table));
+        self.prepare_undo_logs(&now, &tables, Pass::Restore).await;
     }
 
-    /// Sets up the undo logs of `only` these tables, or of all that have none. Returns false if any is left.
-    async fn prepare_undo_logs(&self, only: Option<&BTreeSet<TableName>>) -> bool {
-        let catalog = self.catalog();
-        if !is_set_up_ahead(&catalog, self.flavor.get()) {
+    /// Sets up the undo logs of these tables on all shards. Returns false if any is left.
+    async fn prepare_undo_logs(&self, catalog: &Catalog, tables: &[&Table], pass: Pass) -> bool {
+        if !is_set_up_ahead(catalog, self.flavor.get()) {
             return true;
         }
         let shards = catalog.native_shards().into_iter();
-        let passes = shards.map(|shard| self.prepare_shard(&catalog, shard, only));
+        let passes = shards.map(|shard| self.prepare_shard(catalog, shard, tables, pass));
         let mut is_complete = true;
         for done in join_all(passes).await {
             is_complete &= done.unwrap_or_else(|error| {
@@ -84,16 +112,20 @@ impl Worker {
         &self,
         catalog: &Catalog,
         shard: ShardId,
-        only: Option<&BTreeSet<TableName>>,
+        tables: &[&Table],
+        pass: Pass,
     ) -> Result<bool, ShardError> {
-        let is_wanted = |t: &Table| {
-            only.is_none_or(|names| names.contains(&t.name))
-                && t.definition.unique_keys.iter().any(|k| k.name == "PRIMARY")
-                && shards_of(catalog, t).contains(&shard)
+        let is_wanted = |table: &Table| {
+            let cached = self.cached_undo_log(shard, &table.name);
+            cached.is_none_or(|found| pass == Pass::Restore && !found.is_complete())
+                && !table.is_view()
+                && shards_of(catalog, table).contains(&shard)
+                && is_stable(catalog, &table.name)
         };
-        let tables = catalog.tables.values().filter(|t| is_wanted(t));
-        let mut tables: Vec<TableName> = tables.map(|t| t.name.clone()).collect();
-        if tables.is_empty() {
+        let must_renew = pass == Pass::Renew && !catalog.tables.is_empty();
+        let tables = tables.iter().filter(|table| is_wanted(table));
+        let mut tables = Vec::from_iter(tables.map(|table| table.name.clone()));
+        if tables.is_empty() && !must_renew {
             return Ok(true);
         }
         let shards = self.shared.shards();
@@ -105,15 +137,44 @@ impl Worker {
         let Some(handle) = handle.filter(is_usable) else {
             return Ok(false);
         };
-        let mut conn = connect(handle.privileged_login()).await?;
-        let retention = self.shared.transactions.undo_log_retention();
-        if only.is_none() && !renew_all(&mut conn, retention, &mut tables).await? {
+        let login = handle.privileged_login();
+        let mut conn = self.undo_connection(login).await?;
+        if pass != Pass::Restore && !self.renew_undo_logs(&mut conn, shard, &mut tables).await? {
             return Ok(false);
         }
         let mut is_complete = true;
         for table in &tables {
-            is_complete &= self.prepare_undo_log(&mut conn, table).await?;
+            is_complete &= self.prepare_undo_log(&mut conn, shard, table).await?;
         }
+        self.undo_tables.connections.put(login, conn);
         Ok(is_complete)
+    }
+
+    /// Runs [`renew_all`], and caches which of `tables` have an undo log.
+    async fn renew_undo_logs(
+        &self,
+        conn: &mut ServerConn,
+        shard: ShardId,
+        tables: &mut Vec<TableName>,
+    ) -> Result<bool, ShardError> {
+        let catalog = self.catalog();
+        let retention = self.shared.transactions.undo_log_retention();
+        let found = UndoTable {
+            shard,
+            since: Instant::now(),
+            state: UndoLogState::Unverified,
+        };
+        let all = tables.clone();
+        if !renew_all(conn, retention, tables).await? {
+            return Ok(false);
+        }
+        let missing = BTreeSet::from_iter(tables.iter());
+        let outdated = OutdatedLogs::between(&catalog, &self.catalog());
+        for table in all.iter().filter(|table| !missing.contains(table)) {
+            if !outdated.contains(table) && self.cached_undo_log(shard, table).is_none() {
+                self.undo_tables.put(table, found);
+            }
+        }
+        Ok(true)
     }
 }

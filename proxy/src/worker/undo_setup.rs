@@ -1,11 +1,12 @@
 //! Enables undo logging for a table on a shard, unless the worker knows that it is already enabled.
 
 use super::Worker;
-use super::undo_table_cache::UndoTable;
+use super::undo_invalidation::OutdatedLogs;
+use super::undo_table_cache::{UndoLogState, UndoTable};
 use catalog::{Catalog, Job, Placement, ShardId, TableName};
 use errors::AvailabilityError;
 use router::IdentifierSet;
-use shard::{ServerConn, ShardError};
+use shard::{Login, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::connect;
@@ -48,13 +49,14 @@ impl Worker {
         let Some(handle) = shards.get(catalog.shard_name(shard)) else {
             return Ok(UndoSetup::Missing);
         };
-        let (since, retention) = (
-            Instant::now(),
-            self.shared.transactions.undo_log_retention(),
-        );
-        let mut conn = connect(handle.privileged_login()).await?;
+        let complete = self.cached_undo_log(shard, table);
+        let complete = complete.filter(UndoTable::is_complete);
+        let since = complete.map_or_else(Instant::now, |found| found.since);
+        let retention = self.shared.transactions.undo_log_retention();
+        let mut conn = self.undo_connection(handle.privileged_login()).await?;
         let stable = |other: &TableName| is_stable(&self.catalog(), other);
-        let was_ready = is_undo_log_ready(&mut conn, table, retention, &stable).await?;
+        let was_ready =
+            complete.is_some() || is_undo_log_ready(&mut conn, table, retention, &stable).await?;
         if !was_ready {
             // The setup may wait for the transactions that are queued behind this one.
             drop(turn.take());
@@ -71,42 +73,65 @@ impl Worker {
             drop(turn.take());
             for other in related(&catalog, table) {
                 // The first transaction that changes that table tries again.
-                if !self.prepare_undo_log(&mut conn, other).await? {
+                if !self.prepare_undo_log(&mut conn, shard, other).await? {
                     break;
                 }
             }
         }
         let row_bytes = row_bytes(&mut conn, table).await?;
-        if known.epoch.get() == catalog.epoch {
-            let found = UndoTable {
+        known.connections.put(handle.privileged_login(), conn);
+        let state = UndoLogState::Ready { row_bytes };
+        self.cache_undo_log(
+            &catalog,
+            table,
+            UndoTable {
                 shard,
                 since,
-                row_bytes,
-            };
-            known.put(table, found);
-        }
+                state,
+            },
+        );
         Ok(UndoSetup::Ready)
     }
 
-    /// Returns true if the worker has recently found the undo log ready, under the current catalog epoch.
-    fn knows_undo_log(&self, shard: ShardId, table: &TableName) -> bool {
-        let (epoch, known) = (self.epoch(), &self.undo_tables);
-        if known.epoch.replace(epoch) != epoch {
-            known.ready.borrow_mut().clear();
+    /// Returns a connection for checking and setting up undo logs.
+    pub(super) async fn undo_connection(&self, login: &Login) -> Result<ServerConn, ShardError> {
+        match self.undo_tables.connections.take(login) {
+            Some(conn) => Ok(conn),
+            None => connect(login).await,
         }
+    }
+
+    /// Returns true if a write can rely on the undo log without any query.
+    fn knows_undo_log(&self, shard: ShardId, table: &TableName) -> bool {
+        let found = self.cached_undo_log(shard, table);
+        found.is_some_and(|found| matches!(found.state, UndoLogState::Ready { .. }))
+    }
+
+    /// Returns the result of the last check of an undo log, unless the log may have expired since.
+    pub(super) fn cached_undo_log(&self, shard: ShardId, table: &TableName) -> Option<UndoTable> {
         let trusted = trust_period(self.shared.transactions.undo_log_retention());
-        let found = known.find(shard, table);
-        found.is_some_and(|r| r.since.elapsed() < trusted)
+        let found = self.undo_tables.find(shard, table);
+        found.filter(|found| found.since.elapsed() < trusted)
+    }
+
+    /// Caches the result of a check that began under `catalog`, unless a later change has outdated it.
+    fn cache_undo_log(&self, catalog: &Catalog, table: &TableName, found: UndoTable) {
+        let now = self.catalog();
+        if now.epoch == catalog.epoch || !OutdatedLogs::between(catalog, &now).contains(table) {
+            self.undo_tables.put(table, found);
+        }
     }
 
     /// Sets up the undo log of a table that no statement needs yet. Returns false if the table is in use.
     pub(super) async fn prepare_undo_log(
         &self,
         conn: &mut ServerConn,
+        shard: ShardId,
         table: &TableName,
     ) -> Result<bool, ShardError> {
         let stable = |other: &TableName| is_stable(&self.catalog(), other);
-        if !stable(table) {
+        let cached = self.cached_undo_log(shard, table);
+        if !stable(table) || cached.is_some_and(|found| found.is_complete()) {
             return Ok(true);
         }
         // A schema change must wait as for a statement, or the table could get triggers while it is altered.
@@ -114,11 +139,29 @@ impl Worker {
         let now = self.shared.registry.now_ms();
         let _in_use = self.in_use.begin(self.epoch(), 0, now, &names);
         let retention = self.shared.transactions.undo_log_retention();
-        if is_undo_log_ready(conn, table, retention, &stable).await? {
-            return Ok(true);
-        }
-        let setup = enable_undo_log_or_yield(conn, table, retention, &stable).await?;
-        Ok(!matches!(setup, UndoSetup::Busy(_)))
+        let catalog = self.catalog();
+        let since = Instant::now();
+        let setup = if is_undo_log_ready(conn, table, retention, &stable).await? {
+            UndoSetup::Ready
+        } else {
+            enable_undo_log_or_yield(conn, table, retention, &stable).await?
+        };
+        let state = match setup {
+            UndoSetup::Ready => UndoLogState::Complete,
+            UndoSetup::Unsupported(_) | UndoSetup::Missing => UndoLogState::Unverified,
+            UndoSetup::Refused(_) => return Ok(true),
+            UndoSetup::Busy(_) => return Ok(false),
+        };
+        self.cache_undo_log(
+            &catalog,
+            table,
+            UndoTable {
+                shard,
+                since,
+                state,
+            },
+        );
+        Ok(true)
     }
 
     /// Searches a shard for rows that an undo may restore; see [`row_presence`].
@@ -161,7 +204,10 @@ impl Worker {
     /// Returns the estimated size of a row image of the table, in bytes.
     pub(crate) fn image_bytes(&self, shard: ShardId, table: &TableName) -> u64 {
         let found = self.undo_tables.find(shard, table);
-        found.map_or(0, |r| r.row_bytes)
+        match found.map(|found| found.state) {
+            Some(UndoLogState::Ready { row_bytes }) => row_bytes,
+            _ => 0,
+        }
     }
 }
 
@@ -170,7 +216,7 @@ fn is_being_changed(catalog: &Catalog, table: &TableName) -> bool {
     catalog.jobs.values().any(changes)
 }
 
-fn is_stable(catalog: &Catalog, table: &TableName) -> bool {
+pub(super) fn is_stable(catalog: &Catalog, table: &TableName) -> bool {
     let mut jobs = catalog.reshards.values();
     catalog.tables.contains_key(table)
         && !is_being_changed(catalog, table)
@@ -180,10 +226,7 @@ fn is_stable(catalog: &Catalog, table: &TableName) -> bool {
 /// Returns the tables that a transaction is likely to change after this one. Their undo logs need triggers on
 /// this table, which cannot be created once the transaction uses it. Reference tables are excluded, because
 /// every table that refers to them would pay the cost.
-pub(super) fn related<'c>(
-    catalog: &'c Catalog,
-    table: &'c TableName,
-) -> impl Iterator<Item = &'c TableName> {
+fn related<'c>(catalog: &'c Catalog, table: &'c TableName) -> impl Iterator<Item = &'c TableName> {
     let cascading = cascade_children(catalog, table);
     let refers = |child: &TableName, parent: &TableName| {
         let child = catalog.tables.get(child);

@@ -1,21 +1,43 @@
 //! A worker's cache of the tables that have undo logging enabled on each shard.
 
-use catalog::{Catalog, Job, ShardId, TableName};
+use super::undo_invalidation::OutdatedLogs;
+use crate::idle_connections::IdleConnections;
+use catalog::{Catalog, ShardId, TableName};
 use shard::ServerConn;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Mutex, OnceCell};
 
-/// A shard on which undo logging is enabled for a table.
+/// What a worker knows of an undo log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum UndoLogState {
+    /// The log exists, or the table can have none. The background task has nothing to do, but a writer must
+    /// check it.
+    Unverified,
+    /// The log is complete, and the size of its rows is left to the first writer to read.
+    Complete,
+    /// Writers may use the log.
+    Ready {
+        /// The average row length, as estimated by the server.
+        row_bytes: u64,
+    },
+}
+
+/// The undo log of a table on one shard.
 #[derive(Clone, Copy)]
 pub(super) struct UndoTable {
     pub(super) shard: ShardId,
+    /// When the check of the log began.
     pub(super) since: Instant,
-    /// The average row length, as estimated by the server.
-    pub(super) row_bytes: u64,
+    pub(super) state: UndoLogState,
+}
+
+impl UndoTable {
+    pub(super) fn is_complete(&self) -> bool {
+        self.state != UndoLogState::Unverified
+    }
 }
 
 /// A table that was cut over, and whose undo log this worker has not checked since.
@@ -28,12 +50,12 @@ pub(crate) struct PendingUndoLog {
 /// A connection of the management account, with the catalog epoch at which it was opened.
 pub(super) type UndoReader = Option<(u64, ServerConn)>;
 
-/// The tables found ready under one catalog epoch. DDL disables undo logging before it runs and starts a new
-/// epoch, which invalidates this cache.
+/// The undo logs that a worker has checked, and that no catalog change has affected since.
 #[derive(Default)]
 pub(crate) struct UndoTableCache {
-    pub(super) epoch: Cell<u64>,
-    pub(super) ready: RefCell<HashMap<TableName, Vec<UndoTable>>>,
+    checked: RefCell<HashMap<TableName, Vec<UndoTable>>>,
+    /// The connections that check and set up undo logs.
+    pub(super) connections: IdleConnections,
     /// Held by the session that fills the cache for a shard, so that the others use its result.
     pub(super) filling: RefCell<HashMap<ShardId, Rc<Mutex<()>>>>,
     /// For each shard, the connection that searches its undo logs.
@@ -43,29 +65,31 @@ pub(crate) struct UndoTableCache {
 }
 
 impl UndoTableCache {
-    /// Carries the cache over to the catalog `next` if an ALTER TABLE is only waiting for its table.
-    /// Otherwise each of its attempts would slow down the transactions that the next one waits for.
+    /// Forgets the undo logs that may be different under the catalog `next`.
     pub(super) fn follow(&self, now: &Catalog, next: &Catalog) {
-        let jobs = || now.jobs.values().chain(next.jobs.values());
-        if self.epoch.get() == now.epoch
-            && jobs().any(|job| job.alter_stage().is_some())
-            && jobs().all(Job::keeps_undo_logs)
-            && Arc::ptr_eq(&now.tables, &next.tables)
-            && (&now.shards, &now.reshards) == (&next.shards, &next.reshards)
-        {
-            self.epoch.set(next.epoch);
+        let mut checked = self.checked.borrow_mut();
+        if checked.is_empty() {
+            return;
+        }
+        match OutdatedLogs::between(now, next) {
+            OutdatedLogs::All => checked.clear(),
+            OutdatedLogs::Tables(names) => {
+                for name in &names {
+                    checked.remove(name);
+                }
+            }
         }
     }
 
     pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<UndoTable> {
-        let ready = self.ready.borrow();
-        let shards = ready.get(table)?;
+        let checked = self.checked.borrow();
+        let shards = checked.get(table)?;
         shards.iter().find(|r| r.shard == shard).copied()
     }
 
     pub(super) fn put(&self, table: &TableName, found: UndoTable) {
-        let mut ready = self.ready.borrow_mut();
-        let shards = ready.entry(table.clone()).or_default();
+        let mut checked = self.checked.borrow_mut();
+        let shards = checked.entry(table.clone()).or_default();
         shards.retain(|r| r.shard != found.shard);
         shards.push(found);
     }

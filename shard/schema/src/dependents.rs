@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub enum SearchScope {
     /// Every database of the server.
     Server,
-    /// These databases, each with its known base tables, which need not be opened to find views.
+    /// These databases, each with its base tables that have no user trigger, and so need not be opened.
     Databases(BTreeMap<String, Vec<String>>),
 }
 
@@ -33,8 +33,11 @@ impl SearchScope {
         let changing = catalog.jobs.values().flat_map(|job| &job.objects);
         let all = referring.map(|t| &t.name).chain(changing).chain([table]);
         let mut databases = BTreeMap::from_iter(all.map(|t| (t.database.clone(), Vec::new())));
-        for known in catalog.tables.values().filter(|t| !t.is_view()) {
-            if let Some(base_tables) = databases.get_mut(&known.name.database) {
+        let is_plain = |t: &Table| !t.is_view() && t.definition.triggers.is_empty();
+        for known in catalog.tables.values().filter(|t| is_plain(t)) {
+            if let Some(base_tables) = databases.get_mut(&known.name.database)
+                && !catalog.jobs.values().any(|job| job.works_on(&known.name))
+            {
                 base_tables.push(known.name.table.clone());
             }
         }
@@ -42,15 +45,15 @@ impl SearchScope {
     }
 
     /// Conditions on a database column, one for each query: only an equality avoids the full scan.
-    fn conditions(&self, column: &str, of_views: bool) -> Vec<String> {
+    fn conditions(&self, column: &str, table_column: &str) -> Vec<String> {
         let condition = |(database, base_tables): (&String, &Vec<String>)| {
             let equals = format!("{column} = {}", quote_string(database, false));
-            if !of_views || base_tables.is_empty() {
+            if base_tables.is_empty() {
                 return equals;
             }
             let names =
                 Vec::from_iter(base_tables.iter().map(|t| quote_string(t, false))).join(", ");
-            format!("{equals} AND CAST(TABLE_NAME AS BINARY) NOT IN ({names})")
+            format!("{equals} AND CAST({table_column} AS BINARY) NOT IN ({names})")
         };
         match self {
             Self::Server => vec![format!("{column} NOT IN ('mysql', 'sys')")],
@@ -105,6 +108,10 @@ fn search_query(text: &str, scope: &SearchScope) -> String {
             "VIEWS" | "TRIGGERS" => scope,
             _ => &SearchScope::Server,
         };
+        let table_column = match table {
+            "TRIGGERS" => "EVENT_OBJECT_TABLE",
+            _ => "TABLE_NAME",
+        };
         let select = |in_scope| {
             format!(
                 "SELECT {kind}, {database}, {name}, {definition}, {mode} FROM information_schema.{table} \
@@ -114,7 +121,7 @@ fn search_query(text: &str, scope: &SearchScope) -> String {
         };
         Vec::from_iter(
             scope
-                .conditions(database, table == "VIEWS")
+                .conditions(database, table_column)
                 .into_iter()
                 .map(select),
         )

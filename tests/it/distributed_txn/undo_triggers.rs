@@ -125,6 +125,56 @@ async fn inspect_reports_a_missing_undo_trigger() {
     cluster.stop();
 }
 
+/// Runs `statements`, and returns how many of those that reach `shard` match the regular expression.
+async fn count_sent(c: &mut Conn, shard: &mut Conn, statements: &[&str], pattern: &str) -> usize {
+    run(
+        shard,
+        &["TRUNCATE mysql.general_log", "SET GLOBAL general_log = 1"],
+    )
+    .await;
+    run(c, statements).await;
+    run(shard, &["SET GLOBAL general_log = 0"]).await;
+    let count = format!("SELECT COUNT(*) FROM mysql.general_log WHERE argument RLIKE '{pattern}'");
+    shard.query_first(count).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn schema_changes_leave_unaffected_undo_logs_alone() {
+    let cluster = Cluster::start("undo-locality", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    cluster.set("undo_log_setup", "ahead");
+    run(&mut c, &["CREATE DATABASE d", "USE d"]).await;
+    let (mut shard, _) = with_undo_triggers(&cluster, &mut c, "d").await;
+    run(&mut shard, &["SET GLOBAL log_output = 'TABLE'"]).await;
+    let write = [
+        "BEGIN",
+        "DELETE FROM t WHERE id = 1",
+        "DELETE FROM t WHERE id = 2",
+        "ROLLBACK",
+    ];
+    // Every check of an undo log by a writer ends with this estimate.
+    let check = "^SELECT IF.AVG_ROW_LENGTH";
+    run(
+        &mut c,
+        &["CREATE TABLE other (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)"],
+    )
+    .await;
+    let harmless = [
+        "CREATE INDEX by_n ON other (n)",
+        "DROP INDEX by_n ON other",
+        "ALTER TABLE other ALTER n SET DEFAULT 1, COMMENT 'new'",
+        "ALTER TABLE other DISABLE KEYS",
+    ];
+    assert_eq!(
+        count_sent(&mut c, &mut shard, &harmless, "DROP TRIGGER").await,
+        0
+    );
+    assert_eq!(count_sent(&mut c, &mut shard, &write, check).await, 0);
+    run(&mut c, &["ALTER TABLE t ADD n INT"]).await;
+    assert_eq!(count_sent(&mut c, &mut shard, &write, check).await, 1);
+    cluster.stop();
+}
+
 /// MariaDB caches a table with the syntax error that a KILL causes while it parses the table's triggers.
 #[tokio::test]
 async fn table_whose_trigger_parsing_was_killed_recovers() {

@@ -56,7 +56,11 @@ impl DdlExecutor<'_> {
             .alter_stage()
     }
 
-    async fn set_stage(&mut self, job: &ActiveJob, stage: AlterStage) -> Result<u64, ExecError> {
+    pub(crate) async fn set_stage(
+        &mut self,
+        job: &ActiveJob,
+        stage: AlterStage,
+    ) -> Result<u64, ExecError> {
         let command = job.as_owner(Command::SetAlterStage(job.id, stage));
         Ok(self.propose(command).await?.epoch)
     }
@@ -132,7 +136,7 @@ impl DdlExecutor<'_> {
             // No proxy may create the undo logs again before the change is complete.
             let epoch = self.set_stage(job, AlterStage::Buffering).await?;
             self.await_epoch(epoch, &job.objects).await?;
-            self.disable_undo_logs(&job.objects, &job.shards).await?;
+            self.disable_undo_logs(job).await?;
         }
         let delay = match plan.method {
             AlterMethod::Instant | AlterMethod::Small => return Ok(None),

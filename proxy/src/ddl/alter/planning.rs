@@ -4,21 +4,24 @@
 use crate::ddl::DdlExecutor;
 use crate::ddl::alter::revert::is_revertible;
 use crate::ddl::lock::ddl_lock::DdlLock;
+use crate::ddl::lock::lock_tables::toggles_keys;
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::OnlineDdlMode;
 use catalog::reshard::NewReshard;
-use catalog::{JobId, JobKind, Rejected, ShardId, Table};
+use catalog::{JobId, JobKind, Rejected, SameName, ShardId, Table, TableDefinition};
 use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::MetaError;
 use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
+use router::statement_flags::is_word;
 use schema::alter_probe::{ProbeOutcome, ProbedAlter, drop_copy, probe};
 use schema::definition_change::{DefinitionChange, retained_columns};
 use schema::size::current_table_size;
-use shard::{EngineCommand, ShardError};
+use shard::{EngineCommand, ServerConn, ShardError};
 use sql::ddl::{AlterAction, AlterClauses};
+use sql::ident::name_of;
 use txn::undo::policy::is_set_up_ahead;
 
 /// A table with this many bytes on one shard is large, however few rows it has.
@@ -85,6 +88,18 @@ impl AlterRequest<'_> {
         )
     }
 
+    /// Returns true for a DROP INDEX statement that names no unique key.
+    fn drops_plain_index(&self) -> bool {
+        let Run { text, lexed, .. } = self.run;
+        let keys = &self.table.definition.unique_keys;
+        let mut names = lexed.tokens.iter().filter_map(|t| name_of(text, *t));
+        let first = lexed.tokens.first();
+        first.is_some_and(|t| is_word(text, *t, b"DROP"))
+            // In another character set, the name would not compare equal.
+            && text.is_ascii()
+            && !names.any(|name| keys.iter().any(|key| key.name.is_name(&name)))
+    }
+
     /// Falls back to `plan`, unless the statement needs the rebuild that is impossible for the reason `why`.
     fn without_rebuild(&self, why: &str, plan: ShardPlan) -> Result<AlterPlan, ExecError> {
         if self.changes_key {
@@ -147,15 +162,17 @@ impl DdlExecutor<'_> {
             lock.release().await;
             return Err(error);
         }
+        let keeps_undo_logs =
+            without_defaults(&probed.definition) == without_defaults(&table.definition);
         let facts = AlterFacts {
             algorithm: probed.algorithm,
             may_diverge: shards.len() > 1 && can_fail(request, &probed),
-            outdates_undo_logs: has_undo_logs && probed.definition != *table.definition,
+            outdates_undo_logs: has_undo_logs && !keeps_undo_logs,
             must_stay_online,
         };
         let mut plan = ShardPlan {
             method: facts.method(),
-            keeps_undo_logs: probed.definition == *table.definition,
+            keeps_undo_logs,
             blocks_because: None,
         };
         if plan.method == AlterMethod::Rebuild || request.changes_key {
@@ -220,6 +237,8 @@ impl DdlExecutor<'_> {
                           foreign_key_checks = 0 skips that";
             plan.blocks_because = Some(advice.to_string());
         }
+        plan.keeps_undo_logs = toggles_keys(request.run)
+            || request.drops_plain_index() && !self.is_parent_or_child(&request.table.name);
         request.without_rebuild(why, plan)
     }
 
@@ -227,8 +246,8 @@ impl DdlExecutor<'_> {
     async fn is_large(&self, table: &Table, shards: &[ShardId]) -> Result<bool, ExecError> {
         let rows_min = self.worker.catalog().integer_setting("online_ddl_rows_min");
         let size = async |shard: &ShardId| {
-            let mut conn = self.connect_privileged(*shard).await.ok()?;
-            current_table_size(&mut conn, &table.name).await.ok()?
+            let read = async |conn: &mut ServerConn| current_table_size(conn, &table.name).await;
+            self.read_metadata(*shard, read).await.ok()?
         };
         let sizes = join_all(shards.iter().map(size));
         let sizes = cancellable(&self.worker, self.io, &self.client.info, sizes).await?;
@@ -291,6 +310,17 @@ impl DdlExecutor<'_> {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Returns a definition without the column defaults that undo triggers do not depend on: all but an ENUM's.
+fn without_defaults(definition: &TableDefinition) -> TableDefinition {
+    let mut definition = definition.clone();
+    for column in &mut definition.columns {
+        if column.base_type() != "enum" {
+            column.default = None;
+        }
+    }
+    definition
 }
 
 /// Returns true if existing rows may not fit the new definition.

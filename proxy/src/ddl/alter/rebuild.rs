@@ -180,6 +180,7 @@ impl DdlExecutor<'_> {
         self.worker.set_catalog(catalog.clone());
         self.await_propagation(catalog.epoch).await;
         self.client.ddl.changed.push(name.clone());
+        self.client.ddl.outdated_undo_logs.push(name.clone());
         let is_open =
             |r: &Reshard| r.spec.goal == Goal::CutOver && r.spec.limits.rollback_window_s > 0;
         if catalog.reshards.get(&job).is_some_and(|r| is_open(r)) {

@@ -59,10 +59,9 @@ impl DdlExecutor<'_> {
     }
 
     pub(crate) async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
-        let read = async {
-            let mut conn = self.connect_privileged(shard).await?;
-            schema::exact_definition::definition(&mut conn, name).await
-        };
+        let read = self.read_metadata(shard, async |conn| {
+            schema::exact_definition::definition(conn, name).await
+        });
         let read = tokio::time::timeout(self.ddl_timeout(), read).await.ok()?;
         read.ok()
     }

@@ -111,7 +111,7 @@ impl DdlExecutor<'_> {
         let restored = self.worker.catalog().without_outdated_options(restored);
         self.publish(job, &DdlPhase::Applying, (&restored, &[]))
             .await?;
-        self.disable_undo_logs(&job.objects, &job.shards).await?;
+        self.disable_undo_logs(job).await?;
         let partial = self.run_reverts(job, (&old.name, before), reverts).await?;
         Err(partial.unwrap_or(failure.error))
     }

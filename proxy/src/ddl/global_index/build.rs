@@ -229,7 +229,7 @@ impl DdlExecutor<'_> {
             .catalog()
             .without_outdated_options(table.clone());
         self.publish(job, phase, (&*table, &[])).await?;
-        self.disable_undo_logs(&job.objects, &job.shards).await?;
+        self.disable_undo_logs(job).await?;
         for (shard, _) in &job.shards {
             let dropped = self.drop_keys_on(*shard, &table.name, keys);
             cancellable(&self.worker, self.io, &self.client.info, dropped).await??;

@@ -8,7 +8,7 @@ use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Placement;
-use catalog::job::{AlterStage, Effect};
+use catalog::job::Effect;
 use catalog::{Catalog, Command, JobKind, ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
@@ -123,10 +123,8 @@ impl DdlExecutor<'_> {
             self.await_epoch(self.worker.catalog().epoch, &job.objects)
                 .await
         };
-        let keeps_undo_logs =
-            self.stage_of(&job).map(AlterStage::unbuffered) == Some(AlterStage::Online);
-        if ready.is_ok() && !keeps_undo_logs {
-            ready = self.disable_undo_logs(&job.objects, &job.shards).await;
+        if ready.is_ok() && !self.keeps_undo_logs(&job) {
+            ready = self.disable_undo_logs(&job).await;
         }
         if let Err(why) = ready {
             self.abandon_unless_begun(&job).await?;
@@ -405,6 +403,13 @@ impl DdlExecutor<'_> {
         effect: Effect,
     ) -> Result<(), ExecError> {
         Box::pin(self.refresh_views(job, &effect)).await?;
+        // Undo triggers name the indexes of foreign keys, and a new index can replace one of those.
+        if !self.keeps_undo_logs(job) || job.objects.iter().any(|o| self.is_parent_or_child(o)) {
+            self.client
+                .ddl
+                .outdated_undo_logs
+                .extend_from_slice(&job.objects);
+        }
         let finish = Command::FinishJob {
             job: job.id,
             effect,

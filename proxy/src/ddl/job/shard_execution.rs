@@ -217,6 +217,27 @@ impl DdlExecutor<'_> {
         Ok(conn)
     }
 
+    /// Runs queries on a connection of [`Self::connect_privileged`] that the statement's next step can reuse.
+    pub(crate) async fn read_metadata<T>(
+        &self,
+        shard: ShardId,
+        read: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+    ) -> Result<T, ShardError> {
+        let login = self.management_login(shard);
+        let idle = login
+            .as_ref()
+            .and_then(|login| self.metadata_readers.take(login));
+        let mut conn = match idle {
+            Some(conn) => conn,
+            None => self.connect_privileged(shard).await?,
+        };
+        let found = read(&mut conn).await?;
+        if let Some(login) = &login {
+            self.metadata_readers.put(login, conn);
+        }
+        Ok(found)
+    }
+
     /// The login of a shard's management account, if it has one.
     pub(crate) fn management_login(&self, shard: ShardId) -> Option<Login> {
         let catalog = self.worker.catalog();

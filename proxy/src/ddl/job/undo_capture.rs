@@ -1,38 +1,64 @@
 //! Disables undo logging for a table before its schema changes (transaction mode `compensating`).
 
+use super::catalog_refresh::child_tables;
+use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
-use catalog::{ShardId, ShardProgress, TableName};
+use catalog::TableName;
+use catalog::job::AlterStage;
 use errors::DdlError;
+use futures_util::future::join_all;
 use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::init_session;
-use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables, suspend_undo_log};
 
 /// The pause between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl DdlExecutor<'_> {
-    /// Disables undo logging on the job's shards for these tables, or for all tables of a database. The next
-    /// transaction that needs it enables it again for the new definition.
-    pub(crate) async fn disable_undo_logs(
-        &self,
-        objects: &[TableName],
-        shards: &[(ShardId, ShardProgress)],
-    ) -> Result<(), ExecError> {
+    /// Returns true while the job's stage lets transactions rely on the undo logs of its tables.
+    pub(crate) fn keeps_undo_logs(&self, job: &ActiveJob) -> bool {
+        self.stage_of(job).map(AlterStage::unbuffered) == Some(AlterStage::Online)
+    }
+
+    /// Returns true if a table has a foreign key, or is referenced by one.
+    pub(crate) fn is_parent_or_child(&self, name: &TableName) -> bool {
+        let table = self.find(name);
+        table.is_some_and(|table| !table.definition.foreign_keys.is_empty())
+            || !child_tables(&self.worker.catalog(), std::slice::from_ref(name)).is_empty()
+    }
+
+    /// Disables undo logging on the job's shards for its tables, or for all tables of its database.
+    pub(crate) async fn disable_undo_logs(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
+        if self.keeps_undo_logs(job) {
+            // The plan has not foreseen this, so the workers still rely on the logs.
+            let epoch = self.set_stage(job, AlterStage::Changing).await?;
+            self.await_epoch(epoch, &job.objects).await?;
+        }
         let catalog = self.worker.catalog();
-        let is_affected = |t: &&TableName| objects.iter().any(|o| o.covers(t));
-        let tables: Vec<&TableName> = catalog.tables.keys().filter(is_affected).collect();
+        let names = catalog
+            .tables
+            .values()
+            .filter(|t| !t.is_view())
+            .map(|t| &t.name);
+        let is_affected = |t: &&TableName| job.objects.iter().any(|o| o.covers(t));
+        let tables: Vec<&TableName> = names.filter(is_affected).collect();
         if tables.is_empty() {
             return Ok(());
         }
-        for (shard, _) in shards
+        let outdated = &mut self.client.ddl.outdated_undo_logs;
+        outdated.extend(tables.iter().copied().cloned());
+        let shards = job.shards.iter().map(|(shard, _)| *shard);
+        let shards = shards.filter(|shard| catalog.engine_of(*shard).has_undo_log());
+        let shards = Vec::from_iter(shards.map(|shard| catalog.shard_name(shard)));
+        let attempts = shards
             .iter()
-            .filter(|(shard, _)| catalog.engine_of(*shard).has_undo_log())
-        {
-            let name = catalog.shard_name(*shard);
-            let Some((table, why)) = self.disable_undo_logs_on(name, &tables).await? else {
+            .map(|name| self.disable_undo_logs_on(name, &tables));
+        let results = join_all(attempts).await;
+        for (name, result) in shards.into_iter().zip(results) {
+            let Some((table, why)) = result? else {
                 continue;
             };
             if self.is_under_locks() {
@@ -65,7 +91,12 @@ impl DdlExecutor<'_> {
         let deadline = Instant::now() + self.ddl_timeout();
         for table in tables {
             loop {
-                let why = match disable_undo_log(&mut conn, table).await? {
+                let setup = if self.client.ddl.removes_tables {
+                    disable_undo_log(&mut conn, table).await?
+                } else {
+                    suspend_undo_log(&mut conn, table).await?
+                };
+                let why = match setup {
                     UndoSetup::Busy(why) => why,
                     UndoSetup::Refused(why) => return Ok(Some((table, why))),
                     _ => break,

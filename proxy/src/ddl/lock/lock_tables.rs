@@ -74,7 +74,7 @@ impl DdlExecutor<'_> {
 }
 
 /// Returns true for exactly `ALTER TABLE name DISABLE KEYS` or `ENABLE KEYS`.
-fn toggles_keys(run: Run<'_>) -> bool {
+pub(crate) fn toggles_keys(run: Run<'_>) -> bool {
     let tokens = &run.lexed.tokens;
     let end = tokens
         .iter()

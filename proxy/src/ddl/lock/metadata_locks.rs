@@ -9,7 +9,7 @@ use crate::session::{ExecError, err_packet};
 use catalog::job::Effect;
 use catalog::{ShardId, TableName};
 use errors::DdlError;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use router::plan::ddl::steps::JobStep;
 use shard::{ServerConn, ShardError};
 use std::pin::pin;
@@ -160,22 +160,27 @@ impl DdlExecutor<'_> {
         (shards, runs_separately): (&[ShardId], bool),
         wait: Duration,
     ) -> Result<Option<ShardId>, ShardError> {
-        let mut all = Vec::new();
+        let executor = &*self;
+        let mut connecting = Vec::new();
         for (shard, tables) in shards
             .iter()
             .flat_map(|s| groups.iter().map(move |g| (s, g)))
         {
             if let Some(login) = self.statement_login(*shard) {
                 let login = login?;
-                all.push(LockedTables {
-                    shard: *shard,
-                    conn: self.connect_for_ddl(&login).await?,
-                    login,
-                    tables: tables.clone(),
-                    runs_separately,
+                connecting.push(async move {
+                    let conn = executor.connect_for_ddl(&login).await;
+                    conn.map(|conn| LockedTables {
+                        shard: *shard,
+                        conn,
+                        login,
+                        tables: tables.clone(),
+                        runs_separately,
+                    })
                 });
             }
         }
+        let all = try_join_all(connecting).await?;
         let locking = all.into_iter().map(async |mut lock| {
             let (login, thread_id) = (lock.login.clone(), lock.conn.thread_id);
             let ending = StatementCanceller::with_client(login.clone(), thread_id);

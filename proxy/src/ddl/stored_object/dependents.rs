@@ -159,9 +159,10 @@ impl DdlExecutor<'_> {
     ) -> Result<Vec<StoredObject>, ExecError> {
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
         let found: Result<_, ShardError> = match self.management_login(shard) {
-            Some(manager) => {
-                let mut conn = ServerConn::connect(&manager, class, fresh, 1).await?;
-                dependents(&mut conn, name, spread, scope).await
+            Some(_) => {
+                let search =
+                    async |conn: &mut ServerConn| dependents(conn, name, spread, scope).await;
+                self.read_metadata(shard, search).await
             }
             None => {
                 let pool = self.worker.pool(shard)?;

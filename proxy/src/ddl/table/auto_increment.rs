@@ -9,8 +9,9 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::DdlPhase;
-use catalog::{Change as Proposal, Placement, Table, TableId, TableName};
+use catalog::{Change as Proposal, Placement, ShardId, Table, TableId, TableName};
 use errors::{DdlError, InsertError};
+use futures_util::future::try_join_all;
 use meta_client::MetaError;
 use router::statement_flags::is_word;
 use sql::{Op, TokenKind};
@@ -159,13 +160,13 @@ impl DdlExecutor<'_> {
 
     /// Returns the highest AUTO_INCREMENT value among the table's shards.
     async fn next_id_on_shards(&self, table: &Table) -> Result<u64, ExecError> {
-        let mut next = 1;
-        for shard in self.shards_of(table) {
-            let mut conn = self.connect_privileged(shard).await?;
-            let on_shard = conn.next_id(&table.name, self.worker.flavor.get().mariadb);
-            next = next.max(on_shard.await?);
-        }
-        Ok(next)
+        let mariadb = self.worker.flavor.get().mariadb;
+        let on_shard = async |shard: ShardId| {
+            self.read_metadata(shard, async |conn| conn.next_id(&table.name, mariadb).await)
+                .await
+        };
+        let found = try_join_all(self.shards_of(table).into_iter().map(on_shard)).await?;
+        Ok(found.into_iter().fold(1, u64::max))
     }
 }
 

@@ -244,8 +244,8 @@ impl DdlExecutor<'_> {
         shards: &[ShardId],
     ) -> Result<Vec<ShardId>, ExecError> {
         let query_shard = async |shard: &ShardId| {
-            let mut conn = self.connect_privileged(*shard).await?;
-            let found = table_size(&mut conn, name).await?;
+            let size = async |conn: &mut ServerConn| table_size(conn, name).await;
+            let found = self.read_metadata(*shard, size).await?;
             Ok::<_, ShardError>(found.map(|_| *shard))
         };
         let queries = try_join_all(shards.iter().map(query_shard));
@@ -400,9 +400,9 @@ impl DdlExecutor<'_> {
         shard: ShardId,
     ) -> Result<TableDefinition, ExecError> {
         let (class, fresh) = (self.client.class, self.worker.fresh.clone());
-        let found = if let Some(manager) = self.management_login(shard) {
-            let mut conn = ServerConn::connect(&manager, class, fresh, 1).await?;
-            read::table(&mut conn, name).await?
+        let found = if self.management_login(shard).is_some() {
+            self.read_metadata(shard, async |conn| read::table(conn, name).await)
+                .await?
         } else {
             let pool = self.worker.pool(shard)?;
             let mut lease = pool.lease(class, &fresh, None).await?;

@@ -14,6 +14,9 @@ use tokio::time::Instant;
 /// Initial poll interval; it doubles up to `STEP_MAX`.
 const STEP: Duration = Duration::from_millis(1);
 const STEP_MAX: Duration = Duration::from_millis(20);
+/// How long a request waits for a catalog that is on its way. The caller would pause before asking again.
+const CATALOG_WAIT: Duration = Duration::from_millis(50);
+
 impl Shared {
     /// Waits up to the request's `wait_ms` for all workers and statements to reach the epoch. Returns those
     /// that still lag.
@@ -23,6 +26,10 @@ impl Shared {
         let except = request.except.filter(|s| s.incarnation == own);
         let except = except.map(|s| s.id);
         let tables: Arc<[TableName]> = request.tables.into();
+        let mut updates = self.meta.watch();
+        let epoch = request.epoch;
+        let arrival = async move { updates.wait_for(|c| c.epoch >= epoch).await.is_ok() };
+        let _ = tokio::time::timeout(CATALOG_WAIT, arrival).await;
         let mut step = STEP;
         loop {
             let lag = self.check_epoch(request.epoch, &tables, except).await;
