@@ -5,10 +5,12 @@ use crate::estimate_cache::EstimateCache;
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
-use catalog::{Catalog, Table, TableName};
+use crate::worker::epoch_tracker::EpochGuard;
+use catalog::{Catalog, ShardId, Table, TableName};
 use peers::call::TableBits;
 use router::args::text_keys::TextKeyCache;
 use router::plan::select::strategy::Strategies;
+use router::routine::StoredWrites;
 use router::stored_function::StoredCalls;
 use router::{
     IdentifierSet, Local, Offset, Ordinals, Plan, PlanContext, PlannedStatement, ReadDependencies,
@@ -22,6 +24,7 @@ use sql::{Lexed, Statement};
 use stats::Digest;
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// Returns the set of the named tables. It has all tables if one is a view, is not in the catalog, or
 /// `involves_others`.
@@ -40,6 +43,14 @@ pub(crate) fn table_bits(
     bits
 }
 
+/// A participant for which the running statement's write set includes what stored code modifies.
+#[derive(Debug, Clone)]
+pub(crate) struct ResolvedWrites {
+    pub shard: ShardId,
+    /// Makes DDL on these tables wait for the statement, which does not name them.
+    pub _in_use: Rc<EpochGuard>,
+}
+
 /// The tables that a statement may modify.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteSet {
@@ -48,6 +59,10 @@ pub(crate) struct WriteSet {
     /// The statement may modify other tables too, because it runs a stored program or an SQL prepared
     /// statement.
     pub has_unknown_tables: bool,
+    /// Where the search for the other tables starts; `None` if they cannot be found.
+    pub stored: Option<Arc<StoredWrites>>,
+    /// The participants on which that search is done. Empty in a cached plan.
+    pub resolved: Vec<ResolvedWrites>,
     /// Every table that the statement or its triggers may modify, not counting cascades.
     pub bits: TableBits,
     /// The statement only increments or decrements numeric columns.
@@ -68,6 +83,8 @@ impl Default for WriteSet {
         Self {
             tables: Rc::default(),
             has_unknown_tables: true,
+            stored: None,
+            resolved: Vec::new(),
             bits: TableBits::ALL,
             is_relative: false,
             lacks_where: false,
@@ -121,6 +138,12 @@ impl WriteSet {
                 || !planned.tables.is_empty() && planned.statement != Statement::Query,
             tables,
             has_unknown_tables: planned.flags.stored_code || runs_prepared,
+            stored: planned
+                .routines
+                .stored_writes
+                .clone()
+                .filter(|_| !runs_prepared),
+            resolved: Vec::new(),
             bits: TableBits::ALL,
             // A view may expose one column under two names.
             is_relative: planned.view_base_table.is_none()

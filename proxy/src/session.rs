@@ -28,6 +28,7 @@ pub(crate) mod read_planning;
 pub(crate) mod setting_checks;
 pub(crate) mod settings;
 pub(crate) mod statement_end;
+mod stored_writes;
 mod table_claims;
 pub(crate) mod transaction;
 mod undo_capture;

@@ -2,6 +2,7 @@
 
 pub(crate) mod create_routine;
 pub(crate) mod create_table;
+pub(crate) mod create_trigger;
 pub(crate) mod databases;
 pub(crate) mod ddl_jobs;
 pub(crate) mod diagnostics;

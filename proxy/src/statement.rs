@@ -42,6 +42,7 @@ async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
         Plan::Definition(shard, table) => {
             Box::pin(show::create_table::run(s, (*shard, table), run)).await
         }
+        Plan::Trigger(shard) => Box::pin(show::create_trigger::run(s, *shard, run)).await,
         Plan::Routine(shard, database) => {
             Box::pin(show::create_routine::run(
                 s,

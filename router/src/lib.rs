@@ -32,6 +32,7 @@ pub mod stored_function;
 pub mod stored_locks;
 pub mod table_references;
 pub mod table_sizes;
+pub mod trigger_guard;
 pub mod undo_trigger_filter;
 pub mod views;
 pub mod virtual_tables;

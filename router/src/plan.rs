@@ -19,6 +19,7 @@ use crate::Refusal;
 use crate::account_tables;
 use crate::analyze::scope::internal_database_in;
 use crate::privileges::{self, RequiredPrivileges};
+use crate::routine::StoredWrites;
 use crate::statement_flags::{StatementFlags, is_word};
 use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, referenced_tables};
@@ -73,6 +74,8 @@ pub enum Plan {
     /// SHOW CREATE PROCEDURE and similar: runs on one shard, which reveals the body to few accounts. The
     /// string is the routine's database.
     Routine(ShardId, Option<String>),
+    /// SHOW CREATE TRIGGER on MariaDB: runs on one shard; the trigger guard is removed.
+    Trigger(ShardId),
     /// SHOW SESSION VARIABLES: runs on one shard; the variables that the proxy maintains are merged in.
     Variables(ShardId),
     /// SHOW CREATE TABLE: runs on one shard; the table's sharding rule is appended.
@@ -227,7 +230,11 @@ impl PlannedStatement {
                 .or_else(|r| planner.defer_refusal(r, &statement))
                 .unwrap_or_else(|r| planner.refused(r, &statement)),
         };
-        let (plan, routines) = planner.with_routines(&statement, plan);
+        let (plan, mut routines) = planner.with_routines(&statement, plan);
+        if flags.stored_code && ctx.flavor.mariadb && routines.written.is_none() {
+            routines.stored_writes =
+                Some(Arc::new(StoredWrites::of(ctx, text, tokens, &statement)));
+        }
         flags.preserves_session = routines.preserves_session;
         let privileges = match &plan {
             // Virtual tables need no privilege. Other tables are checked after these are replaced by rows.
@@ -300,7 +307,7 @@ fn statement_flags(
         flags.session_values |= virtual_tables::reads_current_database(text, tokens);
     }
     if names.information_schema {
-        let triggers = undo_trigger_filter::replaced(ctx.database, text, tokens);
+        let triggers = undo_trigger_filter::replaced(ctx.database, text, tokens, ctx.flavor);
         flags.session_values |= !triggers.is_empty();
     }
     flags.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
@@ -312,6 +319,9 @@ fn statement_flags(
     // Functions called by a view are not visible here.
     let has_view = names.tables.iter().any(|t| t.is_view());
     flags.changes_nothing = reads && !flags.stored_code && !flags.analyzes_dml && !has_view;
+    flags.needs_text_protocol = *statement == Statement::Update
+        && ctx.flavor.mariadb
+        && (has_view || is_join_with_subquery(text, tokens));
     flags.aggregates |= stored_code::views_aggregate(ctx, names);
     flags.gives_id = dml::insert::gives_id(statement, names);
     // Stored code may read LAST_INSERT_ID().
@@ -330,6 +340,14 @@ fn statement_flags(
         _ => {}
     }
     flags
+}
+
+/// True for an UPDATE that may have both several tables and a subquery or derived table.
+fn is_join_with_subquery(text: &[u8], tokens: &[Token]) -> bool {
+    let is = |t: &Token, words: &[&str]| words.iter().any(|w| is_word(text, *t, w.as_bytes()));
+    let mut tables = tokens.iter().take_while(|t| !is(t, &["SET"]));
+    tables.any(|t| t.kind == TokenKind::Op(Op::Comma) || is(t, &["JOIN", "STRAIGHT_JOIN"]))
+        && tokens.iter().any(|t| is(t, &["SELECT", "VALUES"]))
 }
 
 /// Reserved words after which a string literal is a value.

@@ -7,11 +7,13 @@ mod declaration;
 mod obstacle;
 mod proof;
 mod table_access;
+mod writes;
 
 pub use calls::{RoutineCall, calls, is_called};
 pub use declaration::kind_of;
 pub use obstacle::RoutineObstacle;
 pub use proof::{KeyArgument, RoutineKey, RoutineRouting, routing};
+pub use writes::{StoredProgram, StoredWrites};
 
 use crate::statement_flags::is_word;
 use catalog::routine::RoutineKind;

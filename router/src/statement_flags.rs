@@ -24,6 +24,9 @@ pub struct StatementFlags {
     pub gives_id: bool,
     /// INSERT, REPLACE, UPDATE or DELETE.
     pub changes_rows: bool,
+    /// An UPDATE that must not be prepared on a server. MariaDB would check the client for SELECT on the
+    /// tables that the undo triggers use.
+    pub needs_text_protocol: bool,
     /// CALL or a compound statement.
     pub runs_statements: bool,
     /// LOAD DATA or LOAD XML.

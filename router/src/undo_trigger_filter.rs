@@ -2,20 +2,25 @@
 //! contain the secret of the lock-check bypass.
 
 use crate::account_tables::{NameRole, find_names};
+use crate::trigger_guard::strip_in_sql;
 use catalog::SameName;
 use errors::PrivilegeError;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use sql::ident::{quote_name, spelling_of};
 use sql::lexer::Token;
-use sql::{Op, Statement};
+use sql::{Flavor, Op, Statement};
 use std::ops::Range;
 
 /// The information_schema table that lists triggers.
 const TABLE: &str = "TRIGGERS";
-/// The query that replaces that table; it omits the undo triggers.
-const VISIBLE: &str = "SELECT * FROM information_schema.TRIGGERS \
+/// The rows that replace that table; they omit the undo triggers.
+const VISIBLE: &str = "FROM information_schema.TRIGGERS \
                        WHERE TRIGGER_NAME NOT LIKE 'shardwright|_undo|_%' ESCAPE '|'";
+/// ACTION_ORDER without the undo triggers. The partitions sort as a server lists them.
+const VISIBLE_ORDER: &str = "ROW_NUMBER() OVER (PARTITION BY BINARY EVENT_OBJECT_SCHEMA, \
+    BINARY EVENT_OBJECT_TABLE, FIELD(EVENT_MANIPULATION, 'INSERT', 'UPDATE', 'DELETE'), \
+    ACTION_TIMING = 'AFTER' ORDER BY TRIGGERS.ACTION_ORDER)";
 
 /// Name prefix of the undo triggers.
 const PREFIX: &str = "shardwright_undo_";
@@ -47,7 +52,7 @@ pub(crate) fn check(
         let reads_body = is_listing(start) && condition.any(|c| is_name(c, "Statement"));
         reads_body.then_some("with a condition on Statement")
     } else if reads.peek().is_some() {
-        let filtered = replaced(database, start.text, start.rest());
+        let filtered = replaced(database, start.text, start.rest(), Flavor::default());
         let is_filtered = |c: Cursor<'_>| filtered.iter().any(|f| f.0.contains(&c.position()));
         (!reads.all(is_filtered)).then_some("with this syntax")
     } else {
@@ -82,19 +87,39 @@ pub fn replaced(
     database: Option<&str>,
     text: &[u8],
     tokens: &[Token],
+    flavor: Flavor,
 ) -> Vec<(Range<usize>, String)> {
     // A server that merges the derived table evaluates the client's conditions on hidden rows too, and its
     // warnings quote their values. LIMIT prevents that at the price of a full scan, so only statements
-    // that can reach the bodies get it.
+    // that can reach the bodies or the order get it.
     let start = Cursor::new(text, tokens, sql::LexMode::default());
-    let reaches_body =
-        |c: Cursor<'_>| c.is_op(Op::Star) || c.is_word("NATURAL") || is_name(c, "ACTION_STATEMENT");
+    let reaches_body = |c: Cursor<'_>| {
+        c.is_op(Op::Star)
+            || c.is_word("NATURAL")
+            || is_name(c, "ACTION_STATEMENT")
+            || is_name(c, "ACTION_ORDER")
+    };
     let query = if (0..tokens.len()).any(|i| reaches_body(start.at(i))) {
-        format!("({VISIBLE} LIMIT {})", i64::MAX)
+        format!("(SELECT {} {VISIBLE} LIMIT {})", columns(flavor), i64::MAX)
     } else {
-        format!("({VISIBLE})")
+        format!("(SELECT * {VISIBLE})")
     };
     in_place_of((TABLE, &query), database, text, tokens)
+}
+
+/// The select list that shows triggers as their users created them. Only MariaDB has undo logs.
+fn columns(flavor: Flavor) -> String {
+    if !flavor.mariadb {
+        return "*".to_string();
+    }
+    format!(
+        "TRIGGER_CATALOG, TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_MANIPULATION, EVENT_OBJECT_CATALOG, \
+         EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, {VISIBLE_ORDER} AS ACTION_ORDER, ACTION_CONDITION, \
+         {} AS ACTION_STATEMENT, ACTION_ORIENTATION, ACTION_TIMING, ACTION_REFERENCE_OLD_TABLE, \
+         ACTION_REFERENCE_NEW_TABLE, ACTION_REFERENCE_OLD_ROW, ACTION_REFERENCE_NEW_ROW, CREATED, SQL_MODE, \
+         DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, DATABASE_COLLATION",
+        strip_in_sql("ACTION_STATEMENT")
+    )
 }
 
 /// The byte ranges at which a query references the information_schema table `table`, each with a replacement
@@ -124,11 +149,12 @@ pub(crate) fn in_place_of(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sql::{Flavor, LexMode, Lexed};
+    use sql::{LexMode, Lexed};
 
     fn of(database: Option<&str>, sql: &str) -> Vec<String> {
         let lexed = Lexed::new(sql.as_bytes(), LexMode::default(), Flavor::default()).unwrap();
-        let found = replaced(database, sql.as_bytes(), &lexed.tokens).into_iter();
+        let found =
+            replaced(database, sql.as_bytes(), &lexed.tokens, Flavor::default()).into_iter();
         found.map(|(range, _)| sql[range].to_string()).collect()
     }
 

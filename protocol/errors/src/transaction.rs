@@ -170,8 +170,9 @@ area! {
          unique_checks = 1";
 
     /// In `compensating` mode, the proxy must know which tables a statement modifies on a participant shard.
-    /// It cannot determine that for a stored program or an EXECUTE, so these can run only on the
-    /// transaction's first written shard, the coordinator.
+    /// It cannot determine that for a stored program that has dynamic SQL, may end the transaction, names
+    /// `unique_checks` or `foreign_key_checks`, or uses `sql_mode=ORACLE`. These can run only on the
+    /// coordinator.
     StoredProgramNotUndoable { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The statement runs a stored program or EXECUTE on participant shard {shard}, where its changes \
          could not be undone; run it first in the transaction, or in a separate transaction";

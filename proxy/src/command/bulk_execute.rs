@@ -1,6 +1,6 @@
 //! COM_STMT_BULK_EXECUTE: executes a prepared statement for many parameter rows, atomically.
 
-use super::execute::{current_plan, in_statement_database, param_refs, param_types};
+use super::execute::{current_plan, in_statement_database, param_refs, param_types, run_bound};
 use super::malformed::malformed_execute;
 use crate::cached_plan::CachedPlan;
 use crate::exec;
@@ -15,7 +15,6 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use crate::statement;
 use catalog::{Catalog, ShardId};
 use errors::PrepareError;
 use router::{Access, Plan, Target};
@@ -65,7 +64,9 @@ fn fixed_write_shard(plan: &CachedPlan) -> Option<ShardId> {
     match &plan.plan {
         Plan::Query(f) if f.access == Access::Write && !plan.flags.uses_session_values() => {
             match f.target {
-                Target::Fixed(shard) if f.pin.is_none() => Some(shard),
+                Target::Fixed(shard) if f.pin.is_none() && !plan.flags.needs_text_protocol => {
+                    Some(shard)
+                }
                 _ => None,
             }
         }
@@ -223,7 +224,7 @@ async fn execute_row(
         plan,
         catalog,
     };
-    statement::run(s, run).await
+    run_bound(s, run, &bound).await
 }
 
 impl BulkTotals {

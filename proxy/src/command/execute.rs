@@ -70,13 +70,25 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             plan,
             catalog,
         };
-        if !bound.params.is_empty() && takes_values(&plan.plan) {
-            inline_params::run(s, run, &bound).await
-        } else {
-            statement::run(s, run).await
-        }
+        run_bound(s, run, &bound).await
     })
     .await
+}
+
+/// Runs one execution, as text if a server cannot prepare the statement.
+pub(super) async fn run_bound(
+    s: &mut Session,
+    run: Run<'_>,
+    bound: &BoundStatement<'_>,
+) -> ExecResult {
+    // In other character sets, a quoted value could end early.
+    let needs_text = run.plan.flags.needs_text_protocol
+        && wire::charset::is_ascii_safe(s.client.settings.all.client_charset());
+    if needs_text || !bound.params.is_empty() && takes_values(&run.plan.plan) {
+        inline_params::run(s, run, bound).await
+    } else {
+        statement::run(s, run).await
+    }
 }
 
 /// Returns the parameter types that the client sent with this execution or an earlier one.

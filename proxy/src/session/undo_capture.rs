@@ -20,9 +20,6 @@ impl Branches {
         shard: ShardId,
     ) -> Result<Rc<[TableName]>, ExecError> {
         let name = || worker.catalog().shard_name(shard).to_string();
-        if self.write_set.has_unknown_tables {
-            return Err(TransactionError::StoredProgramNotUndoable { shard: name() }.into());
-        }
         let tables = self.write_set.tables.clone();
         if let Some(limit) = self.undo_limit(worker) {
             return Err(TransactionError::UndoLimit { limit }.into());

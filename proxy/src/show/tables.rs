@@ -78,6 +78,11 @@ async fn filter_and_send(
             .and_then(Option::as_ref)
             .is_some_and(is_hidden)
     });
+    if list.of_triggers {
+        for value in set.rows.iter_mut().flatten().flatten() {
+            *value = router::trigger_guard::strip(value);
+        }
+    }
     if let Some(database) = &list.sizes_of {
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));

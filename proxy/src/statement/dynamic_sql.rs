@@ -110,7 +110,8 @@ fn fixed_shard(
         Plan::Refuse(r) => Err(r.clone().into()),
         Plan::Temporary(t) => Err(t.refusal.clone().into()),
         Plan::Definition(shard, _) | Plan::Variables(shard) => Ok(Some(*shard)),
-        Plan::Insert(_) => Ok(None),
+        Plan::Insert(_) | Plan::Trigger(_) => Ok(None),
+        Plan::Query(_) if planned.flags.needs_text_protocol => Ok(None),
         Plan::List(list) if list.of_triggers => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.default_shard)),
         Plan::Databases(shard) if !s.client.user.is_catalog_user() => Ok(Some(*shard)),
@@ -170,6 +171,7 @@ pub(super) async fn execute_prepared(
     };
     let mut flags = run.plan.flags;
     if let Some((_, plan)) = &used {
+        s.branches.write_set = plan.changes.clone();
         flags.calc_found_rows |= plan.flags.calc_found_rows;
         flags.named_locks |= plan.flags.named_locks;
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;

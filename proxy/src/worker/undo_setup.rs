@@ -171,6 +171,17 @@ impl Worker {
         condition: &str,
         reads_table: bool,
     ) -> Result<RowPresence, ShardError> {
+        let read =
+            async |conn: &mut ServerConn| row_presence(conn, table, condition, reads_table).await;
+        self.with_undo_reader(shard, read).await
+    }
+
+    /// Runs a read, possibly twice, on the worker's management connection to a shard.
+    pub(crate) async fn with_undo_reader<T>(
+        &self,
+        shard: ShardId,
+        read: impl AsyncFn(&mut ServerConn) -> Result<T, ShardError>,
+    ) -> Result<T, ShardError> {
         let reader = self
             .undo_tables
             .readers
@@ -184,10 +195,10 @@ impl Worker {
             && epoch == catalog.epoch
             && !conn.is_stale()
             // The server may have just closed the idle connection.
-            && let Ok(presence) = row_presence(&mut conn, table, condition, reads_table).await
+            && let Ok(found) = read(&mut conn).await
         {
             *reader = Some((epoch, conn));
-            return Ok(presence);
+            return Ok(found);
         }
         let shards = self.shared.shards();
         let handle = shards.get(catalog.shard_name(shard));
@@ -196,9 +207,9 @@ impl Worker {
             why: "it is no longer in the cluster".to_string(),
         })?;
         let mut conn = connect(handle.privileged_login()).await?;
-        let presence = row_presence(&mut conn, table, condition, reads_table).await?;
+        let found = read(&mut conn).await?;
         *reader = Some((catalog.epoch, conn));
-        Ok(presence)
+        Ok(found)
     }
 
     /// Returns the estimated size of a row image of the table, in bytes.

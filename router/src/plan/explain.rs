@@ -63,7 +63,7 @@ pub fn explain(planned: &PlannedStatement, cx: &RouteContext<'_>) -> Lines {
                 "the table definition with its sharding rule",
             );
         }
-        Plan::Routine(shard, _) | Plan::Variables(shard) => {
+        Plan::Routine(shard, _) | Plan::Trigger(shard) | Plan::Variables(shard) => {
             put(&mut out, "kind", "single shard");
             put(&mut out, "shards", cx.catalog.shard_name(*shard));
         }

@@ -206,6 +206,15 @@ impl Proof<'_> {
     }
 }
 
+/// True if a body may set a variable on which the undo log depends.
+pub(super) fn may_bypass_undo(text: &[u8], body: &[Token]) -> bool {
+    body.iter().any(|t| {
+        let word = String::from_utf8_lossy(&text[t.range()]).to_lowercase();
+        let may_be_name = t.kind == TokenKind::UserVar && !word.is_ascii();
+        may_be_name || UNDO_VARIABLES.iter().any(|name| word.contains(name))
+    })
+}
+
 impl RoutineRouting {
     /// True if the routine is correct only if the proxy checks each call.
     pub fn needs_proxy(&self) -> bool {
@@ -228,17 +237,12 @@ impl RoutineRouting {
             (names.information_schema, "information_schema"),
             (ctx.mode.oracle_grammar, "sql_mode ORACLE"),
         ];
-        let is_undo_variable = |t: &Token| {
-            let word = String::from_utf8_lossy(&text[t.range()]).to_lowercase();
-            let may_be_name = t.kind == TokenKind::UserVar && !word.is_ascii();
-            may_be_name || UNDO_VARIABLES.iter().any(|name| word.contains(name))
-        };
         // The host of a definer account is named after the product.
         let body = super::kind_of(text, tokens).map_or(0, |(_, at)| at);
         Self {
             is_dynamic,
             may_end_transaction: super::may_end_transaction(text, tokens),
-            may_bypass_undo: tokens[body..].iter().any(is_undo_variable),
+            may_bypass_undo: may_bypass_undo(text, &tokens[body..]),
             default_shard_feature: features.iter().find(|(is_used, _)| *is_used).map(|f| f.1),
             ..Self::default()
         }

@@ -1,7 +1,7 @@
 //! Insert fences. A sharded table exists also on the shards that own none of its rows, where no query would
 //! find a row that a direct client inserts. A trigger there refuses such inserts.
 //!
-//! The trigger lets the proxies' accounts pass, so one that outlives its purpose only costs time.
+//! The trigger lets the proxies' accounts and undos pass, so one that outlives its purpose only costs time.
 
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
@@ -21,7 +21,8 @@ pub async fn create(
     suffix: &str,
 ) -> Result<(), ShardError> {
     let sql = format!(
-        "CREATE TRIGGER {} BEFORE INSERT ON {} FOR EACH ROW IF LOCATE('shardwright_', USER()) <> 1 THEN \
+        "CREATE TRIGGER {} BEFORE INSERT ON {} FOR EACH ROW IF LOCATE('shardwright_', USER()) <> 1 \
+         AND @shardwright_undoing IS NULL THEN \
          SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{MESSAGE}'; END IF",
         quote_qualified(&table.database, &format!("{PREFIX}{suffix}")),
         table.quoted()

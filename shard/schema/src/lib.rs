@@ -34,6 +34,7 @@ pub mod staging;
 pub mod temp_table;
 pub mod translate;
 pub mod trigger;
+pub mod trigger_guard;
 
 pub use catalog_update::{DefinitionConflict, definition_update, is_current};
 pub use difference::difference;

@@ -335,7 +335,7 @@ pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -
 }
 
 /// Reads a definition without its definer; `None` if the routine does not exist.
-async fn show_create(
+pub async fn show_create(
     conn: &mut ServerConn,
     id: &RoutineId,
 ) -> Result<Option<RoutineDefinition>, ShardError> {

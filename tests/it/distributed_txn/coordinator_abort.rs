@@ -9,6 +9,7 @@ mod global_row_lock;
 mod lock_bypass;
 mod session_variables;
 mod statements;
+mod stored_code;
 mod unsupported_tables;
 
 use crate::harness::cluster::{Cluster, connect, error_of};

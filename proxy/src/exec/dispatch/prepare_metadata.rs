@@ -133,6 +133,7 @@ fn metadata_shard(
         Plan::Databases(shard)
         | Plan::Definition(shard, _)
         | Plan::Routine(shard, _)
+        | Plan::Trigger(shard)
         | Plan::Variables(shard) => Ok(Some(*shard)),
         Plan::Insert(p) => Ok(match &p.table.placement {
             catalog::Placement::Sharded(s) => s.shards().first().copied(),

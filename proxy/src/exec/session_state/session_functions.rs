@@ -14,8 +14,12 @@ const BIG: u64 = 1_000_000_000_000;
 pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let client = &s.client;
     let mut splices = Splices::default();
-    for (range, with) in router::undo_trigger_filter::replaced(client.database.name(), text, tokens)
-    {
+    for (range, with) in router::undo_trigger_filter::replaced(
+        client.database.name(),
+        text,
+        tokens,
+        s.worker.flavor.get(),
+    ) {
         splices.replace(range, with);
     }
     let server_id_tokens = router::is_used_lock::compared_ids(text, tokens).unwrap_or_default();

@@ -4,7 +4,9 @@ use crate::Refusal;
 use crate::analyze::unknown_call::stored_calls;
 use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
 use crate::plan::{KeyedTable, Plan, Planner, QueryPlan, Shards, Target};
-use crate::routine::{KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting};
+use crate::routine::{
+    KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting, StoredWrites,
+};
 use crate::routine::{calls, kind_of, routing};
 use catalog::routine::RoutineId;
 use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, TableName, Unroutable};
@@ -16,6 +18,7 @@ use sql::set::{Set, SetTarget};
 use sql::user_variable::user_variable_name;
 use sql::{Op, Statement, TokenKind};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// The effects of the routines in the catalog that a statement calls.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +27,8 @@ pub struct CalledRoutines {
     pub objects: BTreeSet<TableName>,
     /// The tables that the statement may modify, if they are known and an undo log can record the changes.
     pub written: Option<BTreeSet<TableName>>,
+    /// Otherwise, where the search for these tables starts, if the statement runs any stored code on MariaDB.
+    pub stored_writes: Option<Arc<StoredWrites>>,
     /// The routines are known not to commit or roll back.
     pub preserves_transaction: bool,
     /// See [`StatementFlags::preserves_session`](crate::StatementFlags::preserves_session).

@@ -51,7 +51,11 @@ impl Planner<'_> {
                     .as_deref()
                     .filter(|_| !self.second_word_is(b"OPEN"));
                 listed.map_or(Ok(()), |d| self.check_database(d, None))?;
-                if self.second_word_is(b"CREATE") {
+                let mut start = Cursor::new(self.text, self.tokens, self.ctx.mode);
+                if self.ctx.flavor.mariadb && start.eat_all(&["SHOW", "CREATE", "TRIGGER"]) {
+                    let shard = self.ctx.catalog.default_shard(listed.or(self.ctx.database));
+                    shard.map(Plan::Trigger).ok_or_else(no_shards)
+                } else if self.second_word_is(b"CREATE") {
                     self.ask(self.default_shard()?)
                 } else {
                     self.list(database.as_deref())

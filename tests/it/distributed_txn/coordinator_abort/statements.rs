@@ -10,12 +10,17 @@ use mysql_async::prelude::Queryable;
 
 const ROWS: u32 = 3_000;
 /// Makes the first shard the coordinator.
-const BEGIN: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
+pub(super) const BEGIN: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE id = 1"];
 
 /// Runs a statement in a transaction that the coordinator aborts, which must leave no change, and then in one
 /// that commits.
 async fn abort_then_commit(c: &mut Conn, sql: &str) {
-    let mut shards = [direct(c, 0).await, direct(c, 1).await];
+    let shards = [direct(c, 0).await, direct(c, 1).await];
+    abort_then_commit_on(c, shards, sql).await;
+}
+
+/// Like [`abort_then_commit`], and compares the databases that these direct connections have selected.
+pub(super) async fn abort_then_commit_on(c: &mut Conn, mut shards: [Conn; 2], sql: &str) {
     let before = [
         contents(&mut shards[0]).await,
         contents(&mut shards[1]).await,
@@ -142,8 +147,9 @@ async fn triggers_that_assign_columns_do_not_affect_restored_rows() {
 
     let refuse = "CREATE TRIGGER refuses BEFORE DELETE ON g FOR EACH ROW SIGNAL SQLSTATE '45000'";
     run(&mut c, &[refuse]).await;
-    let (code, text) = error_of(&mut c, "UPDATE g SET v = ''").await;
-    assert!(code == 1235 && text.contains("trigger, refuses"), "{text}");
+    let rows: Vec<String> = (11..=20).map(|id| format!("({id}, 'v')")).collect();
+    let insert = format!("INSERT INTO g (id, v) VALUES {}", rows.join(", "));
+    abort_then_commit(&mut c, &insert).await;
 }
 
 #[tokio::test]

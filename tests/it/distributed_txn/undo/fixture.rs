@@ -300,7 +300,7 @@ pub async fn contents(c: &mut Conn) -> Vec<(String, Vec<Vec<String>>, String)> {
             .query_first(format!("CHECKSUM TABLE `{t}`"))
             .await
             .unwrap();
-        out.push((t, rows, sum.unwrap().1.unwrap()));
+        out.push((t, rows, sum.unwrap().1.unwrap_or_default()));
     }
     out
 }

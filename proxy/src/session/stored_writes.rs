@@ -1,0 +1,98 @@
+//! Extends a statement's write set by what its views, triggers and routines modify on a participant.
+//!
+//! Bodies that the catalog lacks are read every time. Changing a routine does not change the catalog,
+//! so a cache could not be invalidated.
+
+use super::branches::Branches;
+use super::client_state::ClientState;
+use super::exec_error::ExecError;
+use crate::cached_plan::ResolvedWrites;
+use crate::worker::Worker;
+use catalog::{Catalog, ShardId, Table};
+use errors::TransactionError;
+use router::IdentifierSet;
+use router::routine::{StoredProgram, StoredWrites};
+use shard::{ServerConn, ShardError};
+use std::rc::Rc;
+
+impl Branches {
+    /// Completes the write set for a shard. Fails if the tables cannot be known.
+    pub(super) async fn add_stored_writes(
+        &mut self,
+        worker: &Worker,
+        client: &ClientState,
+        shard: ShardId,
+    ) -> Result<(), ExecError> {
+        let catalog = worker.catalog();
+        let set = &self.write_set;
+        let is_indirect = |t: &Table| t.is_view() || !t.definition.triggers.is_empty();
+        let is_plain = !set.has_unknown_tables
+            && !set
+                .tables
+                .iter()
+                .any(|name| catalog.tables.get(name).is_some_and(|t| is_indirect(t)));
+        if is_plain || set.resolved.iter().any(|r| r.shard == shard) {
+            return Ok(());
+        }
+        let mut writes = set.stored.as_deref().cloned().unwrap_or_default();
+        writes.is_unknown |= set.has_unknown_tables && set.stored.is_none();
+        for table in set.tables.iter() {
+            writes.add_written(&catalog, worker.flavor.get(), table);
+        }
+        if let Err(e) = add_programs(worker, &catalog, shard, &mut writes).await {
+            return Err(self.abort_unless_server(e).await);
+        }
+        if writes.is_unknown {
+            let shard = catalog.shard_name(shard).to_string();
+            return Err(TransactionError::StoredProgramNotUndoable { shard }.into());
+        }
+        let names = Rc::new(IdentifierSet::default().with_all(&writes.tables));
+        let info = &client.info;
+        let in_use = worker
+            .in_use
+            .begin(catalog.epoch, info.id, info.since_ms(), &names);
+        let set = &mut self.write_set;
+        set.resolved.push(ResolvedWrites {
+            shard,
+            _in_use: Rc::new(in_use),
+        });
+        set.may_delete |= writes.may_delete;
+        set.is_relative &= !writes.hides_assignments;
+        set.tables = writes.tables.into_iter().collect();
+        Ok(())
+    }
+}
+
+/// Adds the definitions of the pending programs, and of all that these run.
+async fn add_programs(
+    worker: &Worker,
+    catalog: &Catalog,
+    shard: ShardId,
+    writes: &mut StoredWrites,
+) -> Result<(), ShardError> {
+    while let Some(program) = writes.next_program() {
+        let read = async |conn: &mut ServerConn| definition(conn, &program).await;
+        if let Some((create, sql_mode)) = worker.with_undo_reader(shard, read).await? {
+            writes.add_definition(catalog, worker.flavor.get(), &program, &create, &sql_mode);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the CREATE statement (empty if unreadable) and its `sql_mode`. `None` for a routine
+/// that does not exist.
+async fn definition(
+    conn: &mut ServerConn,
+    program: &StoredProgram,
+) -> Result<Option<(String, String)>, ShardError> {
+    Ok(match program {
+        StoredProgram::Routine(id) => {
+            let found = schema::routine::show_create(conn, id).await?;
+            found.map(|routine| (routine.create, routine.sql_mode))
+        }
+        StoredProgram::Trigger(name) => {
+            let found = conn.routine_definition("TRIGGER", &name.quoted()).await?;
+            Some(found.unwrap_or_default())
+        }
+    })
+}
