@@ -159,6 +159,9 @@ pub(crate) struct QuickstartArgs {
     /// Exit when standard input is closed, and so when the parent process exits.
     #[arg(long, hide = true)]
     pub(crate) until_stdin_closes: bool,
+    /// Run only another proxy for the quickstart in this directory, which was started with --meta.
+    #[arg(long, value_name = "DIR", hide = true, requires = "until_stdin_closes")]
+    pub(crate) join: Option<PathBuf>,
     /// Server option for every shard, such as innodb-buffer-pool-size=4G; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = crate::quickstart::servers::option)]
     pub(crate) shard_option: Vec<String>,

@@ -50,6 +50,9 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
     if args.stop {
         return stop(&dir);
     }
+    if let Some(cluster_dir) = &args.join {
+        return join(args, &dir, &std::path::absolute(cluster_dir)?);
+    }
     let args = &postgres::with_isolation_level(args, &dir);
     if (args.add_shards.is_some() || args.start_servers) && running(&dir).is_none() {
         bail!("no quickstart is running in {}", dir.display());
@@ -247,6 +250,38 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             () = workload, if args.load && has_demo => Ok(()),
         };
         print_line("stopping");
+        proxy.stop().await;
+        served
+    })
+}
+
+/// Runs another proxy for the quickstart in `cluster_dir`. Tests need it because a configuration file cannot
+/// have a user without a password.
+fn join(args: &QuickstartArgs, dir: &Path, cluster_dir: &Path) -> Result<()> {
+    let node_port = servers::port_in(&meta_nodes::node_dir(cluster_dir, 1).join("port"));
+    let Some(node_port) = running(cluster_dir).and(node_port) else {
+        bail!(
+            "no quickstart with --meta is running in {}",
+            cluster_dir.display()
+        );
+    };
+    let servers = servers::start(cluster_dir, 0, &args.shard_option, print_line)?;
+    let mut config = config(args, dir, &servers, &[format!("127.0.0.1:{node_port}")]);
+    config.meta.token_file = Some(cluster_dir.join("token"));
+    config.shards_just_started = false;
+    std::fs::create_dir_all(&config.meta.dir)?;
+    let tls = args
+        .tls_self_signed
+        .then(certificate::self_signed)
+        .transpose()?;
+    role::proxy::runtime()?.block_on(async {
+        let mut proxy = role::proxy::start(config, tls).await?;
+        let mut signals = role::Signals::install()?;
+        print_line("ready");
+        let served = tokio::select! {
+            served = proxy.serve_until(&mut signals) => served,
+            () = role::stdin_closed() => Ok(()),
+        };
         proxy.stop().await;
         served
     })
