@@ -8,8 +8,8 @@ CREATE TABLE two2 (a INT, b VARCHAR(5), d INT, KEY (a)) COMMENT 'shard by hash(a
 CREATE TABLE ref (id INT NOT NULL PRIMARY KEY, name VARCHAR(10)) COMMENT 'shard by reference'
 INSERT INTO u VALUES (1, 'a', 5, NULL), (2, 'B', 7, 1), (3, 'b', NULL, 1), (4, 'ä', 7, 2), (5, NULL, 0, 2), (6, 'c', -3, 6), (7, 'a', 5, 3), (8, '', 9, 8), (9, 'c', 1, 1)
 INSERT INTO o VALUES (1, 1, 3, 1.10, 'x'), (1, 2, NULL, 2.25, 'y'), (1, 3, 3, 7.00, 'X'), (2, 1, 5, -3.50, 'y'), (3, 1, 3, 100.00, NULL), (3, 2, 5, 0.01, 'z'), (4, 1, NULL, NULL, 'q'), (5, 1, 7, 2.25, 'a'), (6, 1, 3, 3.33, 'b'), (7, 1, 5, 4.44, 'c'), (8, 9, 1, 5.55, 'd'), (99, 1, 8, 6.66, 'e'), (100, 1, 3, 7.77, 'f'), (100, 2, 3, 7.77, 'g')
-refused on compensating: INSERT INTO two VALUES (1, 'x', 1), (1, 'X', 2), (1, 'y', 3), (2, 'x', 4), (2, NULL, 5), (NULL, NULL, 6), (NULL, NULL, 7), (NULL, 'x', 8), (3, 'z', 9)
-refused on compensating: INSERT INTO two2 VALUES (1, 'x', 10), (1, 'z', 20), (2, 'X', 30), (2, NULL, 40), (NULL, NULL, 50), (3, 'z', 60), (4, 'x', 70)
+INSERT INTO two VALUES (1, 'x', 1), (1, 'X', 2), (1, 'y', 3), (2, 'x', 4), (2, NULL, 5), (NULL, NULL, 6), (NULL, NULL, 7), (NULL, 'x', 8), (3, 'z', 9)
+INSERT INTO two2 VALUES (1, 'x', 10), (1, 'z', 20), (2, 'X', 30), (2, NULL, 40), (NULL, NULL, 50), (3, 'z', 60), (4, 'x', 70)
 INSERT INTO ref VALUES (3, 'three'), (5, 'five'), (7, 'seven')
 -- Subqueries correlated on the sharding key
 sorted: SELECT * FROM u WHERE EXISTS (SELECT 1 FROM o WHERE o.uid = u.id)

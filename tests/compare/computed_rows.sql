@@ -40,8 +40,8 @@ INSERT INTO e SET n = 2 ON DUPLICATE KEY UPDATE n = 4
 SELECT * FROM e WHERE at = '2026-05-29 05:26:40'
 SELECT * FROM e WHERE at = '2026-05-29 05:26:41'
 CREATE TABLE raw (k VARBINARY(4) DEFAULT x'ff01', s VARCHAR(2) COLLATE utf8mb4_bin DEFAULT '😀', n INT) COMMENT 'shard by hash(k, s)'
-refused on compensating: INSERT INTO raw (s, n) VALUES ('a', 1), ('b', 2), ('c', 3)
-refused on compensating: INSERT INTO raw (k, n) VALUES ('a', 4), ('b', 5), ('c', 6)
+INSERT INTO raw (s, n) VALUES ('a', 1), ('b', 2), ('c', 3)
+INSERT INTO raw (k, n) VALUES ('a', 4), ('b', 5), ('c', 6)
 SELECT n FROM raw WHERE k = x'ff01' AND s = 'a'
 SELECT n FROM raw WHERE k = x'ff01' AND s = 'b'
 SELECT n FROM raw WHERE k = x'ff01' AND s = 'c'
@@ -49,7 +49,7 @@ SELECT n FROM raw WHERE k = 'a' AND s = '😀'
 SELECT n FROM raw WHERE k = 'b' AND s = '😀'
 SELECT n FROM raw WHERE k = 'c' AND s = '😀'
 CREATE TABLE d (n INT DEFAULT 3, k INT DEFAULT (n * 2), KEY (k)) COMMENT 'shard by hash(k)'
-refused on compensating: INSERT INTO d (n) VALUES (1), (2), (NULL), (4)
+INSERT INTO d (n) VALUES (1), (2), (NULL), (4)
 INSERT INTO d VALUES ()
 SELECT n FROM d WHERE k = 6
 SELECT * FROM d ORDER BY n

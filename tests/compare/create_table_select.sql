@@ -18,7 +18,7 @@ INSERT INTO wide VALUES (-3000000002, 7), (3000000000, 5), (3000000001, 6)
 SELECT * FROM wide WHERE id IN (1, 2, 3000000001, -3000000002) ORDER BY id
 refused: ALTER TABLE wide CHANGE id other BIGINT NOT NULL AUTO_INCREMENT
 CREATE TABLE words (n INT, k VARCHAR(3) COLLATE utf8mb4_bin DEFAULT 'x') CHARSET utf8mb4 COMMENT 'shard by hash(k)'
-refused on compensating: INSERT INTO words VALUES (1, 'a'), (2, 'A'), (3, NULL)
+INSERT INTO words VALUES (1, 'a'), (2, 'A'), (3, NULL)
 refused: ALTER TABLE words MODIFY k VARCHAR(9) DEFAULT 'x'
 refused: ALTER TABLE words MODIFY k VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'y'
 refused: ALTER TABLE words MODIFY k VARCHAR(9) COLLATE utf8mb4_bin NOT NULL DEFAULT 'x'

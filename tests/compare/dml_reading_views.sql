@@ -26,7 +26,7 @@ UPDATE t SET v = (SELECT MAX(w) FROM large WHERE t_id = 1) WHERE id = 1
 UPDATE t JOIN totals ON totals.t_id = t.id SET v = v + total
 UPDATE totals a JOIN t b ON b.id = a.total SET b.v = b.v + a.t_id
 UPDATE t, by_n SET t.v = t.v + many WHERE by_n.n = t.g
-skipped on compensating+prepared: refused on postgres: UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
+refused on postgres: UPDATE t LEFT JOIN squares ON squares.id = t.g SET v = v + COALESCE(x, -1)
 UPDATE t SET v = v + 1000 WHERE g IN (SELECT t_id FROM nested) ORDER BY v DESC LIMIT 2
 UPDATE t SET v = v + (SELECT most FROM top_r) WHERE g IN (SELECT id FROM mixed)
 SELECT * FROM t ORDER BY id

@@ -92,7 +92,7 @@ skipped on postgres: SELECT d.id, t.v FROM doc d JOIN t ON t.id = d.t_id WHERE M
 skipped on postgres: SELECT id, ROW_NUMBER() OVER (ORDER BY t_id, id) FROM doc WHERE MATCH (b) AGAINST ('plum' IN BOOLEAN MODE) AND id > 3 ORDER BY id
 skipped on postgres: SELECT id, COUNT(*) OVER () FROM doc WHERE NOT MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) OR id = 4 ORDER BY id
 skipped on postgres: SELECT id, (SELECT COUNT(*) FROM doc WHERE MATCH (b) AGAINST ('pear' IN BOOLEAN MODE) AND t_id = t.id) FROM t ORDER BY id
-refused on compensating: skipped on postgres: UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
+skipped on postgres: UPDATE t JOIN doc d ON t.id = d.t_id SET t.v = -1 WHERE MATCH (d.b) AGAINST ('+plum +pear' IN BOOLEAN MODE)
 SELECT * FROM t ORDER BY id
 -- An unsharded table knows the relevance of its rows.
 refused on postgres: CREATE TABLE words (t_id INT NOT NULL UNIQUE, b TEXT, FULLTEXT (b))

@@ -6,7 +6,7 @@ CREATE TABLE heap (k INT NOT NULL, d DOUBLE) COMMENT 'shard by hash(k)'
 INSERT INTO t VALUES (1, 1, 1.7e308, 0.3, 'a', 'ä', 'ä', 'a longer text than fits', b'1'), (2, 1, 1.7e308, 0.1, 'A', 'b', 'b', 'é', b'100000001'), (3, 2, -0e0, 0.2, 'b', 'c', 'c', 'ééééééé', b'11'), (4, 3, 1e200, 1, 'B ', 'd', 'd', '', NULL), (5, 3, -1e200, 2, '1x', 'e', 'e', NULL, b'0'), (6, 4, 1e-40, 3, 'a', 'f', 'f', 'x', b'1'), (7, 4, 3e-40, 3.01, '2', 'g', 'g', 'y', b'1'), (8, 4, -9e-40, 7, 'c', 'h', 'h', 'z', b'1')
 CREATE TABLE nulls (id INT NOT NULL PRIMARY KEY, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO nulls VALUES (1, 1), (2, NULL), (3, -1), (4, 0), (5, NULL)
-refused on compensating: INSERT INTO heap VALUES (1, 0.5), (2, 0.25), (3, 4), (4, 8)
+INSERT INTO heap VALUES (1, 0.5), (2, 0.25), (3, 4), (4, 8)
 SELECT SUM(d), AVG(d) FROM t WHERE g = 1
 SELECT g, SUM(d) FROM t WHERE g IN (2, 3) GROUP BY g ORDER BY g
 error 1690 on mysql: SELECT VARIANCE(d), STD(d) FROM t WHERE g = 3

@@ -38,7 +38,7 @@ ALTER TABLE tree ADD n INT, ALGORITHM = COPY
 CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)
 refused on postgres: CREATE TRIGGER counts BEFORE UPDATE ON docs FOR EACH ROW SET NEW.n = OLD.n + 1
-refused on compensating: UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
+UPDATE docs SET n = 5, j = JSON_SET(j, '$.x', 1) ORDER BY id LIMIT 2
 SELECT j, n, JSON_TYPE(JSON_EXTRACT(j, '$.d')) AS kind FROM docs WHERE id = 1
 -- A rejected schema change has no effect.
 CREATE TABLE ids (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL) COMMENT 'shard by hash(k)'
@@ -47,14 +47,14 @@ refused: ALTER TABLE ids MODIFY id BIGINT NOT NULL, AUTO_INCREMENT = 100
 ALTER TABLE ids CHANGE id ID BIGINT NOT NULL AUTO_INCREMENT
 INSERT INTO ids (k) VALUES (1)
 CREATE TABLE numbered (k INT NOT NULL, n INT, KEY (n)) COMMENT 'shard by hash(k)'
-refused on compensating: INSERT INTO numbered VALUES (1, NULL), (2, 0), (3, 3), (4, 4)
-skipped on compensating: refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+INSERT INTO numbered VALUES (1, NULL), (2, 0), (3, 3), (4, 4)
+refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 UPDATE numbered SET n = 1 WHERE k = 1
-skipped on compensating: refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
+refused: ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 UPDATE numbered SET n = 2 WHERE k = 2
 ALTER TABLE numbered MODIFY n INT NOT NULL AUTO_INCREMENT
 CREATE TABLE pairs (k INT NOT NULL, a INT, UNIQUE KEY k (k, a)) COMMENT 'shard by hash(k)'
-refused on compensating: INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
+INSERT INTO pairs VALUES (1, 1), (2, 1), (3, 1), (3, 2)
 error 1072 on mariadb: error 1062 on mysql: ALTER TABLE pairs DROP a
 SELECT * FROM pairs ORDER BY 1, 2
 DELETE FROM pairs WHERE k = 3

@@ -21,14 +21,14 @@ skipped on mysql: SELECT squares(v) FROM t LIMIT 1
 skipped on mysql: SELECT g, squares(f(v)) FROM t WHERE id > 3 GROUP BY g ORDER BY g
 skipped on mysql: SELECT id FROM u WHERE w < (SELECT squares(g) FROM t WHERE t.id < u.t_id) ORDER BY id
 error 1318: SELECT f(v, 1) FROM t
-refused on compensating: UPDATE t SET v = f(v)
-refused on compensating: error 1644: UPDATE t SET v = checked(id)
-refused on compensating: UPDATE t SET v = f(v) ORDER BY id LIMIT 3
-refused on compensating: UPDATE t SET id = f(id) + 100 WHERE g = 3
-refused on compensating: DELETE FROM t WHERE label(v) = 'n3'
-refused on compensating: UPDATE ref SET x = f(x)
-refused on compensating: INSERT INTO u SELECT id + 500, f(id), f(v) FROM t
-refused on compensating: skipped on mysql: INSERT INTO u SELECT 900 + g, g, squares(v) FROM t GROUP BY g
+UPDATE t SET v = f(v)
+error 1644: UPDATE t SET v = checked(id)
+UPDATE t SET v = f(v) ORDER BY id LIMIT 3
+UPDATE t SET id = f(id) + 100 WHERE g = 3
+DELETE FROM t WHERE label(v) = 'n3'
+UPDATE ref SET x = f(x)
+INSERT INTO u SELECT id + 500, f(id), f(v) FROM t
+skipped on mysql: INSERT INTO u SELECT 900 + g, g, squares(v) FROM t GROUP BY g
 SELECT * FROM t ORDER BY id
 SELECT * FROM u ORDER BY id
 SELECT * FROM ref ORDER BY id
@@ -38,7 +38,7 @@ CREATE FUNCTION calls(x INT) RETURNS INT DETERMINISTIC BEGIN DECLARE y, n INT DE
 SELECT calls(v) FROM t WHERE id = 1
 SELECT calls(v) FROM t WHERE id = 4
 SELECT id, calls(v) FROM t ORDER BY id
-refused on compensating: UPDATE t SET v = calls(g)
+UPDATE t SET v = calls(g)
 skipped on mariadb: DROP PROCEDURE doubled
 skipped on mariadb: CREATE PROCEDURE doubled(IN x INT, OUT y INT, INOUT n INT) SET y = x * 3
 skipped on mysql: CREATE OR REPLACE PROCEDURE doubled(IN x INT, OUT y INT, INOUT n INT) SET y = x * 3

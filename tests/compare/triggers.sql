@@ -12,25 +12,25 @@ CREATE TRIGGER counted AFTER INSERT ON t FOR EACH ROW INSERT INTO sums (id, n) V
 CREATE TRIGGER logged AFTER UPDATE ON t FOR EACH ROW BEGIN DECLARE had INT; SELECT COUNT(*) INTO had FROM log WHERE of_id = NEW.id; INSERT INTO log SET of_id = NEW.id, n = had + 1, what = CONCAT(OLD.c, '>', NEW.c); UPDATE sums SET n = n + 10 WHERE id = OLD.id; END
 CREATE TRIGGER gone AFTER DELETE ON t FOR EACH ROW DELETE FROM log WHERE of_id = OLD.id AND n > 1
 SET time_zone = '+05:00'
-refused on compensating: INSERT INTO t (id, c) VALUES (1, 1), (2, 2), (3, 3), (4, 1)
-refused on compensating: UPDATE t SET c = c + 1
+INSERT INTO t (id, c) VALUES (1, 1), (2, 2), (3, 3), (4, 1)
+UPDATE t SET c = c + 1
 UPDATE t SET c = 1 WHERE id = 2
-refused on compensating: INSERT INTO t (id, c) SELECT id + 10, c FROM source
-refused on compensating: INSERT INTO t (id, c) SELECT id, c FROM source ON DUPLICATE KEY UPDATE c = VALUES(c)
+INSERT INTO t (id, c) SELECT id + 10, c FROM source
+INSERT INTO t (id, c) SELECT id, c FROM source ON DUPLICATE KEY UPDATE c = VALUES(c)
 SELECT * FROM log ORDER BY of_id, n
-refused on compensating: REPLACE INTO t (id, c) SELECT id, 1 FROM source WHERE id < 3
-refused on compensating: INSERT IGNORE INTO t (id, c) SELECT id + 2, c FROM source
+REPLACE INTO t (id, c) SELECT id, 1 FROM source WHERE id < 3
+INSERT IGNORE INTO t (id, c) SELECT id + 2, c FROM source
 BEGIN
-refused on compensating: DELETE FROM t
+DELETE FROM t
 ROLLBACK
-refused on compensating: DELETE FROM t WHERE c = 1
+DELETE FROM t WHERE c = 1
 SELECT * FROM t ORDER BY id
 SELECT * FROM log ORDER BY of_id, n
 SELECT * FROM sums ORDER BY id
 ALTER TABLE t ADD COLUMN more INT
 ALTER TABLE log ADD COLUMN more INT
 CREATE TRIGGER kept BEFORE DELETE ON source FOR EACH ROW IF OLD.id = 3 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
-refused on compensating: error 1644: DELETE FROM source ORDER BY id LIMIT 3
-refused on compensating: DELETE FROM source ORDER BY id LIMIT 2
+error 1644: DELETE FROM source ORDER BY id LIMIT 3
+DELETE FROM source ORDER BY id LIMIT 2
 SELECT * FROM source ORDER BY id
 DROP TABLE log, sums, t

@@ -13,43 +13,43 @@ CREATE TRIGGER logs AFTER UPDATE ON t FOR EACH ROW BEGIN DECLARE had INT; SELECT
 CREATE TRIGGER fresh BEFORE INSERT ON t FOR EACH ROW SET NEW.runs = -1
 SET time_zone = '+05:00'
 SET timestamp = 1800000000
-refused on compensating: UPDATE t SET v = v + 10 ORDER BY v LIMIT 3
+UPDATE t SET v = v + 10 ORDER BY v LIMIT 3
 -- Unchanged rows also fire the triggers, and keep their timestamp
 SET timestamp = 1800000100
-refused on compensating: UPDATE t SET v = GREATEST(v, 8) ORDER BY v DESC LIMIT 6
-refused on compensating: UPDATE t SET v = v ORDER BY k, id LIMIT 2
-refused on compensating: UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
+UPDATE t SET v = GREATEST(v, 8) ORDER BY v DESC LIMIT 6
+UPDATE t SET v = v ORDER BY k, id LIMIT 2
+UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
 -- ORDER BY an expression
-refused on compensating: UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
+UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
 -- Each row is updated once, however many rows it joins with
-refused on compensating: UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
-refused on compensating: UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
-refused on compensating: UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
-refused on compensating: UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
+UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
+UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
+UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
+UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
 -- Other keys are updated in place
-refused on compensating: UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
-refused on compensating: error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
-refused on compensating: error 1048: UPDATE t SET v = NULL ORDER BY k, id LIMIT 1
+UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
+error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
+error 1048: UPDATE t SET v = NULL ORDER BY k, id LIMIT 1
 SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
 CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW BEGIN IF NEW.v > 1000 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = NEW.name; END IF; IF NEW.v = 77 THEN SET NEW.v = OLD.v; ELSE SET NEW.runs = OLD.runs + 1, NEW.v = COALESCE(NEW.v, 0); END IF; END
 SET timestamp = 1800000200
-refused on compensating: UPDATE t SET v = v ORDER BY v, k, id LIMIT 3
-refused on compensating: UPDATE t SET v = 77 ORDER BY k DESC, id LIMIT 3
-refused on compensating: UPDATE t SET runs = 50, name = CONCAT(name, 'x') WHERE k IN (SELECT w FROM o)
-refused on compensating: UPDATE t SET v = '12.6' ORDER BY k, id LIMIT 2
-refused on compensating: error 1406: UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
+UPDATE t SET v = v ORDER BY v, k, id LIMIT 3
+UPDATE t SET v = 77 ORDER BY k DESC, id LIMIT 3
+UPDATE t SET runs = 50, name = CONCAT(name, 'x') WHERE k IN (SELECT w FROM o)
+UPDATE t SET v = '12.6' ORDER BY k, id LIMIT 2
+error 1406: UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
 -- The first rejected row aborts and rolls back the statement
 BEGIN
-refused on compensating: UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
-refused on compensating: error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
-refused on compensating: error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
+UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
+error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
+error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
 COMMIT
 SET sql_select_limit = 1
-refused on compensating: UPDATE t SET v = v + 1 ORDER BY k, id LIMIT 5
+UPDATE t SET v = v + 1 ORDER BY k, id LIMIT 5
 SET sql_select_limit = DEFAULT
 SET sql_mode = ''
-refused on compensating: UPDATE t SET name = CONCAT(id, 'far too long a name') ORDER BY k, id LIMIT 2
+UPDATE t SET name = CONCAT(id, 'far too long a name') ORDER BY k, id LIMIT 2
 SHOW WARNINGS
 refused: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 SET sql_mode = DEFAULT
@@ -63,9 +63,9 @@ SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
 -- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
-refused on compensating: UPDATE s JOIN o ON o.id = s.id SET y = g
+UPDATE s JOIN o ON o.id = s.id SET y = g
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
-refused on compensating: UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
+UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY id
 SET timestamp = DEFAULT

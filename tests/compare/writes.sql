@@ -263,26 +263,26 @@ skipped on postgres: error 1359: CREATE TRIGGER trig_bi BEFORE INSERT ON trig FO
 refused on postgres: CREATE TRIGGER trig_second BEFORE INSERT ON trig FOR EACH ROW FOLLOWS trig_bi SET NEW.v = CONCAT(NEW.v, '!')
 refused on postgres: CREATE TRIGGER trig_bu BEFORE UPDATE ON trig FOR EACH ROW BEGIN DECLARE step INT DEFAULT 1; IF NEW.n < 0 THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'below zero', MYSQL_ERRNO = 1644; END IF; SET NEW.changed = OLD.changed + step; END
 refused on postgres: CREATE TRIGGER trig_bd BEFORE DELETE ON trig FOR EACH ROW IF OLD.v LIKE 'KEEP%' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'kept'; END IF
-refused on compensating: INSERT INTO trig (id, v, n) VALUES (1, 'a', 1), (2, 'b', 2), (3, NULL, 3), (4, 'keep', 4), (5, 'e', 5)
+INSERT INTO trig (id, v, n) VALUES (1, 'a', 1), (2, 'b', 2), (3, NULL, 3), (4, 'keep', 4), (5, 'e', 5)
 sorted: SELECT * FROM trig
-refused on compensating: UPDATE trig SET n = n + 1
+UPDATE trig SET n = n + 1
 UPDATE trig SET n = n WHERE id = 1
-skipped on postgres, compensating: error 1644: UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
+skipped on postgres: error 1644: UPDATE trig SET n = n - 4 WHERE id IN (1, 4)
 sorted: SELECT * FROM trig
-skipped on postgres, compensating: error 1644: DELETE FROM trig WHERE id IN (3, 4)
-skipped on postgres, compensating: error 1644: DELETE FROM trig WHERE v = 'KEEP!'
+skipped on postgres: error 1644: DELETE FROM trig WHERE id IN (3, 4)
+skipped on postgres: error 1644: DELETE FROM trig WHERE v = 'KEEP!'
 sorted: SELECT * FROM trig
 REPLACE INTO trig (id, v, n) VALUES (1, 'again', 7), (6, 'new', 8)
 INSERT INTO trig (id, v, n) VALUES (2, 'twice', 1) ON DUPLICATE KEY UPDATE n = n + 10
-refused on compensating: INSERT IGNORE INTO trig (id, v, n) VALUES (2, 'twice', 1), (7, 'seven', 7)
+INSERT IGNORE INTO trig (id, v, n) VALUES (2, 'twice', 1), (7, 'seven', 7)
 sorted: SELECT * FROM trig
 refused on postgres: CREATE TRIGGER trig_au AFTER UPDATE ON trig FOR EACH ROW BEGIN IF NEW.v = 'it''s\n"x"' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = "odd"; END IF; END
-skipped on postgres, compensating: error 1644: UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
+skipped on postgres: error 1644: UPDATE trig SET v = 'it''s\n"x"' WHERE id = 5
 UPDATE trig SET v = 'its' WHERE id = 5
 skipped on postgres: DROP TRIGGER trig_bi
 DROP TRIGGER IF EXISTS trig_bi
 error 1360: DROP TRIGGER trig_bi
-refused on compensating: INSERT INTO trig (id, v, n) VALUES (8, 'eight', 8), (9, 'nine', 9)
+INSERT INTO trig (id, v, n) VALUES (8, 'eight', 8), (9, 'nine', 9)
 sorted: SELECT * FROM trig
 SELECT TRIGGER_NAME, EVENT_MANIPULATION, ACTION_TIMING, ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = 'trig' ORDER BY TRIGGER_NAME
 DROP TABLE trig
@@ -344,8 +344,8 @@ SELECT * FROM fromq ORDER BY id
 SET autocommit = 1
 -- MOD as an operator: each shard updates its own rows, so no primary key is needed
 CREATE TABLE remainders (k INT, v INT) COMMENT 'shard by hash(k)'
-refused on compensating: INSERT INTO remainders VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6), (7, 7), (8, 8)
-refused on compensating: UPDATE remainders SET v = v MOD 3 + MOD(k, 2) WHERE k MOD (1 + 1) = 0
-refused on compensating: DELETE FROM remainders WHERE k MOD 4 = 3
+INSERT INTO remainders VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5), (6, 6), (7, 7), (8, 8)
+UPDATE remainders SET v = v MOD 3 + MOD(k, 2) WHERE k MOD (1 + 1) = 0
+DELETE FROM remainders WHERE k MOD 4 = 3
 SELECT k MOD 3 AS m, SUM(v) FROM remainders GROUP BY m ORDER BY m
 SELECT k, v FROM remainders WHERE k = 5 MOD 3 OR 12 MOD k = 2 ORDER BY v MOD 2, k

@@ -202,6 +202,9 @@ async fn local_infile_requires_the_client_capability() {
                     seen.push(r.read_response(Expect::Result, caps));
                     r.send(0, &query("SELECT COUNT(*) FROM local_file.t"));
                     seen.push(r.read_response(Expect::Result, caps));
+                    // With undo triggers, replacing a row with an identical one would count twice.
+                    r.send(0, &query("DELETE FROM local_file.t"));
+                    r.read_response(Expect::Result, caps);
                 });
             }
         }

@@ -25,7 +25,7 @@ mod transfers;
 mod unique_values;
 mod xa_and_replicas;
 
-use crate::harness::cluster::{connect_as, error_of};
+use crate::harness::cluster::{connect_as, error_of, xa_database};
 use crate::harness::wait::DEADLINE;
 use fault_injector::{FaultAction, FaultRule};
 use mysql_async::Conn;
@@ -62,7 +62,7 @@ fn rounds() -> u32 {
 
 #[tokio::test]
 async fn session_selects_its_transaction_mode() {
-    let (mut c, _) = crate::harness::cluster::database().await;
+    let (mut c, _) = xa_database().await;
     c.query_drop("CREATE TABLE moves (k INT PRIMARY KEY) SHARD BY HASH (k)")
         .await
         .unwrap();

@@ -14,7 +14,7 @@ use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-/// Opens two sessions on a separate cluster, because tests on the shared one expect no undo triggers.
+/// Opens two sessions on a separate cluster, because neither shared one is meant for both modes.
 async fn two_sessions(mode: &str) -> [Conn; 2] {
     static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("isolation", 2, &[]));
     two_sessions_at(&CLUSTER.get(), mode).await

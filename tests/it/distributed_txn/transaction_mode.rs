@@ -1,20 +1,13 @@
 //! The cluster's transaction mode: what selects it, and how clients fare when it is `compensating`.
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{Cluster, connect, error_of, plain};
+use crate::harness::cluster::{Cluster, connect, effective_mode, error_of, plain};
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::json;
 use crate::query::compare::Pair;
-use crate::query::random;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-
-async fn effective_mode(c: &mut Conn) -> String {
-    let rows: Vec<(String, String, String)> = c.query("SHOW PROXY STATUS").await.unwrap();
-    let row = rows.into_iter().find(|row| row.0 == "transaction_mode");
-    row.unwrap().1
-}
 
 async fn select_mode(cluster: &Cluster, mode: &str) {
     cluster.set("transaction_mode", mode);
@@ -110,29 +103,17 @@ async fn only_the_setting_changes_the_mode_and_first_transactions_succeed() {
     cluster.stop();
 }
 
+/// These corpora have statements that the shared cluster's mode refuses.
 #[tokio::test]
-async fn statements_agree_with_a_single_server_in_mode_compensating() {
+async fn statements_that_need_mode_xa_agree_with_a_single_server() {
     let cluster = Cluster::start("mode-compare", 2, &[]);
-    select_mode(&cluster, "compensating").await;
-    let both = async || {
-        (
-            connect(cluster.port).await,
-            connect(plain().shard_port).await,
-        )
-    };
-    let (ours, theirs) = both().await;
-    // Other tests create the databases of low seeds on the plain server.
-    random::compare(900_000, ours, theirs)
-        .await
-        .check_refusals(15);
-    let (ours, theirs) = both().await;
-    let mut pair = Pair::between(ours, theirs, "compensated")
-        .await
-        .compensating();
-    pair.file("writes").await;
-    pair.corpus("CREATE DATABASE compensated_ids\nUSE compensated_ids")
-        .await;
-    pair.file("insert_ids").await;
-    pair.check(150);
+    select_mode(&cluster, "xa").await;
+    for name in ["ordered_dml", "schema_changes"] {
+        let ours = connect(cluster.port).await;
+        let theirs = connect(plain().shard_port).await;
+        let mut pair = Pair::between(ours, theirs, &format!("xa_{name}")).await;
+        pair.file(name).await;
+        pair.check(15);
+    }
     cluster.stop();
 }

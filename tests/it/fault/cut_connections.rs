@@ -4,7 +4,7 @@
 //!
 //! Set `SHARDWRIGHT_LOSSY_ROUNDS=2000` for more rounds.
 
-use crate::harness::cluster::{connect, connect_as, shared};
+use crate::harness::cluster::{connect, connect_as, xa_cluster};
 use crate::harness::configured::{ProxyProcess, Server, servers_of};
 use crate::harness::ports::free_port;
 use crate::security::logins::{PASSWORD, users};
@@ -243,7 +243,7 @@ impl Round<'_> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cut_connections_give_complete_results_or_errors() {
-    let [one, two] = <[Server; 2]>::try_from(servers_of(shared(), 2))
+    let [one, two] = <[Server; 2]>::try_from(servers_of(xa_cluster(), 2))
         .ok()
         .unwrap();
     let mut shards = [connect(one.port).await, connect(two.port).await];

@@ -1,7 +1,7 @@
 //! Whatever one client sends, its worker serves others, the probes respond, and memory stays below 1 GiB.
 
 use super::overload::{CAPABILITIES, PASSWORD, execute_long, log_in, send_long_data, users};
-use crate::harness::cluster::{connect_as, shared};
+use crate::harness::cluster::{connect_as, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::wait::DEADLINE;
 use crate::operation::admin_api::get;
@@ -24,7 +24,7 @@ impl Bystander {
         let users = users() + &logins::users();
         let settings = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
         let proxy =
-            ProxyProcess::start_with_env(database, &servers_of(shared(), 2), &users, &settings);
+            ProxyProcess::start_with_env(database, &servers_of(xa_cluster(), 2), &users, &settings);
         let mut abuser = connect_as(proxy.port, "app", PASSWORD).await;
         let create = format!("CREATE DATABASE {database}; USE {database}");
         abuser.query_drop(create).await.unwrap();

@@ -2,7 +2,7 @@
 //! and other sessions are unaffected.
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{Cluster, connect, shared};
+use crate::harness::cluster::{Cluster, connect, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::wait::{DEADLINE, eventually, within_deadline};
 use mysql_async::Conn;
@@ -280,7 +280,7 @@ fn silent_client_is_disconnected_after_the_handshake_timeout() {
     let timeout = [("SHARDWRIGHT_PROXY__HANDSHAKE_TIMEOUT_MS", "500")];
     let own = ProxyProcess::start_with_env(
         "silent",
-        &servers_of(shared(), 1),
+        &servers_of(xa_cluster(), 1),
         &crate::security::logins::users(),
         &timeout,
     );

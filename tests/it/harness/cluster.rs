@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 /// The file in which a quickstart caches the machine's time zones.
 const TIME_ZONES: &str = "time_zones.sql";
+/// For servers that several proxies use.
+const MANY_CONNECTIONS: [&str; 2] = ["--shard-option", "max-connections=300"];
 
 /// A quickstart's process. It stops its servers and exits when its standard input is closed: on drop, or when
 /// the test process exits.
@@ -173,10 +175,24 @@ pub fn shared() -> &'static Cluster {
     SHARED.get_or_init(|| Cluster::start("shared", 2, &["--tls-self-signed"]))
 }
 
-/// A plain server to compare with: the only shard of a separate cluster, reached through `shard_port`.
+/// A shared cluster without replicas, for tests that need mode `xa`. Proxies with a catalog of their own use
+/// its servers too: they would know nothing of the replicas and undo logs of [`shared`].
+pub fn xa_cluster() -> &'static Cluster {
+    static XA: OnceLock<Cluster> = OnceLock::new();
+    XA.get_or_init(|| Cluster::start("xa", 2, &MANY_CONNECTIONS))
+}
+
+/// A plain server to compare with, reached through `shard_port`. It is the first shard of [`xa_cluster`],
+/// which saves an idle cluster.
 pub fn plain() -> &'static Cluster {
-    static PLAIN: OnceLock<Cluster> = OnceLock::new();
-    PLAIN.get_or_init(|| Cluster::start("plain", 1, &[]))
+    xa_cluster()
+}
+
+/// Returns the transaction mode that is in effect on a proxy.
+pub async fn effective_mode(c: &mut Conn) -> String {
+    let rows: Vec<(String, String, String)> = c.query("SHOW PROXY STATUS").await.unwrap();
+    let row = rows.into_iter().find(|row| row.0 == "transaction_mode");
+    row.unwrap().1
 }
 
 /// Connects to a loopback port as root without a password.
@@ -207,9 +223,18 @@ pub async fn try_connect(
 /// Connects to the shared proxy, then creates and selects a new database. Returns the connection and the
 /// database name.
 pub async fn database() -> (Conn, String) {
+    new_database(shared()).await
+}
+
+/// Like [`database`], on [`xa_cluster`].
+pub async fn xa_database() -> (Conn, String) {
+    new_database(xa_cluster()).await
+}
+
+async fn new_database(cluster: &Cluster) -> (Conn, String) {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let name = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
-    let mut c = connect(shared().port).await;
+    let mut c = connect(cluster.port).await;
     c.query_drop(format!("CREATE DATABASE {name}"))
         .await
         .unwrap();

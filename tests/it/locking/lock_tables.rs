@@ -1,6 +1,6 @@
 //! LOCK TABLES on one or several shards, and DDL under it. Every lock wait ends on KILL or client disconnect.
 
-use crate::harness::cluster::{connect, database, error_of, shared};
+use crate::harness::cluster::{connect, database, error_of, shared, xa_cluster, xa_database};
 use crate::harness::wait::{
     IN_SLEEP, IN_TABLE_LOCK_WAIT, ShardMonitor, eventually, within_deadline,
 };
@@ -33,17 +33,30 @@ async fn dump_can_disable_keys_under_lock_tables() {
             format!("/*!40000 ALTER TABLE `{table}` ENABLE KEYS */"),
         ];
         run(&mut c, &sql.each_ref().map(|s| s.as_str())).await;
-        run(
-            &mut c,
-            &[&format!("ALTER TABLE {table} ADD COLUMN more INT")],
-        )
-        .await;
         run(&mut c, &["UNLOCK TABLES"]).await;
         let sum: Option<u32> = c
             .query_first(format!("SELECT SUM(n) FROM {table}"))
             .await
             .unwrap();
         assert_eq!(sum, Some(10), "{table}");
+    }
+}
+
+#[tokio::test]
+async fn every_kind_of_table_can_be_altered_under_lock_tables_in_mode_xa() {
+    let (mut c, _) = xa_database().await;
+    for rule in ["SINGLE", "HASH (id)", "REFERENCE"] {
+        let statements = [
+            &format!("CREATE TABLE t (id INT PRIMARY KEY) SHARD BY {rule}"),
+            "LOCK TABLES t WRITE",
+            "INSERT INTO t VALUES (1), (2), (3), (4)",
+            "ALTER TABLE t ADD COLUMN more INT DEFAULT 2",
+            "UNLOCK TABLES",
+        ];
+        run(&mut c, &statements).await;
+        let sum = c.query_first("SELECT SUM(more) FROM t").await.unwrap();
+        assert_eq!(sum, Some(8), "{rule}");
+        run(&mut c, &["DROP TABLE t"]).await;
     }
 }
 
@@ -64,7 +77,8 @@ async fn tables_on_several_shards_are_locked_on_all_of_them() {
     let counted: Vec<Row> = c.query("SELECT n FROM spread WHERE n = 1").await.unwrap();
     assert_eq!(counted.len(), 6, "the INSERT was rolled back completely");
     let (code, _) = error_of(&mut c, "INSERT INTO one VALUES (1)").await;
-    assert_eq!(code, 1099, "locked for reading");
+    // The server may first notice that the undo table is not locked.
+    assert!([1099, 1100].contains(&code), "locked for reading: {code}");
     // Another session blocks, whichever shard the row is on.
     let mut other = connect(shared().port).await;
     other.query_drop(format!("USE {db}")).await.unwrap();
@@ -218,7 +232,8 @@ async fn sessions(c: &mut Conn) -> Vec<u32> {
 
 #[tokio::test]
 async fn alter_runs_under_lock_tables_while_others_wait() {
-    let (mut c, db) = database().await;
+    // Mode `compensating` refuses DDL under LOCK TABLES.
+    let (mut c, db) = xa_database().await;
     let setup = [
         "CREATE TABLE one (id INT PRIMARY KEY)",
         "CREATE TABLE spread (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)",
@@ -236,7 +251,7 @@ async fn alter_runs_under_lock_tables_while_others_wait() {
     let mut readers = Vec::new();
     for table in ["one", "spread"] {
         let (mut other, sql) = (
-            connect(shared().port).await,
+            connect(xa_cluster().port).await,
             format!("SELECT * FROM {db}.{table}"),
         );
         let text = Some(Some(sql.clone()));

@@ -2,7 +2,7 @@
 //! log, and token login to the dashboard.
 
 use crate::client_protocol::malformed_packets::{Raw, TRACEPARENT};
-use crate::harness::cluster::{connect_as, shared, try_connect};
+use crate::harness::cluster::{connect_as, shared, try_connect, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::meta_node::MetaNodes;
 use crate::harness::ports::free_port;
@@ -57,7 +57,7 @@ fn http_receiver() -> (String, Receiver<Value>) {
 }
 
 fn proxy(name: &str, settings: &[(&str, &str)]) -> ProxyProcess {
-    let servers = servers_of(shared(), 2);
+    let servers = servers_of(xa_cluster(), 2);
     ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), settings)
 }
 
@@ -171,7 +171,7 @@ async fn alerts_are_emailed_unless_silenced() {
         ("SHARDWRIGHT_ALERTS__INSPECT_MINUTES", "0"),
     ];
     let proxy =
-        ProxyProcess::start_with_env("mailing", &servers_of(shared(), 2), &email, &settings);
+        ProxyProcess::start_with_env("mailing", &servers_of(xa_cluster(), 2), &email, &settings);
     let ctl = |args: &[&str]| {
         let all = [&["--token-file", &token, "alert"], args].concat();
         let (code, text) = crate::operation::shardctl::ctl_at(proxy.admin, &all);
@@ -241,7 +241,7 @@ async fn hanging_alert_receiver_does_not_delay_the_others() {
         ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
     ];
     let proxy =
-        ProxyProcess::start_with_env("hanging", &servers_of(shared(), 2), &email, &settings);
+        ProxyProcess::start_with_env("hanging", &servers_of(xa_cluster(), 2), &email, &settings);
     let mut c = client(&proxy).await;
     for _ in 0..150 {
         assert!(c.query_drop("SELECT nothing").await.is_err());

@@ -1,6 +1,8 @@
 //! Safeguards that keep DBA operations from causing damage.
 
-use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
+use crate::harness::cluster::{
+    Cluster, connect, connect_as, database, error_of, shared, xa_cluster,
+};
 use crate::operation::shardctl::{ctl_ok, refused};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
@@ -8,11 +10,10 @@ use mysql_async::{Row, Value};
 /// A server that holds the rows of one shard cannot serve as another shard.
 #[tokio::test]
 async fn one_server_cannot_serve_as_two_shards() {
-    let cluster = Cluster::start("place", 2, &[]);
+    let cluster = xa_cluster();
     let first = cluster.shard_port.to_string();
     let add = ["shard", "add", "s2", "127.0.0.1", "--port", &first, "--yes"];
-    refused(&cluster, &add, "the server holds the data of shard s1");
-    cluster.stop();
+    refused(cluster, &add, "the server holds the data of shard s1");
 }
 
 /// Otherwise only the client could end the transaction of a session whose user was dropped.

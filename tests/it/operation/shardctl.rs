@@ -1,6 +1,6 @@
 //! The `shardctl` command line, run against the admin port of a live cluster.
 
-use crate::harness::cluster::{Cluster, connect, plain};
+use crate::harness::cluster::{Cluster, connect, plain, xa_cluster};
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::admin_api::get;
 use mysql_async::Conn;
@@ -307,7 +307,7 @@ async fn shard_joins_a_running_cluster_and_inspect_reports_drift() {
 
 #[tokio::test]
 async fn proxy_detects_schema_drift_in_the_background() {
-    let servers = crate::harness::configured::servers_of(crate::harness::cluster::shared(), 1);
+    let servers = crate::harness::configured::servers_of(xa_cluster(), 1);
     let port = servers[0].port;
     let users = crate::security::logins::users();
     let often = [("SHARDWRIGHT_ADMIN__DRIFT_CHECK_S", "1")];

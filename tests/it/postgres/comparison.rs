@@ -52,7 +52,7 @@ pub async fn compare(
         run(c, &start).await;
     }
     assert_default_is_postgres(&mut ours).await;
-    let mut checker = Checker::new(&theirs);
+    let mut checker = Checker::new(&ours, &theirs).await;
     checker.add(Condition::Postgres);
     let is_mysql = checker.has(Condition::MySql);
     for line in &corpus.lines {

@@ -1,7 +1,7 @@
 //! AUTO_INCREMENT ids, which the proxy allocates in blocks: clients must see the same insert ids and
 //! LAST_INSERT_ID() behaviour as on a single server.
 
-use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared};
+use crate::harness::cluster::{connect, connect_as, database, error_of, plain, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
@@ -211,7 +211,7 @@ async fn existing_ids_cannot_be_declared_unique() {
 /// A restore inserts explicit ids; ids generated afterwards are higher.
 #[tokio::test]
 async fn restore_may_insert_explicit_ids() {
-    let proxy = ProxyProcess::start("restore", &servers_of(shared(), 2), &users());
+    let proxy = ProxyProcess::start("restore", &servers_of(xa_cluster(), 2), &users());
     let mut c = connect_as(proxy.port, "both", PASSWORD).await;
     let create = TENANTS.replace(" p ", " restored.p ");
     c.query_drop("CREATE DATABASE restored").await.unwrap();

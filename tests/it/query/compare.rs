@@ -146,7 +146,8 @@ impl Seen {
         out
     }
 
-    fn without_count(mut self) -> Seen {
+    /// Removes the number of affected rows.
+    pub fn without_count(mut self) -> Seen {
         if let Seen::Success { affected, .. } = &mut self {
             *affected = 0;
         }
@@ -264,7 +265,7 @@ impl Pair {
     /// Pairs a proxy connection with a server connection, and creates `database` on both.
     pub async fn between(ours: Conn, theirs: Conn, database: &str) -> Pair {
         let mut pair = Pair {
-            checker: Checker::new(&theirs),
+            checker: Checker::new(&ours, &theirs).await,
             ours,
             theirs,
             any_order: false,
@@ -286,12 +287,6 @@ impl Pair {
     #[cfg(feature = "mysql-server")]
     pub fn without_repeated_reads(mut self) -> Pair {
         self.runs = by_tier([1, 1], READ_RUNS);
-        self
-    }
-
-    /// For a proxy in mode `compensating`.
-    pub fn compensating(mut self) -> Pair {
-        self.checker.add(Condition::Compensating);
         self
     }
 

@@ -2,7 +2,7 @@
 //! of a value finds the same rows as on a single server.
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{connect, database, error_of, plain, shared};
+use crate::harness::cluster::{connect, database, error_of, plain, shared, xa_database};
 use mysql_async::prelude::Queryable;
 
 /// Protocol type codes of parameters.
@@ -489,7 +489,8 @@ async fn between_with_mixed_types_matches_a_single_server() {
 
 #[tokio::test]
 async fn rows_are_not_routed_by_a_value_that_the_server_replaces() {
-    let (mut c, _db) = database().await;
+    // Mode `compensating` cannot write MyISAM tables on several shards.
+    let (mut c, _db) = xa_database().await;
     let rows = |value: &dyn Fn(u32) -> String| {
         Vec::from_iter((1..30).map(|n| format!("({}, 1)", value(n)))).join(", ")
     };

@@ -10,7 +10,7 @@
 mod benchmarks;
 pub mod script;
 
-use crate::harness::cluster::{Cluster, connect, plain};
+use crate::harness::cluster::{Cluster, connect, plain, shared};
 use crate::query::compare::Seen;
 use crate::query::corpus::checker::{Checker, Execution};
 use crate::query::corpus::{Condition, Line};
@@ -159,7 +159,7 @@ impl ServerPair {
 
     /// Compares the reads and writes of the scripts named in `only`, or of all scripts if it is empty.
     async fn compare_scripts(mut self, shards: usize, samples: usize, only: &[&str]) {
-        let mut checker = Checker::new(&self.theirs);
+        let mut checker = Checker::new(&self.ours, &self.theirs).await;
         checker.add(Condition::Shards(shards));
         for script in Script::all(shards) {
             if !only.is_empty() && !only.contains(&script.name.as_str()) {
@@ -194,14 +194,19 @@ pub async fn on_mysql(ours: Conn, theirs: Conn) {
 }
 
 async fn compare(shards: usize, samples: usize, only: &[&str]) {
-    let cluster = Cluster::start(&format!("schemas_{shards}"), shards as u16, &[]);
+    let own;
+    let cluster = if shards == 2 {
+        shared()
+    } else {
+        own = Cluster::start(&format!("schemas_{shards}"), shards as u16, &[]);
+        &own
+    };
     let pair = ServerPair {
         ours: connect(cluster.port).await,
         theirs: connect(plain().shard_port).await,
         on_mysql: false,
     };
     pair.compare_scripts(shards, samples, only).await;
-    cluster.stop();
 }
 
 #[tokio::test]

@@ -31,8 +31,7 @@ pub const CORPORA: [StagedCorpus; 8] = [
     },
     StagedCorpus {
         name: "updates_with_triggers",
-        with_values: "refused on compensating: \
-            UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
+        with_values: "UPDATE t SET v = v + ?, touched = NULL ORDER BY k, id LIMIT ?",
     },
     StagedCorpus {
         name: "view_values",
@@ -66,7 +65,7 @@ async fn run(c: &mut Conn, list: &[&str]) {
 impl StagedCorpus {
     /// Runs the corpus on the servers of two sessions, and returns the violations.
     pub async fn compare(&self, ours: &Conn, theirs: &Conn) -> Vec<String> {
-        let mut checker = Checker::new(theirs);
+        let mut checker = Checker::new(ours, theirs).await;
         let is_mysql = checker.has(Condition::MySql);
         let mut lines = Corpus::file(self.name).lines;
         for sql in [self.with_values, "SELECT * FROM t ORDER BY 1, 2"] {

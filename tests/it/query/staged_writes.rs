@@ -1,7 +1,7 @@
 //! Staged writes, which run on temporary tables and are then applied to the shards. They are atomic whatever
 //! interrupts them.
 
-use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared};
+use crate::harness::cluster::{connect, connect_as, database, error_of, plain, shared, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::TestDir;
 use crate::query::compare::see;
@@ -229,7 +229,10 @@ async fn load_data_matches_a_single_server() {
 #[tokio::test]
 async fn writes_without_where_are_refused_if_configured() {
     let settings = [("SHARDWRIGHT_PROXY__ALLOW_WRITES_WITHOUT_WHERE", "false")];
-    let (servers, users) = (servers_of(shared(), 2), crate::security::logins::users());
+    let (servers, users) = (
+        servers_of(xa_cluster(), 2),
+        crate::security::logins::users(),
+    );
     let proxy = ProxyProcess::start_with_env("careful", &servers, &users, &settings);
     let mut c = connect_as(proxy.port, "native", crate::security::logins::PASSWORD).await;
     run(&mut c, &["CREATE DATABASE careful", "USE careful"]).await;

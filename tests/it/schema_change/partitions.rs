@@ -10,9 +10,6 @@ use mysql_async::prelude::Queryable;
 const TWO_RANGES: &str = "SHARD BY RANGE (k) \
     (PARTITION a VALUES LESS THAN (10) ON s1, PARTITION b VALUES LESS THAN (20) ON s2)";
 
-/// Lets a session write a table without a primary key on several shards, whatever the cluster's mode.
-const WITHOUT_UNDO_LOG: &str = "SET shardwright_transaction_mode = 'xa'";
-
 async fn code_of(c: &mut Conn, sql: &str) -> u16 {
     match c.query_drop(sql).await {
         Ok(()) => 0,
@@ -135,7 +132,6 @@ pub async fn compare_with_native_partitions(proxy: &mut Conn, single: &mut Conn)
         rows.sort();
         rows
     };
-    run(proxy, &[WITHOUT_UNDO_LOG]).await;
     for (columns, rule, values, statements) in CASES {
         let create = format!("CREATE TABLE t ({columns})");
         run(proxy, &[&format!("{create} SHARD BY {}", on_shards(rule))]).await;
@@ -414,7 +410,6 @@ async fn interval_creates_and_expires_partitions() {
     let setup = [
         &*table("t", "INTERVAL (1 DAY) PRECREATE 2"),
         &table("archive", "WITH t"),
-        WITHOUT_UNDO_LOG,
         "SET time_zone = '+00:00'",
         "INSERT INTO t VALUES (NOW() - INTERVAL 9 DAY, 1), (NOW() - INTERVAL 5 DAY, 2), \
          (NOW() + INTERVAL 1 DAY, 3)",

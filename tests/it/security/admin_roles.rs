@@ -2,7 +2,7 @@
 
 use crate::backups::fixture::Standalone;
 use crate::harness::bare_server::BareServer;
-use crate::harness::cluster::{connect, shared};
+use crate::harness::cluster::{connect, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::operation::admin_api::{cookie_of, csrf_token, form, http};
@@ -31,7 +31,7 @@ pub fn with_roles(name: &str, dir: &TestDir) -> (ProxyProcess, Vec<String>) {
     let mut settings: Vec<_> = settings.map(|((name, _), f)| (*name, f.as_str())).collect();
     let audit = dir.join("audit.log");
     settings.push(("SHARDWRIGHT_AUDIT__FILE", audit.to_str().unwrap()));
-    let servers = servers_of(shared(), 2);
+    let servers = servers_of(xa_cluster(), 2);
     let proxy =
         ProxyProcess::start_with_env(name, &servers, &crate::security::logins::users(), &settings);
     (proxy, files)

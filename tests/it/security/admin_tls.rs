@@ -1,6 +1,6 @@
 //! The admin port over TLS, as remote clients reach it.
 
-use crate::harness::cluster::shared;
+use crate::harness::cluster::xa_cluster;
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::{TestDir, secret_file};
 use rustls::{ClientConnection, StreamOwned};
@@ -35,7 +35,7 @@ fn admin_port_serves_tls_to_shardctl_and_browsers() {
         ("SHARDWRIGHT_ADMIN__TLS_KEY", &key),
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token),
     ];
-    let servers = servers_of(shared(), 2);
+    let servers = servers_of(xa_cluster(), 2);
     let proxy = ProxyProcess::start_with_env(
         "admin-tls",
         &servers,

@@ -1,7 +1,7 @@
 //! Auditing of DML by user and by table.
 
 use super::logins::{PASSWORD, users};
-use crate::harness::cluster::{connect_as, shared};
+use crate::harness::cluster::{connect_as, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::temp_dir::{TestDir, secret_file};
 use crate::harness::wait::eventually;
@@ -39,7 +39,8 @@ async fn dml_is_audited_by_table_and_by_user() {
         ("SHARDWRIGHT_AUDIT__FILE", file.to_str().unwrap()),
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token),
     ];
-    let proxy = ProxyProcess::start_with_env("dml-audit", &servers_of(shared(), 2), &users(), &env);
+    let proxy =
+        ProxyProcess::start_with_env("dml-audit", &servers_of(xa_cluster(), 2), &users(), &env);
     let set = |name, value| {
         ctl_at(
             proxy.admin,

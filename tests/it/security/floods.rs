@@ -1,7 +1,7 @@
 //! One client that sends many requests takes nothing from the others.
 
 use super::logins::{PASSWORD, users};
-use crate::harness::cluster::{connect_as, shared};
+use crate::harness::cluster::{connect_as, xa_cluster};
 use crate::harness::configured::{Netns, ProxyProcess, servers_of};
 use crate::harness::meta_node::{MetaNodes, ctl_in};
 use crate::harness::temp_dir::{TestDir, secret_file};
@@ -64,7 +64,7 @@ async fn slow_requests_block_neither_probes_nor_administrators() {
         // As if the clients sent one more byte before each timeout.
         ("SHARDWRIGHT_ADMIN__HEADER_TIMEOUT_MS", "3600000"),
     ];
-    let servers = servers_of(shared(), 1);
+    let servers = servers_of(xa_cluster(), 1);
     let proxy = ProxyProcess::start_with_env("slow-requests", &servers, &users(), &settings);
     connect_as(proxy.port, "native", PASSWORD).await;
     let head =
@@ -131,7 +131,7 @@ async fn a_user_neither_flushes_the_audit_log_nor_fills_the_disk() {
         "{}[audit]\nfile = '{dir}/audit.log'\nfile_bytes_max = 1000\n",
         users()
     );
-    let servers = servers_of(shared(), 1);
+    let servers = servers_of(xa_cluster(), 1);
     let proxy = ProxyProcess::start_at(
         &Netns::LOCAL,
         "audit-flood",

@@ -1,7 +1,7 @@
 //! Password authentication: each plugin and exchange, tested with raw packets and with every driver.
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{Cluster, shared};
+use crate::harness::cluster::{Cluster, xa_cluster};
 use crate::harness::configured::{ProxyProcess, Server, servers_of, verifiers};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, SslOpts};
@@ -27,7 +27,7 @@ pub fn users() -> String {
 
 /// Starts a proxy for one test. A static one would outlive the tests.
 fn proxy() -> ProxyProcess {
-    ProxyProcess::start("logins", &servers_of(shared(), 2), &users())
+    ProxyProcess::start("logins", &servers_of(xa_cluster(), 2), &users())
 }
 
 /// Logs in and runs a query, or returns the error code.

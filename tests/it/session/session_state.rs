@@ -16,7 +16,7 @@ async fn connect_to(port: u16, database: &str) -> Conn {
 #[tokio::test]
 async fn session_state_matches_a_single_server() {
     let ports = [shared().port, plain().shard_port];
-    let mut checker = Checker::new(&connect(ports[1]).await);
+    let mut checker = Checker::new(&connect(ports[0]).await, &connect(ports[1]).await).await;
     let lines = Corpus::file("session_state").lines;
     for script in lines.chunk_by(|a, b| a.paragraph == b.paragraph) {
         let database = format!("state{}", script[0].paragraph);

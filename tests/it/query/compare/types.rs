@@ -67,7 +67,13 @@ async fn every_column_type_reads_and_writes_the_same() {
             values[values.len() - 1]
         ))
         .await;
-        p.same(&format!("REPLACE INTO {t} VALUES (0, {})", values[0]))
+        // With undo triggers, replacing a row with an identical one counts twice.
+        let mark = if values.len() == 1 {
+            "differs on compensating: "
+        } else {
+            ""
+        };
+        p.same(&format!("{mark}REPLACE INTO {t} VALUES (0, {})", values[0]))
             .await;
         p.same(&format!("INSERT IGNORE INTO {t} VALUES (0, {})", values[0]))
             .await;

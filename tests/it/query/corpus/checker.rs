@@ -1,7 +1,7 @@
 //! Runs a statement on the proxy and on the reference server, and checks both responses against its marks.
 
 use super::{Claim, Condition, Corpus, Line};
-use crate::harness::cluster::{connect, plain, shared, transaction_mode};
+use crate::harness::cluster::{connect, effective_mode, plain, shared};
 use crate::postgres::{NOT_ON_POSTGRES, ON_PG1};
 use crate::query::compare::{Pair, Seen, see};
 use mysql_async::{Conn, Params};
@@ -31,16 +31,20 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// Creates a checker for shards of the same kind as `reference`, in the transaction mode of the run.
-    pub fn new(reference: &Conn) -> Checker {
+    /// Creates a checker for shards of the same kind as `reference`, in the transaction mode of `proxy`.
+    pub async fn new(proxy: &Conn, reference: &Conn) -> Checker {
         let mut conditions = match reference.server_version() {
             (8, 0, _) => vec![Condition::MySql, Condition::MySql80],
             (8, ..) => vec![Condition::MySql],
             (9, ..) => vec![Condition::MySql, Condition::MySql9],
             _ => vec![Condition::MariaDb],
         };
-        if transaction_mode().is_some_and(|mode| mode == "compensating") {
-            conditions.push(Condition::Compensating);
+        if conditions.contains(&Condition::MariaDb) {
+            // In another session, so that the compared ones have the same history.
+            let mut session = Conn::new(proxy.opts().clone()).await.unwrap();
+            if effective_mode(&mut session).await == "compensating" {
+                conditions.push(Condition::Compensating);
+            }
         }
         Checker {
             conditions,

@@ -1,10 +1,5 @@
 //! Bounds the share of random statements that the proxy refuses: a refused statement tests nothing.
 
-use crate::harness::cluster::transaction_mode;
-
-/// The additional percentage for a run in mode `compensating`, which refuses some writes on participants.
-const COMPENSATING_PERCENT: usize = 12;
-
 /// How many statements were compared, and how many the proxy refused instead.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Tally {
@@ -22,10 +17,7 @@ impl std::ops::AddAssign for Tally {
 impl Tally {
     /// Asserts that at most `percent` percent of the statements were refused. Callers pass a little more
     /// than the rate that their usual seeds give.
-    pub fn check_refusals(self, mut percent: usize) {
-        if transaction_mode().is_some_and(|mode| mode == "compensating") {
-            percent += COMPENSATING_PERCENT;
-        }
+    pub fn check_refusals(self, percent: usize) {
         println!("{self:?}");
         let all = self.compared + self.refused;
         assert!(
