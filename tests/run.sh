@@ -63,7 +63,6 @@ on_mysql() {
 
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
-compensating   the SQL comparison and client suites in transaction mode compensating
 transactions   workloads under lost messages, kills and freezes, 4 rounds
 commit-steps   100 faults at each step of COMMIT, as a table
 tpcc           50 kills under TPC-C in each mode, network partitions, time to resolve
@@ -87,10 +86,6 @@ soak_part() {
   local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
-    compensating)
-      SHARDWRIGHT_TRANSACTION_MODE=compensating \
-        run "$1" "--test it" "${no_downloads[@]}" query:: client_protocol:: \
-        $(sed -n 's/^[a-z]/--skip &/p' tests/compare/skipped_in_compensating.txt) ;;
     transactions) run "$1" "$it" atomic:: --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;

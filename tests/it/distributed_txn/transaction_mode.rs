@@ -1,7 +1,7 @@
 //! The cluster's transaction mode: what selects it, and how clients fare when it is `compensating`.
 
 use crate::client_protocol::malformed_packets::Raw;
-use crate::harness::cluster::{Cluster, connect, effective_mode, error_of, plain};
+use crate::harness::cluster::{Cluster, connect, effective_mode, error_of, plain, shared};
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::json;
 use crate::query::compare::Pair;
@@ -52,6 +52,12 @@ async fn first_transactions(cluster: &Cluster, table: &str, first_id: u32) {
         running.spawn(async move { run(&mut c, &[&insert, "COMMIT"]).await });
     }
     running.join_all().await;
+}
+
+#[tokio::test]
+async fn the_shared_cluster_compensates() {
+    let mut c = connect(shared().port).await;
+    assert_eq!(effective_mode(&mut c).await, "compensating");
 }
 
 #[tokio::test]

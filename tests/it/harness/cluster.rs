@@ -1,10 +1,11 @@
-//! Test clusters: a shared two-shard quickstart, and a plain server to compare results with.
+//! Test clusters: a shared one in the production shape, one for mode `xa`, and a plain server to compare with.
 
 use crate::harness::ports::{free_block, free_port};
 use crate::harness::temp_dir::{TestDir, run_dir};
 use crate::harness::wait::DEADLINE;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
@@ -169,10 +170,36 @@ pub fn transaction_mode() -> Option<String> {
     std::env::var("SHARDWRIGHT_TRANSACTION_MODE").ok()
 }
 
-/// The cluster that most tests share.
+/// The cluster that most tests share: two proxies, and two shards with a replica each, hence mode
+/// `compensating`. The name of the calling thread, which is that of the test, selects the proxy.
 pub fn shared() -> &'static Cluster {
-    static SHARED: OnceLock<Cluster> = OnceLock::new();
-    SHARED.get_or_init(|| Cluster::start("shared", 2, &["--tls-self-signed"]))
+    static PROXIES: OnceLock<[Cluster; 2]> = OnceLock::new();
+    let proxies = PROXIES.get_or_init(start_shared);
+    let mut hasher = DefaultHasher::new();
+    std::thread::current().name().hash(&mut hasher);
+    &proxies[hasher.finish() as usize % proxies.len()]
+}
+
+fn start_shared() -> [Cluster; 2] {
+    let options = [
+        ["--replicas", "1"],
+        ["--meta", "1"],
+        MANY_CONNECTIONS,
+        // Every open table holds its parsed undo triggers, also after its test has ended.
+        ["--shard-option", "table-open-cache=600"],
+        ["--shard-option", "table-open-cache-instances=1"],
+    ];
+    let tls = "--tls-self-signed";
+    let first = Cluster::start("shared", 2, &[options.as_flattened(), &[tls]].concat());
+    // Nothing fails here, so a process that does not respond is only waiting for the CPU.
+    first.set("failover_after_ms", &DEADLINE.as_millis().to_string());
+    first.set("fence_after_ms", "3600000");
+    first.set("lease_ms", "60000");
+    let dir = TestDir::new("shared-proxy");
+    // Tests look up the servers in the directory of either proxy.
+    std::os::unix::fs::symlink(first.dir.join("shards"), dir.join("shards")).unwrap();
+    let second = Cluster::start_in(dir, 2, &["--join", first.dir.to_str().unwrap(), tls]);
+    [first, second]
 }
 
 /// A shared cluster without replicas, for tests that need mode `xa`. Proxies with a catalog of their own use
