@@ -5,6 +5,7 @@ use crate::harness::cluster::{Cluster, connect, effective_mode, error_of, plain,
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::json;
 use crate::query::compare::Pair;
+use crate::query::corpus::Corpus;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -118,7 +119,8 @@ async fn statements_that_need_mode_xa_agree_with_a_single_server() {
         let ours = connect(cluster.port).await;
         let theirs = connect(plain().shard_port).await;
         let mut pair = Pair::between(ours, theirs, &format!("xa_{name}")).await;
-        pair.file(name).await;
+        let rename = |sql: &str| sql.replace(&format!(" {name}."), &format!(" xa_{name}."));
+        pair.run(&Corpus::file(name).map(rename)).await;
         pair.check(15);
     }
     cluster.stop();

@@ -1,4 +1,4 @@
-//! Test clusters: a shared one in the production shape, one for mode `xa`, and a plain server to compare with.
+//! Test clusters: a shared one in the production shape, one for mode `xa`, and a plain server.
 
 use crate::harness::ports::{free_block, free_port};
 use crate::harness::temp_dir::{TestDir, run_dir};
