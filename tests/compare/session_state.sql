@@ -272,10 +272,10 @@ CREATE PROCEDURE cursors () BEGIN DECLARE x INT; DECLARE c CURSOR FOR SELECT 1 U
 CALL cursors()
 SELECT 1
 CREATE PROCEDURE ins () BEGIN INSERT INTO t (b) VALUES (5), (6); SELECT * FROM t; END
-differs on compensating: CALL ins()
+CALL ins()
 SELECT LAST_INSERT_ID(), FOUND_ROWS()
 CREATE PROCEDURE only_ins () INSERT INTO t (b) VALUES (7)
-differs on compensating: CALL only_ins()
+CALL only_ins()
 SELECT LAST_INSERT_ID()
 again
 CREATE DATABASE session_state_gone
