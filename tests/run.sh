@@ -74,7 +74,7 @@ backup         10 restores to random times in each mode and on MySQL 8.4; S3; ph
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
-applications   Gitea, MediaWiki, Django, and dump and archive tools (needs micromamba)
+applications   Gitea, MediaWiki, Django, Spring Batch, and dump and archive tools (needs micromamba)
 package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
 ansible        install, upgrade and scale-out on four containers, under transfers (needs root)
 helm           the chart on a real Kubernetes API server, with pods run from the image (needs micromamba, root)
@@ -86,7 +86,9 @@ soak_part() {
   local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
   case $1 in
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
-    transactions) run "$1" "$it" atomic:: --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
+    transactions)
+      run "$1" "$it" atomic:: ordinary_schemas:: \
+        --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.

@@ -13,9 +13,10 @@ use std::process::Command;
 const DRIVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/applications");
 const SHARDS: u16 = 3;
 
-/// Starts a cluster, declares the rules of the application `name`, and runs its driver.
-async fn drive(name: &str) -> Cluster {
-    let cluster = Cluster::start(name, SHARDS, &[]);
+/// Starts a cluster, declares the rules of the application `name`, and runs its driver. `options` are
+/// further quickstart arguments.
+async fn drive(name: &str, options: &[&str]) -> Cluster {
+    let cluster = Cluster::start(name, SHARDS, options);
     let rules = std::fs::read_to_string(format!("{DRIVERS}/{name}/rules.sql")).unwrap();
     let mut c = connect(cluster.port).await;
     let create = format!("CREATE DATABASE {name}");
@@ -72,8 +73,8 @@ async fn assert_spread(cluster: &Cluster, table: &str) {
 }
 
 /// Runs an application, which may hide failed statements from its driver.
-async fn runs_without_refusals(name: &str) {
-    let cluster = drive(name).await;
+async fn runs_without_refusals(name: &str, options: &[&str]) {
+    let cluster = drive(name, options).await;
     let metrics = get(cluster.admin, "/metrics");
     let is_counter = |line: &&str| line.starts_with("shardwright_statements_refused_total");
     // A single server also reports mistakes, such as the duplicate names.
@@ -88,17 +89,17 @@ async fn runs_without_refusals(name: &str) {
 
 #[tokio::test]
 async fn gitea_installs_and_works() {
-    runs_without_refusals("gitea").await;
+    runs_without_refusals("gitea", &[]).await;
 }
 
 #[tokio::test]
 async fn mediawiki_installs_and_works() {
-    runs_without_refusals("mediawiki").await;
+    runs_without_refusals("mediawiki", &[]).await;
 }
 
 #[tokio::test]
 async fn django_auth_installs_and_works() {
-    runs_without_refusals("django").await;
+    runs_without_refusals("django", &[]).await;
 }
 
 #[tokio::test]
@@ -121,10 +122,15 @@ async fn django_auth_installs_and_works_on_postgresql() {
     }
 }
 
+#[tokio::test]
+async fn spring_batch_runs_jobs_on_shards_with_replicas() {
+    runs_without_refusals("spring_batch", &["--replicas", "1"]).await;
+}
+
 /// These tools also try statements for a single server, and continue when they are refused.
 #[tokio::test]
 async fn dump_and_archive_tools_copy_rows_with_their_ids() {
-    let cluster = drive("tools").await;
+    let cluster = drive("tools", &[]).await;
     for table in ["restored.purchase", "loaded.purchase"] {
         assert_spread(&cluster, table).await;
     }

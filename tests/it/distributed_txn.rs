@@ -9,6 +9,7 @@ pub mod isolation;
 pub mod lost_commit;
 pub mod lost_locks;
 pub mod manual_resolution;
+pub mod ordinary_schemas;
 pub mod transaction_mode;
 pub mod undo;
 pub mod undo_triggers;

@@ -25,6 +25,7 @@ mod mode;
 pub mod orphans;
 pub mod recovery;
 pub mod recovery_service;
+pub mod restricted_tables;
 pub mod undo;
 mod xid;
 

@@ -24,13 +24,14 @@ fn is_behind(p: &ProxyView, epoch: u64) -> bool {
 pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let mut out = Vec::new();
     shards(cluster, &mut out).await;
-    out.extend(crate::transaction_mode::inspect(cluster).await);
     // Concurrently, because each may use up its time limit.
-    let (orphans, misplaced, disks) = tokio::join!(
+    let (mode, orphans, misplaced, disks) = tokio::join!(
+        crate::transaction_mode::inspect(cluster),
         crate::orphans::inspect(cluster),
         crate::misplaced_rows::inspect(cluster),
         crate::disks::inspect(cluster)
     );
+    out.extend(mode);
     out.extend(orphans.into_iter().chain(misplaced).chain(disks));
     out.extend(crate::backups::inspect(cluster).await);
     out.extend(certificates::inspect_proxies(cluster).await);

@@ -105,7 +105,7 @@ async fn add(
     })?;
     notes.extend(effects(found, admission));
     if !catalog.has_replicas() {
-        notes.extend(changes_with_replica(cluster, &catalog));
+        notes.extend(changes_with_replica(cluster, &catalog).await);
     }
     let command = command(admission == Admission::Provision);
     Ok((Change::Catalog(command), notes))

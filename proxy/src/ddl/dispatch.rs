@@ -127,6 +127,7 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     executor.has_query = has_query;
     executor.run(ddl, run).await?;
     executor.warn_of_broken_routines(run);
+    Box::pin(executor.warn_if_restricted(ddl, run)).await;
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
 }

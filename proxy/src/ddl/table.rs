@@ -10,5 +10,6 @@ pub(crate) mod create_select_session;
 pub(crate) mod drop_rename;
 pub(crate) mod foreign_keys;
 pub(crate) mod maintenance;
+mod restriction_warning;
 pub(crate) mod sequences;
 pub(crate) mod temporary;

@@ -143,21 +143,24 @@ async fn tables_that_cannot_be_undone_are_refused_at_the_statement() {
     let (mut c, _, [a, b]) = session("refusals").await;
     run(
         &mut c,
-        &["CREATE TABLE no_key (id INT, v INT) SHARD BY HASH (id)"],
+        &["CREATE TABLE history (id INT, v INT) WITH SYSTEM VERSIONING SHARD BY HASH (id)"],
     )
     .await;
     run(&mut c, &["BEGIN"]).await;
-    run(&mut c, &[&format!("INSERT INTO no_key VALUES ({a}, 1)")]).await;
-    let second = format!("INSERT INTO no_key VALUES ({b}, 1)");
+    run(&mut c, &[&format!("INSERT INTO history VALUES ({a}, 1)")]).await;
+    let second = format!("INSERT INTO history VALUES ({b}, 1)");
     let (code, text) = error_of(&mut c, &second).await;
-    assert!(code == 1235 && text.contains("no primary key"), "{text}");
+    assert!(code == 1235 && text.contains("system-versioned"), "{text}");
     // The transaction continues.
     run(
         &mut c,
         &[&format!("INSERT INTO t VALUES ({b}, 1)"), "COMMIT"],
     )
     .await;
-    assert_eq!(number(&mut c, "SELECT COUNT(*) FROM no_key").await, Some(1));
+    assert_eq!(
+        number(&mut c, "SELECT COUNT(*) FROM history").await,
+        Some(1)
+    );
     assert_eq!(number(&mut c, "SELECT COUNT(*) FROM t").await, Some(1));
 }
 

@@ -3,7 +3,7 @@
 use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, effective_mode, error_of, plain, shared};
 use crate::harness::wait::eventually;
-use crate::operation::shardctl::json;
+use crate::operation::shardctl::{ctl_at, json};
 use crate::query::compare::Pair;
 use crate::query::corpus::Corpus;
 use crate::schema_change::stored_objects::run;
@@ -55,6 +55,66 @@ async fn first_transactions(cluster: &Cluster, table: &str, first_id: u32) {
     running.join_all().await;
 }
 
+/// Statements in order, each with the reason in its warning. The third word names the table.
+const ANNOUNCED: [(&str, Option<&str>); 9] = [
+    (
+        "CREATE TABLE d.ordinary (period INT, b INT, CHECK (period < b))",
+        None,
+    ),
+    (
+        "CREATE TABLE d.files (id INT) ENGINE = MyISAM",
+        Some("MyISAM"),
+    ),
+    ("CREATE TABLE IF NOT EXISTS d.files (id INT)", None),
+    (
+        "CREATE TABLE d.history (id INT) WITH SYSTEM VERSIONING",
+        Some("system-versioned"),
+    ),
+    (
+        "CREATE TABLE d.similar LIKE d.history",
+        Some("system-versioned"),
+    ),
+    (
+        "CREATE TABLE d.stays (s DATE, e DATE) SHARD BY SINGLE ON s2",
+        None,
+    ),
+    (
+        "ALTER TABLE d.stays ADD PERIOD FOR p (s, e)",
+        Some("a period"),
+    ),
+    (
+        "CREATE TABLE d.hours (t TIMESTAMP NULL, g INT AS (HOUR(t)), KEY (g))",
+        Some("column g"),
+    ),
+    (
+        "CREATE TABLE d.tree (id INT KEY, up INT, FOREIGN KEY (up) REFERENCES d.tree (id) ON DELETE CASCADE)",
+        Some("cycle"),
+    ),
+];
+
+async fn restricted_tables_are_announced(cluster: &Cluster, c: &mut Conn) {
+    for (sql, why) in ANNOUNCED {
+        run(c, &[sql]).await;
+        let warnings: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
+        let warning = warnings.iter().find(|w| w.2.contains("compensating"));
+        match (warning, why) {
+            (None, None) => {}
+            (Some((_, _, text)), Some(why)) if text.contains(why) => {}
+            _ => panic!("{sql}: {warnings:?}"),
+        }
+    }
+    let (_, report) = ctl_at(cluster.admin, &["inspect", "--markdown"]);
+    for (sql, why) in ANNOUNCED {
+        let Some(why) = why else { continue };
+        let table = sql.split(' ').nth(2).unwrap();
+        let is_listed = report
+            .lines()
+            .any(|line| line.contains(table) && line.contains(why));
+        assert!(is_listed, "{table}: {report}");
+    }
+    assert!(!report.contains("changes to d.ordinary"), "{report}");
+}
+
 #[tokio::test]
 async fn the_shared_cluster_compensates() {
     let mut c = connect(shared().port).await;
@@ -69,6 +129,7 @@ async fn replica_in_the_catalog_selects_compensation_and_refuses_xa() {
     run(&mut c, &["CREATE DATABASE d"]).await;
     create_accounts(&mut c, "d.t").await;
     first_transactions(&cluster, "d.t", 1).await;
+    restricted_tables_are_announced(&cluster, &mut c).await;
 
     let (code, text) = error_of(&mut c, "SET shardwright_transaction_mode = xa").await;
     assert!(code == 1235 && text.contains("xa_with_replicas"), "{text}");

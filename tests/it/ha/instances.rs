@@ -78,6 +78,9 @@ async fn a_replica_is_listed_removed_and_adopted_again() {
     ctl_ok(&cluster, &["instance", "remove", "s1-2", "--force"]);
     assert_eq!(listed(&cluster, "name"), ["s1-1"]);
     c.query_drop("CREATE DATABASE d").await.unwrap();
+    let versioned = "CREATE TABLE d.history (id INT PRIMARY KEY) WITH SYSTEM VERSIONING";
+    c.query_drop(versioned).await.unwrap();
+    assert_eq!(c.get_warnings(), 0);
 
     let port = std::fs::read_to_string(cluster.dir.join("replicas/s1-2/port")).unwrap();
     let add = [
@@ -92,6 +95,7 @@ async fn a_replica_is_listed_removed_and_adopted_again() {
     ];
     let planned = ctl_ok(&cluster, &[&add[..], &["--dry-run"]].concat());
     assert!(planned.contains("keeps its data"), "{planned}");
+    assert!(planned.contains("system-versioned"), "{planned}");
     assert_eq!(listed(&cluster, "name"), ["s1-1"]);
     ctl_ok(&cluster, &add);
     assert_eq!(listed(&cluster, "zone"), ["", "east"]);

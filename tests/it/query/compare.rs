@@ -192,11 +192,16 @@ pub async fn see(c: &mut Conn, sql: &str, prepared: bool, params: Params, sorted
         Ok(mut seen) => {
             if let Seen::Success { warnings, .. } = &mut seen
                 && *warnings > 0
-                && sql.to_ascii_uppercase().contains("CREATE ")
+                && ["CREATE ", "ALTER "]
+                    .iter()
+                    .any(|verb| sql.to_ascii_uppercase().contains(verb))
             {
-                // Only the proxy has a reason to warn of a table that cannot be resharded.
+                // Only the proxy has a reason to warn of a table that cannot be resharded or undone.
                 let all: Vec<(String, u16, String)> = c.query("SHOW WARNINGS").await.unwrap();
-                let own = all.iter().filter(|w| w.2.contains("cannot be resharded"));
+                let own = all.iter().filter(|w| {
+                    w.2.contains("cannot be resharded")
+                        || w.2.starts_with("In transaction mode compensating")
+                });
                 *warnings -= own.count() as u16;
             }
             seen

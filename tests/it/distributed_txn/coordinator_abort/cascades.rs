@@ -73,26 +73,22 @@ async fn delete_is_refused_if_its_cascade_could_not_be_undone() {
     let key = "p INT, FOREIGN KEY (p) REFERENCES parent (id)";
     let tables = [
         "parent (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES parent (id) ON DELETE CASCADE)",
-        &format!("keyless ({key} ON DELETE CASCADE)"),
-        &format!("nulled (id INT PRIMARY KEY, {key} ON DELETE SET NULL)"),
-        &format!("watched (id INT PRIMARY KEY, {key} ON DELETE CASCADE)"),
+        &format!("reserved (undo_seq INT, {key} ON DELETE CASCADE)"),
+        &format!("nulled (undo_seq INT PRIMARY KEY, {key} ON DELETE SET NULL)"),
         &format!("goes (id INT PRIMARY KEY, {key} ON DELETE CASCADE)"),
         &format!("stays (id INT PRIMARY KEY, {key})"),
     ];
     let rows = [
         "INSERT INTO parent (id) VALUES (1), (2), (3), (4), (5)",
         "INSERT INTO parent VALUES (6, 4)",
-        "INSERT INTO keyless VALUES (1)",
+        "INSERT INTO reserved VALUES (1, 1)",
         "INSERT INTO nulled VALUES (1, 2)",
-        "INSERT INTO watched VALUES (1, 3)",
         "INSERT INTO goes SELECT id, id FROM parent WHERE id < 6",
         "INSERT INTO stays VALUES (1, 5)",
     ];
     let ([mut a, _, mut second], _alone) = fixture_with(&tables, &rows).await;
-    let trigger = "CREATE TRIGGER watch BEFORE DELETE ON watched FOR EACH ROW SET @seen = 1";
-    run(&mut second, &[trigger]).await;
     run(&mut a, &BEGIN_S1).await;
-    for (id, expected) in [(1, 1235), (2, 1235), (3, 1235), (4, 1235), (5, 1451)] {
+    for (id, expected) in [(1, 1235), (2, 1235), (4, 1235), (5, 1451)] {
         let delete = format!("DELETE IGNORE FROM parent WHERE id = {id}");
         let (code, text) = error_of(&mut a, &delete).await;
         assert_eq!(code, expected, "{id}: {text}");

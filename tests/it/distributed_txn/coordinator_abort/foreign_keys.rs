@@ -34,14 +34,14 @@ pub(super) async fn fixture_with(tables: &[&str], rows: &[&str]) -> FkFixture {
     ([a, b, second], alone)
 }
 
-/// Parent 1 has a child in `kept`, parent 2 in `goes`. `notes` has no primary key and therefore no undo log.
+/// Parent 1 has a child in `kept`, parent 2 in `goes`. `notes` has a reserved column name, so no undo log.
 async fn fixture() -> FkFixture {
     let tables = [
         "parent (id INT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT)",
         "kept (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id))",
         "goes (id INT PRIMARY KEY, p INT, v INT, \
          FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
-        "notes (name CHAR(20), FOREIGN KEY (name) REFERENCES parent (name))",
+        "notes (name CHAR(20), undo_seq INT INVISIBLE, FOREIGN KEY (name) REFERENCES parent (name))",
         "tree (id INT UNSIGNED PRIMARY KEY, up INT ZEROFILL, FOREIGN KEY (up) REFERENCES tree (id))",
     ];
     let rows = [
