@@ -440,7 +440,8 @@ impl ServerConn {
         let leaves_session = std::mem::take(&mut self.leaves_session);
         if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {
             if runs_no_code
-                && wire::session_state::is_trigger_side_effect(state, self.database.as_deref())
+                // After a result set, such as that of RETURNING, the flag comes without details.
+                && (state.is_empty() || wire::session_state::is_trigger_side_effect(state, self.database.as_deref()))
             {
                 return;
             }

@@ -43,7 +43,7 @@ impl InstanceConn {
                 self.detach().await?;
                 if self.mariadb {
                     // A lock-check bypass does not cover the lock records that replication has brought.
-                    let grants_bypass = format!("ID = IS_USED_LOCK({})", bypass_lock_name());
+                    let grants_bypass = format!("ID = IS_USED_LOCK({})", bypass_lock_name("ID"));
                     self.kill_matching(&grants_bypass).await?;
                 } else {
                     // It would refuse the replicas' accounts.

@@ -51,12 +51,15 @@ pub fn is_change(raw: &[u8]) -> bool {
 
 /// True if the only named change is the database being set back to `database`. Servers report this when a
 /// trigger of another database ran, or when the connection loads a trigger for the first time. Also ignores
-/// the variable that the global row lock check's triggers set for their own statements only, which servers
+/// the variables that the global row lock check sets for its own statements only, which servers
 /// report anyway.
 pub fn is_trigger_side_effect(raw: &[u8], database: Option<&str>) -> bool {
     let back = StateEntry::Database(database.unwrap_or_default().as_bytes());
     let harmless = |e: &StateEntry<'_>| match e {
-        StateEntry::Variable(name, _) => *name == b"innodb_snapshot_isolation",
+        StateEntry::Variable(name, _) => matches!(
+            *name,
+            b"innodb_snapshot_isolation" | b"max_sp_recursion_depth"
+        ),
         _ => *e == back || *e == StateEntry::Changed,
     };
     entries(raw).is_ok_and(|list| !list.is_empty() && list.iter().all(harmless))

@@ -92,7 +92,6 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_syntax(s, ddl, run).await?;
     let origin = ownership::origin(s, ddl, run, is_repeatable(ddl, run));
     s.client.ddl.origin = Some(Box::new(origin));
-    s.client.ddl.removes_tables = removes_tables(ddl);
     s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
@@ -130,18 +129,6 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     Box::pin(executor.warn_if_restricted(ddl, run)).await;
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
-}
-
-/// Returns true if the statement drops, replaces or renames tables.
-fn removes_tables(ddl: &Ddl) -> bool {
-    match ddl {
-        Ddl::DropTable { .. } | Ddl::DropDatabase { .. } | Ddl::RenameTable { .. } => true,
-        Ddl::CreateTable(t) => t.or_replace,
-        Ddl::AlterTable { actions, .. } => actions
-            .iter()
-            .any(|a| matches!(a, AlterAction::RenameTo(_))),
-        _ => false,
-    }
 }
 
 /// Returns false if the statement discards data and may leave the schema as it was, so that nobody can tell

@@ -274,6 +274,7 @@ impl Branches {
         let participant = self.name_writer(worker, client, shard)?;
         let logged_tables = if matches!(participant, Some(BranchName::UndoLogged(_))) {
             // Boxed so that the futures of other writes do not include the state of a shard login.
+            Box::pin(self.add_stored_writes(worker, client, shard)).await?;
             Box::pin(self.set_up_undo_log(worker, shard)).await?
         } else {
             Rc::default()

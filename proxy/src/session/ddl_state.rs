@@ -28,8 +28,6 @@ pub(crate) struct DdlState {
     pub changed: Vec<TableName>,
     /// Objects whose undo logs the statement has dropped or outdated, even if it then failed.
     pub outdated_undo_logs: Vec<TableName>,
-    /// The statement drops, replaces or renames tables, so that nothing of their undo logs can be reused.
-    pub removes_tables: bool,
     /// The command that will add the table of CREATE TABLE ... SELECT to the catalog. Until then only this
     /// session sees the table.
     pub filling: Option<Box<Command>>,

@@ -1,7 +1,7 @@
 //! Sets up undo logs ahead of time and retains them, while the cluster's settings ask for it.
 //!
 //! A transaction cannot always do that itself. CREATE TRIGGER waits for every transaction that has used the
-//! table, including the one that needs the trigger, and an older snapshot cannot use a new lock table.
+//! table, including the one that needs the trigger.
 
 use super::Worker;
 use super::undo_invalidation::{OutdatedLogs, with_dependents};
@@ -139,8 +139,8 @@ impl Worker {
         };
         let login = handle.privileged_login();
         let mut conn = self.undo_connection(login).await?;
-        if pass != Pass::Restore && !self.renew_undo_logs(&mut conn, shard, &mut tables).await? {
-            return Ok(false);
+        if pass != Pass::Restore {
+            self.renew_undo_logs(&mut conn, shard, &mut tables).await?;
         }
         let mut is_complete = true;
         for table in &tables {
@@ -156,7 +156,7 @@ impl Worker {
         conn: &mut ServerConn,
         shard: ShardId,
         tables: &mut Vec<TableName>,
-    ) -> Result<bool, ShardError> {
+    ) -> Result<(), ShardError> {
         let catalog = self.catalog();
         let retention = self.shared.transactions.undo_log_retention();
         let found = UndoTable {
@@ -165,9 +165,7 @@ impl Worker {
             state: UndoLogState::Unverified,
         };
         let all = tables.clone();
-        if !renew_all(conn, retention, tables).await? {
-            return Ok(false);
-        }
+        renew_all(conn, retention, tables).await?;
         let missing = BTreeSet::from_iter(tables.iter());
         let outdated = OutdatedLogs::between(&catalog, &self.catalog());
         for table in all.iter().filter(|table| !missing.contains(table)) {
@@ -175,6 +173,6 @@ impl Worker {
                 self.undo_tables.put(table, found);
             }
         }
-        Ok(true)
+        Ok(())
     }
 }

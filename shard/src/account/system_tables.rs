@@ -64,9 +64,10 @@ pub fn lock_name(what: &str) -> String {
     format!("LEFT(SHA2(CONCAT('shardwright_{what}_', {cluster}), 256), 60)")
 }
 
-/// Like [`lock_name`], for the lock of the connection that grants the lock-check bypass (`txn::undo`).
-pub fn bypass_lock_name() -> String {
-    lock_name("bypass")
+/// Returns an SQL expression for the named lock which shows that a connection grants the lock-check bypass
+/// (`txn::undo`). `connection_id` is an SQL expression too.
+pub fn bypass_lock_name(connection_id: &str) -> String {
+    format!("CONCAT('shardwright_bypass_', {connection_id})")
 }
 
 /// Creates the system tables, for setups with a single shard account.

@@ -349,12 +349,12 @@ async fn orphaned_branch_is_undone_and_conflicts_need_manual_resolution() {
     })
     .await;
     wait_for_listing(&mut c, &gid, None).await;
-    let locks = crate::distributed_txn::undo::fixture::lock_table_of(&mut second, "t").await;
-    let dirty_write = [
-        &*format!("DELETE FROM {locks} WHERE gid IS NOT NULL"),
-        &*format!("UPDATE t SET v = 9 WHERE id = {b}"),
-    ];
+    let locks = crate::distributed_txn::undo::fixture::LOCK_TABLE;
     for (end, decision, left) in [("2", "UNDO", 1), ("3", "KEEP", 9)] {
+        let dirty_write = [
+            &*format!("DELETE FROM {locks} WHERE gid = X'0000000000ff00000001{end:0>12}'"),
+            &*format!("UPDATE t SET v = 9 WHERE id = {b}"),
+        ];
         let gid = leave_in_doubt(&mut second, end, &write, &dirty_write).await;
         wait_for_listing(
             &mut c,

@@ -23,8 +23,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The transaction modes that guarantee atomicity.
 pub const MODES: [&str; 2] = ["xa", "compensating"];
 
-/// The calling test's private cluster. To find one table's triggers, a server scans all its triggers, which
-/// on a shared cluster would include those left by other tests.
+/// The calling test's private cluster. The tests count and delete the lock records of a whole server.
 fn cluster() -> Arc<Cluster> {
     thread_local! {
         static OWN: Arc<Cluster> = Arc::new(Cluster::start("aborted", 2, &[]));

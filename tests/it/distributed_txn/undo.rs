@@ -14,8 +14,7 @@ use txn::undo::setup::{self, UndoSetup};
 use txn::undo::{ConflictPolicy, UndoOutcome, driver};
 
 fn mariadb() -> Account<'static> {
-    // Each test gets its own server, because setting up an undo log reads all triggers on the server. There
-    // is no proxy, because its recovery would lock the test's provisional branches.
+    // There is no proxy, because its recovery would lock the test's provisional branches.
     thread_local! {
         static SERVER: BareServer = BareServer::start("undo");
     }

@@ -83,7 +83,7 @@ async fn undo_triggers_are_hidden_from_listings() {
         &format!("INSERT INTO bodies {bodies}"),
         "SELECT * FROM bodies",
         "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shardwright_sys' \
-         AND TABLE_NAME LIKE 'guard%'",
+         AND TABLE_NAME LIKE 'row_lock'",
         // With this table, the listings of two shards are merged.
         "CREATE TABLE far (id INT) SHARD BY SINGLE ON s2",
         "SHOW TRIGGERS",

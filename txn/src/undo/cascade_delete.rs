@@ -211,7 +211,7 @@ impl<'f> Cascade<'f> {
         let count = |table: &TableName, rows: String| {
             let table = table.quoted();
             format!(
-                "SELECT COUNT(*) INTO matched FROM {table} AS {READ}{rows} LIMIT 1 LOCK IN SHARE MODE; "
+                "SET matched = (SELECT COUNT(*) FROM {table} AS {READ}{rows} LOCK IN SHARE MODE); "
             )
         };
         // Adding a child locks the parent in the referenced index, and so far only its primary key is locked.

@@ -47,6 +47,16 @@ impl RowEvent<'_> {
 }
 
 impl CascadeGraph {
+    /// Returns a graph without definitions.
+    pub(super) fn of(table: &TableName) -> CascadeGraph {
+        CascadeGraph {
+            table: table.clone(),
+            definitions: BTreeMap::new(),
+            indexes: BTreeMap::new(),
+            logged: BTreeMap::new(),
+        }
+    }
+
     /// Returns all foreign keys within the graph, each with its child table.
     pub(super) fn keys(&self) -> impl Iterator<Item = (&TableName, &ForeignKey)> {
         let all = self.definitions.iter();

@@ -5,7 +5,6 @@
 //! undo-logged table. Participants do no extra work for this.
 
 use super::cascade_graph::{CascadeGraph, Reached, RowEvent};
-use super::column;
 use super::foreign_key_locks::child_prefix;
 use super::global_row_lock::LockedKey;
 use super::lock_procedures::BIG_SELECTS;
@@ -13,6 +12,7 @@ use super::name::{ALL_ROWS, AWAIT_CHILDREN, UNDOING};
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
 use super::triggers::{OUTDATED, UndoTrigger};
+use super::{column, key_overlap};
 use catalog::TableName;
 use catalog::definition::{Column, ForeignKey};
 use sql::ident::{quote_name, quote_qualified};
@@ -41,6 +41,9 @@ impl UndoTable {
         &self,
         lineage: &CascadeGraph,
     ) -> Result<Vec<UndoTrigger>, NotUndoable> {
+        if let Some(why) = key_overlap::obstacle(&self.table, &lineage.definitions) {
+            return Err(why);
+        }
         let mut triggers = Vec::new();
         for (from, definition) in &lineage.definitions {
             for event in ["delete", "update"] {
@@ -258,5 +261,5 @@ fn aliased(table: &TableName) -> String {
 }
 
 fn lock(rows: &str) -> String {
-    format!("SELECT COUNT(*) INTO locked {rows} LIMIT 1 LOCK IN SHARE MODE; ")
+    format!("SET locked = (SELECT COUNT(*) {rows} LOCK IN SHARE MODE); ")
 }

@@ -89,9 +89,9 @@ impl UndoTable {
         }
         requests.extend(self.foreign_key_requests(change));
         format!(
-            "CALL {LOCK_ROWS}({}, CONCAT_WS('', {})); ",
-            bucket(&self.table),
-            requests.join(", ")
+            "CALL {LOCK_ROWS}(CONCAT_WS('', {}, x'{:02x}')); ",
+            requests.join(", "),
+            bucket(&self.table)
         )
     }
 

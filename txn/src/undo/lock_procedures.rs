@@ -53,110 +53,97 @@ impl Procedures {
         let sql = format!("SELECT comment FROM mysql.proc WHERE db = '{SCHEMA}'");
         let versions = texts(conn, &sql).await?.concat();
         let all = [
-            (
-                LOCK_ROWS,
-                "table_bucket INT, requests BLOB",
-                self.lock_rows(),
-            ),
-            (AWAIT_PARENT, "value BINARY(8)", self.await_parent()),
-            (AWAIT_CHILDREN, "value BINARY(8)", self.await_children()),
+            (LOCK_ROWS, lock_rows(&self.bypass)),
+            (AWAIT_PARENT, await_parent()),
+            (AWAIT_CHILDREN, await_children()),
         ];
-        let missing = all.into_iter().filter_map(|(name, parameters, body)| {
+        let missing = all.into_iter().filter_map(|(name, mut body)| {
+            if self.has_snapshot_isolation {
+                // Lock records can change after a writer's snapshot although its row has not, and that must
+                // not raise error 1020.
+                body = format!(
+                    "IF @@innodb_snapshot_isolation THEN SET STATEMENT innodb_snapshot_isolation = OFF, \
+                     max_sp_recursion_depth = 1 FOR CALL {name}(input); ELSE BEGIN {body}END; END IF; "
+                );
+            }
             let version = name::version(&body);
             (!versions.contains(&version)).then(|| {
                 format!(
-                    "CREATE OR REPLACE DEFINER={DEFINER} PROCEDURE {name} ({parameters}) \
+                    "CREATE OR REPLACE DEFINER={DEFINER} PROCEDURE {name} (input BLOB) \
                      SQL SECURITY INVOKER COMMENT '{version}' BEGIN {body}END"
                 )
             })
         });
         Ok(missing.collect())
     }
+}
 
-    /// Lock records can change after a writer's snapshot although its row has not, and that must not raise
-    /// error 1020.
-    fn unisolated(&self, statement: &str) -> String {
-        if !self.has_snapshot_isolation {
-            return format!("{statement}; ");
-        }
-        format!(
-            "IF @@innodb_snapshot_isolation THEN SET STATEMENT innodb_snapshot_isolation = OFF FOR \
-             {statement}; ELSE {statement}; END IF; "
-        )
-    }
+/// The input is a string of lock requests, followed by one byte for the table's bucket.
+///
+/// The probe is an INSERT, because a plain read would see an old snapshot and a locking read would lock a
+/// gap. ON DUPLICATE KEY UPDATE would weaken the locks of a writer that uses it too. SELECT ... INTO would
+/// add to the writer's affected rows.
+fn lock_rows(bypass: &LockBypass) -> String {
+    let this = "LEFT(input, 16)";
+    let kind = "ASCII(SUBSTRING(input, 17))";
+    let bucket = "ASCII(RIGHT(input, 1))";
+    let wait = wait_for_signal();
+    let end_bypass = wait_while(
+        &bypass.is_held(bucket, kind),
+        "FALSE",
+        &bypass.revoke(bucket, kind, "waited_ms"),
+    );
+    let written = LockKind::Written as u8;
+    // The server resets `unique_checks` when the trigger ends; see `bulk_insert`.
+    format!(
+        "DECLARE CONTINUE HANDLER FOR 1062 BEGIN \
+         DECLARE holder BINARY(16) DEFAULT (SELECT gid FROM {LOCK_TABLE} WHERE mark = {this} FOR UPDATE); \
+         {wait}UPDATE {LOCK_TABLE} SET gid = {GID}, kinds = kinds | {kind} WHERE mark = {this}; END; \
+         IF {MAY_BULK} THEN SET unique_checks = 1; END IF; \
+         WHILE LENGTH(input) > 1 DO IF {GID} IS NOT NULL OR {kind} = {written} THEN \
+         INSERT INTO {LOCK_TABLE} VALUES ({this}, {GID}, {bucket}, {kind}); \
+         IF {GID} IS NULL THEN DELETE FROM {LOCK_TABLE} WHERE mark = {this}; \
+         ELSE {end_bypass}END IF; END IF; SET input = SUBSTRING(input, 18); END WHILE; "
+    )
+}
 
-    /// Serves a string of lock requests. It probes with an INSERT, because a plain read would see an old
-    /// snapshot and a locking read would lock a gap. ON DUPLICATE KEY UPDATE would weaken the locks of a
-    /// writer that uses it too. Without LIMIT, the session's `sql_select_limit` would apply.
-    fn lock_rows(&self) -> String {
-        let this = "LEFT(requests, 16)";
-        let kind = "ASCII(SUBSTRING(requests, 17))";
-        let insert = self.unisolated(&format!(
-            "INSERT INTO {LOCK_TABLE} VALUES ({this}, {GID}, table_bucket, {kind})"
-        ));
-        let read = self.unisolated(&format!(
-            "SELECT gid INTO holder FROM {LOCK_TABLE} WHERE mark = {this} LIMIT 1 LOCK IN SHARE MODE"
-        ));
-        let take_over = self.unisolated(&format!(
-            "UPDATE {LOCK_TABLE} SET gid = {GID}, kinds = kinds | {kind} WHERE mark = {this}"
-        ));
-        let wait = wait_for_signal();
-        let end_bypass = wait_while(
-            &self.bypass.is_held("table_bucket", kind),
-            "FALSE",
-            &self.bypass.revoke("table_bucket", kind, "waited_ms"),
-        );
-        let written = LockKind::Written as u8;
-        // The server resets `unique_checks` when the trigger ends; see `bulk_insert`.
-        format!(
-            "DECLARE CONTINUE HANDLER FOR 1062 BEGIN DECLARE holder BINARY(16); {read}{wait}{take_over}END; \
-             IF {MAY_BULK} THEN SET unique_checks = 1; END IF; \
-             WHILE requests <> '' DO IF {GID} IS NOT NULL OR {kind} = {written} THEN {insert}\
-             IF {GID} IS NULL THEN DELETE FROM {LOCK_TABLE} WHERE mark = {this}; \
-             ELSE {end_bypass}END IF; END IF; SET requests = SUBSTRING(requests, 18); END WHILE; "
-        )
-    }
+/// Waits for the transaction that gave a parent its key. UUID_SHORT() increases, so a later writer's fences
+/// lie outside earlier ones and never fall into a gap that an earlier writer has locked.
+fn await_parent() -> String {
+    let below = "CONCAT(input, x'01', UNHEX(RIGHT(HEX(~UUID_SHORT()), 14)))";
+    let above = "CONCAT(input, x'03', UNHEX(RIGHT(HEX(UUID_SHORT()), 14)))";
+    let read = format!(
+        "SET holder = (SELECT gid FROM {LOCK_TABLE} AS shared WHERE mark = CONCAT(input, {NEW_PARENT}) \
+         LOCK IN SHARE MODE); "
+    );
+    between_fences(below, above, &(read + &wait_for_signal()))
+}
 
-    /// Waits for the transaction that gave a parent its key. UUID_SHORT() increases, so a later writer's
-    /// fences lie outside earlier ones and never fall into a gap that an earlier writer has locked.
-    fn await_parent(&self) -> String {
-        let below = "CONCAT(value, x'01', UNHEX(RIGHT(HEX(~UUID_SHORT()), 14)))";
-        let above = "CONCAT(value, x'03', UNHEX(RIGHT(HEX(UUID_SHORT()), 14)))";
-        let read = self.unisolated(&format!(
-            "SELECT gid INTO holder FROM {LOCK_TABLE} AS shared \
-             WHERE mark = CONCAT(value, {NEW_PARENT}) LIMIT 1 LOCK IN SHARE MODE"
-        ));
-        self.between_fences(below, above, &(read + &wait_for_signal()))
-    }
+/// Waits for all transactions with a lock record for a parent, on which the writer holds an exclusive lock.
+fn await_children() -> String {
+    // Read one record at a time: a range read would continue to the row after the fence and lock it.
+    let read = format!(
+        "{BIG_SELECTS}BEGIN DECLARE this BINARY(32) DEFAULT below; REPEAT \
+         SET this = (SELECT CONCAT(mark, gid) FROM {LOCK_TABLE} AS shared FORCE INDEX (PRIMARY) \
+         WHERE mark > LEFT(this, 16) AND mark <= above ORDER BY mark LIMIT 1 LOCK IN SHARE MODE), \
+         holder = RIGHT(this, 16); {}UNTIL holder IS NULL END REPEAT; END; ",
+        wait_for_signal()
+    );
+    let [below, above] = ["00", "ff"].map(|b| format!("CONCAT(input, REPEAT(x'{b}', 8))"));
+    between_fences(&below, &above, &read)
+}
 
-    /// Waits for all transactions with a lock record for a parent, on which the writer holds an exclusive
-    /// lock.
-    fn await_children(&self) -> String {
-        // Read one record at a time: a range read would continue to the row after the fence and lock it.
-        let read = self.unisolated(&format!(
-            "SELECT mark, gid INTO this, holder FROM {LOCK_TABLE} AS shared FORCE INDEX (PRIMARY) \
-             WHERE mark > this AND mark <= above ORDER BY mark LIMIT 1 LOCK IN SHARE MODE"
-        ));
-        let read_all = format!(
-            "{BIG_SELECTS}SET this = below; REPEAT SET holder = NULL; {read}{}UNTIL holder IS NULL END REPEAT; ",
-            wait_for_signal()
-        );
-        let [below, above] = ["00", "ff"].map(|b| format!("CONCAT(value, REPEAT(x'{b}', 8))"));
-        self.between_fences(&below, &above, &read_all)
-    }
-
-    /// Many transactions may refer to one parent at once, so `read` takes shared locks, under an alias: under
-    /// a name that is also written, all locks are exclusive. It also locks gaps. Two *fence* rows, which stay
-    /// in the index until their transaction ends, ensure that nobody else inserts into those gaps.
-    fn between_fences(&self, below: &str, above: &str, read: &str) -> String {
-        let insert = format!("INSERT INTO {LOCK_TABLE} (mark) VALUES (below), (above)");
-        format!(
-            "DECLARE below, above, this, holder BINARY(16); DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END; \
-             IF value IS NOT NULL THEN SET below = {below}, above = {above}; {}{read}\
-             DELETE FROM {LOCK_TABLE} WHERE mark = below; DELETE FROM {LOCK_TABLE} WHERE mark = above; END IF; ",
-            self.unisolated(&insert)
-        )
-    }
+/// The input is the prefix of a parent's lock keys. Many transactions may refer to one parent at once, so
+/// `read` takes shared locks, under an alias: under a name that is also written, all locks are exclusive. It
+/// also locks gaps. Two *fence* rows, which stay in the index until their transaction ends, ensure that
+/// nobody else inserts into those gaps.
+fn between_fences(below: &str, above: &str, read: &str) -> String {
+    format!(
+        "DECLARE below, above, holder BINARY(16); IF input IS NOT NULL THEN \
+         SET below = {below}, above = {above}; INSERT INTO {LOCK_TABLE} (mark) VALUES (below), (above); \
+         {read}DELETE FROM {LOCK_TABLE} WHERE mark = below; \
+         DELETE FROM {LOCK_TABLE} WHERE mark = above; END IF; "
+    )
 }
 
 /// SQL that lifts `max_join_size` until the trigger ends.

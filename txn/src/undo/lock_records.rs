@@ -1,6 +1,7 @@
 //! The proxy's side of global row locks: signals each transaction's outcome through a named lock, and deletes
 //! its lock records.
 
+use super::lock_bypass::LockKind;
 use super::name::{LOCK_TABLE, NEW_PARENT, PROVISIONAL};
 use super::queries::{delete_if_exists, texts, values_if_exists};
 use super::table::literal;
@@ -113,6 +114,15 @@ pub async fn sweep(conn: &mut ServerConn) -> Result<bool, ShardError> {
         signal_and_remove(conn, gids).await?;
     }
     Ok(!abandoned.is_empty())
+}
+
+/// Returns true if an ON UPDATE CASCADE on the shard may still be undone.
+pub(super) async fn has_moved_parents(conn: &mut ServerConn) -> Result<bool, ShardError> {
+    let moved = LockKind::MovedParent as u8;
+    let sql = format!(
+        "SELECT 1 FROM {PROVISIONAL} JOIN {LOCK_TABLE} USING (gid) WHERE kinds & {moved} LIMIT 1"
+    );
+    Ok(!values_if_exists(conn, &sql).await?.is_empty())
 }
 
 /// Returns the transactions whose hexadecimal ids a query selects.

@@ -1,5 +1,6 @@
 //! What the catalog alone says about undo logs: when they are set up, and which tables have restrictions.
 
+use super::cascade_graph::CascadeGraph;
 use super::table::{UndoMetadata, UndoTable, is_unique};
 use crate::mode::TransactionMode;
 use catalog::definition::{Action, ForeignKey};
@@ -91,6 +92,19 @@ pub fn dependents(catalog: &Catalog, table: &TableName) -> BTreeSet<TableName> {
         .collect()
 }
 
+fn family(catalog: &Catalog, table: &TableName) -> CascadeGraph {
+    let mut family = CascadeGraph::of(table);
+    for relative in dependents(catalog, table)
+        .iter()
+        .filter_map(|name| catalog.tables.get(name))
+    {
+        family
+            .definitions
+            .insert(relative.name.clone(), relative.definition.clone());
+    }
+    family
+}
+
 /// Returns why a participant cannot make some or all changes to a table. A shard may find other reasons, such
 /// as the storage engine, that the catalog does not record.
 pub fn restriction(catalog: &Catalog, table: &Table) -> Option<String> {
@@ -101,7 +115,8 @@ pub fn restriction(catalog: &Catalog, table: &Table) -> Option<String> {
         engine: "InnoDB".into(),
         ..UndoMetadata::default()
     };
-    if let Err(why) = UndoTable::of(&table.name, &table.definition, &metadata) {
+    let undo = UndoTable::of(&table.name, &table.definition, &metadata);
+    if let Err(why) = undo.and_then(|undo| undo.walk_triggers(&family(catalog, &table.name))) {
         return Some(why.to_string());
     }
     table.definition.foreign_keys.iter().find_map(|key| {

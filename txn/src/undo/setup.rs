@@ -3,13 +3,15 @@
 
 use super::existing_triggers::{self, ExistingTrigger};
 use super::lock_bypass::LockBypass;
+use super::lock_records::has_moved_parents;
 use super::name::{self, DEFINER, LOCK_TABLE, PROVISIONAL, SCHEMA, undo_table};
 use super::queries::{system_table_comment, texts};
 use super::quiescence::has_provisional_changes;
 use super::setup_lock::{Patience, locked};
 use super::triggers::UndoTrigger;
-use super::{NotUndoable, UndoTable, key_overlap, lock_procedures, retention, table_metadata};
+use super::{NotUndoable, UndoTable, lock_procedures, retention, table_metadata};
 use catalog::TableName;
+use catalog::definition::Action;
 use schema::trigger_guard;
 use shard::{ServerConn, ShardError};
 use std::time::Duration;
@@ -145,8 +147,7 @@ async fn survey(
         Some(Ok(undo)) => undo,
     };
     let family = table_metadata::family(conn, &undo).await?;
-    let overlap = key_overlap::obstacle(table, &family.definitions);
-    let walks = match overlap.map_or_else(|| undo.walk_triggers(&family), Err) {
+    let walks = match undo.walk_triggers(&family) {
         Ok(walks) => walks,
         Err(why) => return Ok(Err(UndoSetup::Unsupported(why))),
     };
@@ -295,7 +296,15 @@ pub(super) async fn remove(
     if !has_log && !triggers.iter().any(|t| name::serves(&t.name, table)) {
         return Ok(UndoSetup::Ready);
     }
-    if has_provisional_changes(conn, table).await? {
+    let undo = table_metadata::read(conn, table)
+        .await?
+        .and_then(Result::ok);
+    // Rows that ON UPDATE CASCADE has changed are in no undo log, and need their foreign key to move back.
+    let mut keys = undo.iter().flat_map(|undo| &undo.definition.foreign_keys);
+    let follows_parent = keys.any(|key| key.on_update == Action::Cascade);
+    if has_provisional_changes(conn, table).await?
+        || follows_parent && has_moved_parents(conn).await?
+    {
         return Ok(in_doubt);
     }
     // Stop other sessions, and the triggers of parents, from relying on the table's triggers.
@@ -310,7 +319,7 @@ pub(super) async fn remove(
         Err(ShardError::Server { err, .. }) if NO_GRANT.contains(&err.code) => {}
         other => drop(other?),
     }
-    if let Some(Ok(undo)) = table_metadata::read(conn, table).await? {
+    if let Some(undo) = undo {
         let family = table_metadata::family(conn, &undo).await?;
         let relatives = family.definitions.keys().filter(|name| *name != table);
         triggers.extend(ExistingTrigger::read(conn, relatives).await?);

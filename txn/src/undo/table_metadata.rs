@@ -100,12 +100,10 @@ pub(super) async fn family(
     conn: &mut ServerConn,
     undo: &UndoTable,
 ) -> Result<CascadeGraph, ShardError> {
-    let mut family = CascadeGraph {
-        table: undo.table.clone(),
-        definitions: BTreeMap::from([(undo.table.clone(), undo.definition.clone())]),
-        indexes: BTreeMap::new(),
-        logged: BTreeMap::new(),
-    };
+    let mut family = CascadeGraph::of(&undo.table);
+    family
+        .definitions
+        .insert(undo.table.clone(), undo.definition.clone());
     let mut ancestors = Vec::from_iter(
         undo.definition
             .foreign_keys

@@ -12,7 +12,7 @@ use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::init_session;
-use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables, suspend_undo_log};
+use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
 /// The pause between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -91,12 +91,7 @@ impl DdlExecutor<'_> {
         let deadline = Instant::now() + self.ddl_timeout();
         for table in tables {
             loop {
-                let setup = if self.client.ddl.removes_tables {
-                    disable_undo_log(&mut conn, table).await?
-                } else {
-                    suspend_undo_log(&mut conn, table).await?
-                };
-                let why = match setup {
+                let why = match disable_undo_log(&mut conn, table).await? {
                     UndoSetup::Busy(why) => why,
                     UndoSetup::Refused(why) => return Ok(Some((table, why))),
                     _ => break,

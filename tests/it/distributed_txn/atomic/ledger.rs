@@ -215,10 +215,9 @@ pub async fn wait_for_purge(bed: &mut Testbed) {
                   WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME LIKE 'undo%'";
     for c in &mut bed.direct {
         for undo_table in c.query::<String, _>(tables).await.unwrap() {
-            let lock_table = undo_table.replace("undo_", "guard_");
             let left = format!(
                 "SELECT (SELECT COUNT(*) FROM shardwright_sys.{undo_table}) + \
-                 (SELECT COUNT(gid) FROM shardwright_sys.{lock_table})"
+                 (SELECT COUNT(gid) FROM shardwright_sys.row_lock)"
             );
             super::wait_for(c, &left, 0).await;
         }

@@ -71,7 +71,7 @@ async fn a_prepared_branch_allows_no_dirty_write() {
 
 /// Runs a write with the global row locks removed.
 async fn dirty_write(c: &mut Conn, sql: &str) {
-    delete_lock_records(&mut direct(c, 1).await, "t").await;
+    delete_lock_records(&mut direct(c, 1).await).await;
     run(c, &[sql]).await;
 }
 

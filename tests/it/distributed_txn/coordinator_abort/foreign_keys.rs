@@ -4,7 +4,7 @@
 use super::global_row_lock::{WAITING, new_session};
 use super::{abort_commit, block_decision, direct, two_sessions};
 use crate::distributed_txn::atomic::wait_for;
-use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
+use crate::distributed_txn::undo::fixture::{COUNT_LOCKS, LOCK_TABLE, contents};
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -151,10 +151,8 @@ async fn writers_wait_until_coordinator_commits() {
         });
         assert_eq!((b.affected_rows(), b.get_warnings()), (1, 0));
     }
-    for table in ["parent", "kept"] {
-        let locks = lock_table_of(&mut second, table).await;
-        wait_for(&mut second, &format!("SELECT COUNT(*) FROM {locks}"), 1024).await;
-    }
+    let sentinels = format!("SELECT COUNT(*) FROM {LOCK_TABLE}");
+    wait_for(&mut second, &sentinels, 4096).await;
 }
 
 /// No statement waits for a lock here, and each transaction uses both tables on its first attempt.
@@ -171,11 +169,8 @@ async fn siblings_and_unrelated_parents_do_not_block_each_other() {
     ];
     run(&mut a, &[&BEGIN_S1[..], &first].concat()).await;
     // Without the lock table's sentinel rows, a single gap lock would block every session.
-    for table in ["parent", "kept", "goes"] {
-        let locks = lock_table_of(&mut second, table).await;
-        wait_for(&mut second, &format!("SELECT COUNT(gid) FROM {locks}"), 0).await;
-        run(&mut second, &[&format!("DELETE FROM {locks}")]).await;
-    }
+    wait_for(&mut second, COUNT_LOCKS, 0).await;
+    run(&mut second, &[&format!("DELETE FROM {LOCK_TABLE}")]).await;
     let mut sessions = [new_session(&mut a).await, b, a];
     for (n, c) in (1..).zip(&mut sessions) {
         run(c, &["SET innodb_lock_wait_timeout = 0", "BEGIN"]).await;
@@ -231,15 +226,13 @@ async fn related_tables_can_be_locked_and_altered() {
 }
 
 #[tokio::test]
-async fn triggers_with_missing_column_or_lock_table_block_no_write() {
+async fn triggers_with_missing_column_block_no_write() {
     let ([mut a, _, mut second], _alone) = fixture().await;
     let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "COMMIT"]].concat();
     run(&mut a, &change).await;
-    let locks = lock_table_of(&mut second, "kept").await;
     let behind_the_proxy = [
         "ALTER TABLE notes CHANGE name title CHAR(20)",
         "INSERT INTO notes VALUES (NULL)",
-        &format!("DROP TABLE {locks}"),
         "DELETE FROM parent WHERE id = 3",
     ];
     run(&mut second, &behind_the_proxy).await;
@@ -278,10 +271,8 @@ async fn sweep_queues_for_the_lock_record_of_a_parent() {
     let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "ROLLBACK"]].concat();
     run(&mut a, &change).await;
     let (gid, mut child) = ("0000000000FF00000001000000000007", direct(&mut a, 1).await);
-    let locks = lock_table_of(&mut second, "parent").await;
-    let count_locks = format!("SELECT COUNT(gid) FROM {locks}");
-    // A sweep caused by another test may delete the lock record before the child has locked it.
-    while second.query_first(&count_locks).await.unwrap() == Some(0) {
+    // A sweep may delete the lock record before the child has locked it.
+    while second.query_first(COUNT_LOCKS).await.unwrap() == Some(0) {
         let steps = [
             "ROLLBACK",
             &format!("DO GET_LOCK('shardwright_stays_{gid}', 30)"),
@@ -304,10 +295,10 @@ async fn sweep_queues_for_the_lock_record_of_a_parent() {
     });
     let waits = format!(
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
-         AND INFO LIKE 'DELETE FROM {locks} WHERE mark = x%'"
+         AND INFO LIKE 'DELETE FROM {LOCK_TABLE} WHERE mark = x%'"
     );
     wait_for(&mut second, &waits, 1).await;
     run(&mut child, &["COMMIT"]).await;
-    wait_for(&mut second, &count_locks, 0).await;
+    wait_for(&mut second, COUNT_LOCKS, 0).await;
     writer.abort();
 }

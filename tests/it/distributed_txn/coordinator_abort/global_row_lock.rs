@@ -3,7 +3,7 @@
 
 use super::{abort_commit, block_decision, cluster, direct, two_sessions};
 use crate::distributed_txn::atomic::wait_for;
-use crate::distributed_txn::undo::fixture::{contents, lock_table_of};
+use crate::distributed_txn::undo::fixture::{COUNT_LOCKS, contents};
 use crate::harness::cluster::{connect, error_of};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -15,9 +15,9 @@ const BOTH: [&str; 3] = [
     "UPDATE t SET v = v + 5 WHERE id = 1",
     "UPDATE t SET v = v + 5 WHERE id = 2",
 ];
-/// Counts the writers in the session's database that wait for a commit signal.
+/// Counts the writers that wait for a commit signal.
 pub(super) const WAITING: &str = "SELECT COUNT(*) FROM information_schema.PROCESSLIST \
-                       WHERE DB = DATABASE() AND STATE = 'User sleep'";
+                       WHERE INFO NOT LIKE 'DO %' AND STATE = 'User sleep'";
 
 async fn values(c: &mut Conn) -> Vec<i64> {
     c.query("SELECT v FROM t ORDER BY id").await.unwrap()
@@ -91,8 +91,7 @@ async fn writer_waits_until_coordinator_commits() {
     written.unwrap();
     assert_eq!((b.affected_rows(), b.get_warnings()), (1, 0));
     assert_eq!(values(&mut b).await, [5, 15]);
-    let locks = lock_table_of(&mut second, "t").await;
-    wait_for(&mut second, &format!("SELECT COUNT(gid) FROM {locks}"), 0).await;
+    wait_for(&mut second, COUNT_LOCKS, 0).await;
 }
 
 /// Each writer holds the row for a second unless it is signalled; the undo waits for two seconds.
@@ -205,19 +204,15 @@ async fn transactions_on_different_rows_do_not_conflict() {
 async fn global_row_locks_are_invisible_without_faults() {
     let [mut a, mut b] = two_sessions("compensating").await;
     let mut second = direct(&mut a, 1).await;
-    let count_locks = format!(
-        "SELECT COUNT(gid) FROM {}",
-        lock_table_of(&mut second, "t").await
-    );
     let transfer = [&BOTH[..], &["COMMIT"]].concat();
-    wait_for(&mut second, &count_locks, 0).await;
+    wait_for(&mut second, COUNT_LOCKS, 0).await;
     run(&mut b, &["LOCK TABLES t WRITE", BOTH[2], "UNLOCK TABLES"]).await;
 
     // The lock record is deleted after the writer takes its snapshot.
     run(&mut b, &["SET innodb_snapshot_isolation = ON"]).await;
     run(&mut a, &transfer).await;
     run(&mut b, &["BEGIN", "SELECT v FROM t WHERE id = 2"]).await;
-    wait_for(&mut second, &count_locks, 0).await;
+    wait_for(&mut second, COUNT_LOCKS, 0).await;
     let moves = [
         "UPDATE t SET id = 20 WHERE id = 2",
         "UPDATE t SET id = 2 WHERE id = 20",

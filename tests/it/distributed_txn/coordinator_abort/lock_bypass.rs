@@ -3,7 +3,7 @@
 
 use super::two_sessions_at;
 use crate::distributed_txn::atomic::wait_for;
-use crate::distributed_txn::undo::fixture::lock_table_of;
+use crate::distributed_txn::undo::fixture::{COUNT_LOCKS, LOCK_TABLE};
 use crate::harness::cluster::{Cluster, connect, error_of};
 use crate::harness::configured::servers_of;
 use crate::schema_change::stored_objects::run;
@@ -39,12 +39,11 @@ impl Participant {
         conn
     }
 
-    /// Name of the lock that grants a table's lock-check bypass.
+    /// Name of the lock that lets deletes from a table skip the check.
     async fn lock(&mut self, table: &str) -> String {
-        let locks = lock_table_of(&mut self.conn, table).await;
         let sql = format!(
-            "SELECT REPLACE(TABLE_COMMENT, 'lock-bypass ', 'shardwright_clear_') \
-             FROM information_schema.TABLES WHERE CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) = '{locks}'"
+            "SELECT REGEXP_SUBSTR(ACTION_STATEMENT, '[0-9a-f]{{32}}_[0-9]+_1') FROM information_schema.TRIGGERS \
+             WHERE TRIGGER_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = '{table}' AND EVENT_MANIPULATION = 'DELETE'"
         );
         self.conn.query_first(sql).await.unwrap().unwrap()
     }
@@ -59,29 +58,8 @@ impl Participant {
         wait_for(&mut self.conn, &sql, has_bypass.into()).await;
     }
 
-    /// Whether `t` gets the bypass in a granting round that starts after this call. Table `u` reveals the
-    /// rounds.
-    async fn has_bypass_next_round(&mut self) -> bool {
-        let mut coming = self.another().await;
-        for _ in 0..2 {
-            let ask = "DO GET_LOCK('shardwright_marks_coming', 20)";
-            run(&mut coming, &[ask]).await;
-            self.wait_for_bypass("u", false).await;
-            run(&mut coming, &["DO RELEASE_ALL_LOCKS()"]).await;
-            self.wait_for_bypass("u", true).await;
-        }
-        let sql = format!("SELECT NOT IS_FREE_LOCK('{}')", self.lock("t").await);
-        for _ in 0..20 {
-            if self.conn.query_first(&sql).await.unwrap() == Some(true) {
-                return true;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
-        false
-    }
-
     /// Repeats `statements` until they insert exactly `rows` rows, including their triggers' inserts. Retries
-    /// are needed because the bypass lapses between rounds.
+    /// are needed because the bypass lapses whenever a participant ends it.
     async fn wait_for_inserts(&mut self, statements: &[&str], rows: u64) {
         let count = "SHOW SESSION STATUS LIKE 'Handler_write'";
         let mut seen = Vec::new();
@@ -98,71 +76,85 @@ impl Participant {
     }
 }
 
-async fn two_tables(cluster: &Cluster) -> (Conn, Participant) {
+async fn sessions(cluster: &Cluster) -> (Conn, Participant) {
     let [mut a, _] = two_sessions_at(cluster, "compensating").await;
-    let by_list = "SHARD BY LIST (id) \
-        (PARTITION one VALUES IN (1, 10) ON s1, PARTITION two VALUES IN (2, 20) ON s2)";
-    let u = format!("CREATE TABLE u (id INT PRIMARY KEY) {by_list}");
-    run(&mut a, &[&u, BOTH[0], BOTH[1]]).await;
-    run(&mut a, &["INSERT INTO u VALUES (2)", "COMMIT"]).await;
     let second = Participant::of(cluster, &mut a).await;
     (a, second)
 }
 
-async fn writers_skip_lock_records_until_a_participant_writes(cluster: &Cluster) {
-    let (mut a, mut second) = two_tables(cluster).await;
+async fn writers_check_only_the_kinds_of_lock_records_that_exist(
+    a: &mut Conn,
+    second: &mut Participant,
+) {
     second.wait_for_inserts(&BOTH[2..], 0).await;
     second.wait_for_bypass("t", true).await;
-    run(&mut a, &BOTH).await;
+    run(a, &BOTH).await;
     assert!(!second.has_bypass("t").await);
-    // The transaction's lock record is uncommitted, and does not block the bypass of other tables.
-    assert!(!second.has_bypass_next_round().await);
     let twice = [
         "INSERT INTO t VALUES (20, 0)",
         "DELETE FROM t WHERE id = 20",
     ];
+    // Beside an update, only the delete needs a lock record.
+    second.wait_for_inserts(&twice, 2).await;
+    run(a, &["DELETE FROM t WHERE id = 2"]).await;
     second.wait_for_inserts(&twice, 3).await;
-    run(&mut a, &["COMMIT"]).await;
-    second.wait_for_inserts(&twice, 1).await;
+    run(a, &["ROLLBACK"]).await;
 }
 
-async fn uncommitted_delete_of_lock_record_blocks_bypass(cluster: &Cluster) {
-    let (_, mut second) = two_tables(cluster).await;
-    let (locks, mut other) = (
-        lock_table_of(&mut second.conn, "t").await,
-        second.another().await,
-    );
-    second.wait_for_bypass("t", true).await;
+/// The undo that has deleted a lock record may still roll back.
+async fn uncommitted_delete_of_lock_record_blocks_bypass(a: &mut Conn, second: &mut Participant) {
+    run(
+        a,
+        &[BOTH[0], BOTH[1], "DELETE FROM t WHERE id = 2", "ROLLBACK"],
+    )
+    .await;
+    let mut other = second.another().await;
     let set_gid = format!("SET @shardwright_gid = {GID}");
-    run(&mut other, &[&set_gid, BOTH[0], BOTH[2], "COMMIT"]).await;
-    let delete_lock = format!("DELETE FROM {locks} WHERE gid = {GID}");
-    run(&mut other, &["BEGIN", &delete_lock]).await;
-    assert!(!second.has_bypass_next_round().await);
+    let delete_lock = format!("DELETE FROM {LOCK_TABLE} WHERE gid = {GID}");
+    let steps = [
+        "ROLLBACK",
+        &set_gid,
+        "UPDATE t SET v = v WHERE id = 2",
+        "BEGIN",
+        &delete_lock,
+    ];
+    // A sweep may be faster.
+    while other.affected_rows() == 0 {
+        run(&mut other, &steps).await;
+    }
+    wait_for(&mut second.conn, COUNT_LOCKS, 1).await;
+    // Inserts lost their bypass at the same time.
+    second
+        .wait_for_inserts(&["BEGIN", "INSERT INTO t VALUES (20, 0)", "ROLLBACK"], 1)
+        .await;
+    assert!(!second.has_bypass("t").await);
     run(&mut other, &["COMMIT"]).await;
-    second.wait_for_bypass("t", true).await;
 }
 
-async fn participant_cannot_write_during_bypass(cluster: &Cluster) {
-    let (mut a, mut second) = two_tables(cluster).await;
-    let (lock, mut holder) = (second.lock("t").await, second.another().await);
-    wait_for(&mut holder, &format!("SELECT GET_LOCK('{lock}', 5)"), 1).await;
-    run(&mut a, &BOTH[..2]).await;
-    assert_eq!(error_of(&mut a, BOTH[2]).await.0, 1213);
-    run(&mut holder, &["DO RELEASE_ALL_LOCKS()"]).await;
-    run(&mut a, &[&BOTH[..], &["COMMIT"]].concat()).await;
-    let values: Vec<i64> = a.query("SELECT v FROM t ORDER BY id").await.unwrap();
-    assert_eq!(values, [10, 5]);
+async fn participant_ends_the_bypass_of_a_frozen_proxy(a: &mut Conn, second: &mut Participant) {
+    let take = format!("SELECT GET_LOCK('{}', 0)", second.lock("t").await);
+    let mut holder = second.another().await;
+    run(a, &BOTH).await;
+    wait_for(&mut holder, &take, 1).await;
+    run(a, &[BOTH[2], "ROLLBACK"]).await;
+    assert!(holder.ping().await.is_err());
 }
 
-async fn outdated_trigger_blocks_bypass(cluster: &Cluster) {
-    let (_, mut second) = two_tables(cluster).await;
-    second.wait_for_bypass("t", true).await;
-    let locks = lock_table_of(&mut second.conn, "t").await;
-    let end = locks.rsplit('_').next().unwrap();
-    let head = format!("CREATE OR REPLACE TRIGGER shardwright_undo_insert_{end}");
-    let sql = format!("{head} AFTER INSERT ON t FOR EACH ROW BEGIN END");
-    run(&mut second.conn, &[&sql]).await;
-    assert!(!second.has_bypass_next_round().await);
+/// The undo triggers of all tables use one lock table.
+async fn table_locks_block_no_other_table(cluster: &Cluster, a: &mut Conn) {
+    let (mut other, _) = sessions(cluster).await;
+    run(&mut other, &["SET autocommit = 0", "LOCK TABLES t WRITE"]).await;
+    run(
+        a,
+        &[
+            "SET innodb_lock_wait_timeout = 1",
+            BOTH[0],
+            BOTH[1],
+            BOTH[2],
+            "ROLLBACK",
+        ],
+    )
+    .await;
 }
 
 async fn child_inserts_no_fences_until_a_new_parent_is_locked(cluster: &Cluster) {
@@ -199,48 +191,21 @@ async fn child_inserts_no_fences_until_a_new_parent_is_locked(cluster: &Cluster)
     second.wait_for_inserts(&[&of_old], 1).await;
 }
 
-async fn rolled_back_lock_record_leaves_no_gap_lock(cluster: &Cluster) {
-    let (mut a, mut second) = two_tables(cluster).await;
-    let locks = lock_table_of(&mut second.conn, "t").await;
-    let mut other = second.another().await;
-    second.wait_for_bypass("t", true).await;
-    let set_gid = format!("SET @shardwright_gid = {GID}");
-    // A rollback to the very start of a transaction would release all its locks.
-    let before = format!("INSERT INTO {locks} VALUES (x'0001', NULL)");
-    let all = [&set_gid, "BEGIN", &before, "SAVEPOINT s", BOTH[2]];
-    run(&mut other, &all).await;
-    assert!(!second.has_bypass_next_round().await);
-    run(&mut other, &["ROLLBACK TO s"]).await;
-    let (no_wait, insert) = (
-        "SET innodb_lock_wait_timeout = 1",
-        "INSERT INTO t VALUES (20, 0)",
-    );
-    run(&mut a, &[no_wait, BOTH[0], BOTH[1], insert, "COMMIT"]).await;
-}
-
-async fn read_only_server_grants_no_bypass(cluster: &Cluster) {
-    let (_, mut second) = two_tables(cluster).await;
+async fn read_only_server_grants_no_bypass(second: &mut Participant) {
     second.wait_for_bypass("t", true).await;
     run(&mut second.conn, &["SET GLOBAL read_only = 1"]).await;
-    let rounds = "SELECT CAST(VARIABLE_VALUE AS SIGNED) FROM information_schema.GLOBAL_STATUS \
-                  WHERE VARIABLE_NAME = 'COM_COMPOUND_SQL'";
-    let before: i64 = second.conn.query_first(rounds).await.unwrap().unwrap();
-    let later = format!("SELECT ({rounds}) >= {before} + 2");
-    wait_for(&mut second.conn, &later, 1).await;
-    assert!(!second.has_bypass("t").await);
-    run(&mut second.conn, &["SET GLOBAL read_only = 0"]).await;
-    second.wait_for_bypass("t", true).await;
+    second.wait_for_bypass("t", false).await;
 }
 
 #[tokio::test]
 async fn lock_check_is_bypassed_while_no_lock_records_exist() {
     let cluster = Cluster::start("lock-bypass", 2, &[]);
-    writers_skip_lock_records_until_a_participant_writes(&cluster).await;
-    uncommitted_delete_of_lock_record_blocks_bypass(&cluster).await;
-    participant_cannot_write_during_bypass(&cluster).await;
-    outdated_trigger_blocks_bypass(&cluster).await;
+    let (mut a, mut second) = sessions(&cluster).await;
+    writers_check_only_the_kinds_of_lock_records_that_exist(&mut a, &mut second).await;
+    uncommitted_delete_of_lock_record_blocks_bypass(&mut a, &mut second).await;
+    participant_ends_the_bypass_of_a_frozen_proxy(&mut a, &mut second).await;
+    table_locks_block_no_other_table(&cluster, &mut a).await;
     child_inserts_no_fences_until_a_new_parent_is_locked(&cluster).await;
-    rolled_back_lock_record_leaves_no_gap_lock(&cluster).await;
-    read_only_server_grants_no_bypass(&cluster).await;
+    read_only_server_grants_no_bypass(&mut second).await;
     cluster.stop();
 }

@@ -94,20 +94,14 @@ async fn observe(c: &mut Conn, sql: &str) -> String {
     seen.replace("_kept`", "_plain`")
 }
 
-/// Returns the name of the table that holds the lock records for `table` in the current database.
-pub async fn lock_table_of(shard: &mut Conn, table: &str) -> String {
-    let sql = format!(
-        "SELECT REPLACE(TABLE_NAME, 'undo_', 'shardwright_sys.guard_') FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_COMMENT LIKE CONCAT('% ', DATABASE(), '.{table}')"
-    );
-    shard.query_first(sql).await.unwrap().unwrap()
-}
+/// The table of a server's lock records.
+pub const LOCK_TABLE: &str = "shardwright_sys.row_lock";
+/// Counts the lock records.
+pub const COUNT_LOCKS: &str = "SELECT COUNT(gid) FROM shardwright_sys.row_lock";
 
-/// Deletes the lock records of in-doubt transactions on `table`, which disables the global row lock check for
-/// their rows.
-pub async fn delete_lock_records(shard: &mut Conn, table: &str) {
-    let locks = lock_table_of(shard, table).await;
-    let sql = format!("DELETE FROM {locks} WHERE gid IS NOT NULL");
+/// Deletes the lock records of in-doubt transactions, which disables the global row lock check for their rows.
+pub async fn delete_lock_records(shard: &mut Conn) {
+    let sql = format!("DELETE FROM {LOCK_TABLE} WHERE gid IS NOT NULL");
     shard.query_drop(sql).await.unwrap();
 }
 
@@ -209,9 +203,7 @@ impl<'a> UndoFixture<'a> {
 
     /// Lets other sessions bypass the global row lock check, as when a handler suppresses its error.
     pub async fn bypass_row_locks(&mut self) {
-        for t in self.tables.iter() {
-            delete_lock_records(&mut self.logged, &t.table().table).await;
-        }
+        delete_lock_records(&mut self.logged).await;
     }
 
     /// Runs the writes of other sessions after the transaction.
@@ -246,9 +238,8 @@ impl<'a> UndoFixture<'a> {
         assert_eq!(self.undo().await, UndoOutcome::NothingToUndo, "once");
         for t in self.tables.iter() {
             let left = format!(
-                "SELECT (SELECT COUNT(*) FROM {}) + (SELECT COUNT(gid) FROM {})",
+                "SELECT (SELECT COUNT(*) FROM {}) + ({COUNT_LOCKS})",
                 t.name(),
-                t.lock_table_name()
             );
             assert_eq!(self.logged.query_first(left).await.unwrap(), Some(0));
         }
@@ -264,7 +255,8 @@ impl<'a> UndoFixture<'a> {
 
     pub async fn end(mut self) {
         let mut conn = self.account.manager().await;
-        // Purge the undo log that a blocked undo has left.
+        // Purge what a blocked undo has left.
+        self.bypass_row_locks().await;
         let names = self.tables.iter().map(|t| t.table());
         driver::purge_undo_log(&mut conn, &[self.gid], names)
             .await

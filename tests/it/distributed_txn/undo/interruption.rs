@@ -175,11 +175,7 @@ async fn unsupported_tables_are_reported_with_a_reason() {
     let database = format!("{}_never", fixture.name);
     let mut conn = fixture.account.manager().await;
     for sql in [
-        "CREATE TABLE no_key (id INT UNIQUE)",
-        "CREATE TABLE part (s TEXT, PRIMARY KEY (s(5)))",
         "CREATE TABLE files (id INT PRIMARY KEY) ENGINE=MyISAM",
-        "CREATE TABLE triggered (id INT PRIMARY KEY)",
-        "CREATE TRIGGER counts AFTER INSERT ON triggered FOR EACH ROW UPDATE t SET v = v + 1",
         "CREATE TABLE parent (id INT PRIMARY KEY)",
         "CREATE TABLE child (id INT PRIMARY KEY, p INT, \
          CONSTRAINT up FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
@@ -190,10 +186,7 @@ async fn unsupported_tables_are_reported_with_a_reason() {
         fixture.baseline.query_drop(sql).await.unwrap();
     }
     for (table, why) in [
-        ("no_key", "it has no primary key on whole columns"),
-        ("part", "it has no primary key on whole columns"),
         ("files", "its engine is MyISAM, not InnoDB"),
-        ("triggered", "it has a trigger, counts"),
         ("seen", "its engine is VIEW"),
     ] {
         let name = TableName::new(&database, table);

@@ -164,6 +164,42 @@ pub const SCENARIOS: &[Scenario] = &[
             "DELETE FROM types WHERE id IN (2, 3, 107)",
         ],
     ),
+    // No key, with identical rows of every type; a key on a prefix; skipped updates without a key.
+    (
+        &[
+            TYPES,
+            "INSERT INTO types (f, d, bits, day, at, c, x, e, s, g) VALUES \
+             (1.1, -0e0, 0x31, '0000-00-00', '2026-02-31', 'é ', 0x00ff, 'none', 'x,z', POINT(1, 2))",
+            "INSERT INTO types () VALUES ()",
+            "CREATE TABLE bare SELECT a.* FROM types AS a, types AS b",
+            "CREATE TABLE part (s TEXT, n INT, PRIMARY KEY (s(2))) SELECT 'abc' AS s",
+            "CREATE TABLE loose (u INT UNIQUE, s VARCHAR(9), KEY (s))",
+            "INSERT INTO loose VALUES (1, 'a'), (2, 'A'), (NULL, 'a'), (NULL, 'A'), (NULL, 'a ')",
+        ],
+        &[
+            "INSERT INTO bare SELECT * FROM bare",
+            "UPDATE bare SET t = 1, e = 'a' LIMIT 3",
+            "DELETE FROM bare LIMIT 5",
+            "UPDATE part SET s = 'abd', n = 1",
+            "REPLACE INTO part (s) VALUES ('abe'), ('b')",
+            "UPDATE IGNORE loose SET u = u + 1 ORDER BY u",
+            "INSERT INTO loose VALUES (NULL, 'A')",
+            "UPDATE loose SET s = 'a'",
+        ],
+    ),
+    // SET NULL that DELETE IGNORE skips, within a table, and back into the row that is being deleted.
+    (
+        &[
+            "CREATE TABLE p (id INT PRIMARY KEY, up INT REFERENCES p (id) ON DELETE SET NULL, main INT)",
+            "CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p (id) ON DELETE CASCADE)",
+            "CREATE TABLE stays (p INT REFERENCES p (id))",
+            "INSERT INTO p VALUES (1, 1, NULL), (2, 1, 2), (3, 2, 2), (4, 3, NULL), (5, 4, NULL)",
+            "INSERT INTO c VALUES (2, 2)",
+            "INSERT INTO stays VALUES (4)",
+            "ALTER TABLE p ADD FOREIGN KEY (main) REFERENCES c (id) ON DELETE SET NULL",
+        ],
+        &["DELETE IGNORE FROM p WHERE id < 5"],
+    ),
     // Prepared statements; more rows than fit in one undo batch.
     (
         &[

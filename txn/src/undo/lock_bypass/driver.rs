@@ -4,7 +4,7 @@ use super::{BUCKETS, LockBypass, LockClass, LockKind};
 use crate::undo::driver::connect;
 use crate::undo::name::LOCK_TABLE;
 use crate::undo::queries::texts;
-use shard::account::bypass_lock_name;
+use shard::account::{bypass_lock_name, lock_name};
 use shard::{Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -98,7 +98,11 @@ impl Granter {
     async fn open(login: &Login, used: &mut UsedClasses) -> Result<Option<Granter>, ShardError> {
         let mut conn = connect(login).await?;
         // The killed connection may still be closing.
-        let take_lock = format!("SELECT GET_LOCK({}, 0.1)", bypass_lock_name());
+        let take_lock = format!(
+            "SELECT GET_LOCK({}, 0.1) AND GET_LOCK({}, 0)",
+            lock_name("granter"),
+            bypass_lock_name("CONNECTION_ID()")
+        );
         if conn.run(&take_lock).await?.number() != Some(1) {
             return Ok(None);
         }
