@@ -11,7 +11,7 @@ pub(crate) use listing::{list, list_with_progress};
 
 use crate::Cluster;
 use crate::refusal::refused;
-use crate::transaction_mode::changes_with_replica;
+use crate::shard_tasks::ShardTasks;
 use admin_types::instance::ReplicationCommand;
 use catalog::replication::{FailoverMode, InstanceCommand, PrimaryChangeKind};
 use catalog::{Catalog, Change, Command, Rejected, Shard};
@@ -26,6 +26,7 @@ const SEMI_SYNC_STAYS: &str = "the servers keep their settings, and nothing corr
 /// Validates a command and converts it to a metadata change, with notes for the user.
 pub(crate) async fn change(
     cluster: &Cluster,
+    tasks: &ShardTasks,
     command: ReplicationCommand,
 ) -> Result<(Change, Vec<String>), MetaError> {
     use ReplicationCommand as R;
@@ -37,7 +38,7 @@ pub(crate) async fn change(
             port,
             zone,
         } => {
-            return add(cluster, &shard, (&host, port), &zone).await;
+            return add(cluster, tasks, &shard, (&host, port), &zone).await;
         }
         R::EvacuateZone { zone, evacuated } => {
             return Ok((
@@ -78,6 +79,7 @@ pub(crate) async fn change(
 
 async fn add(
     cluster: &Cluster,
+    tasks: &ShardTasks,
     shard: &str,
     (host, port): (&str, u16),
     zone: &str,
@@ -105,7 +107,7 @@ async fn add(
     })?;
     notes.extend(effects(found, admission));
     if !catalog.has_replicas() {
-        notes.extend(changes_with_replica(cluster, &catalog).await);
+        notes.extend(tasks.changes_with_replica().await);
     }
     let command = command(admission == Admission::Provision);
     Ok((Change::Catalog(command), notes))

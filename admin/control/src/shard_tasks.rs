@@ -9,6 +9,7 @@ use crate::lock_waits::LockListCache;
 use crate::postgres;
 use crate::table_refresh;
 use crate::table_refresh::RefreshParams;
+use crate::transaction_mode::changes_with_replica;
 use crate::transactions::{self, ResolveParams};
 use crate::{Cluster, ShardConfig, drift, inspection, ownership, probe, provisioning, reshard};
 use admin_types::advice::AdviceRequest;
@@ -52,6 +53,9 @@ enum ShardTask {
     },
     Inspect {
         reply: oneshot::Sender<Report>,
+    },
+    ChangesWithReplica {
+        reply: oneshot::Sender<Vec<String>>,
     },
     Locks {
         reply: oneshot::Sender<LockList>,
@@ -343,6 +347,14 @@ impl ShardTasks {
         )
     }
 
+    /// Returns what the cluster's first replica would change for transactions.
+    pub(crate) fn changes_with_replica(&self) -> BoxFuture<Vec<String>> {
+        self.call(
+            |reply| ShardTask::ChangesWithReplica { reply },
+            |why| vec![why],
+        )
+    }
+
     /// Lists the current lock waits.
     pub(crate) fn locks(&self) -> BoxFuture<LockList> {
         let failed = |why| LockList {
@@ -392,6 +404,9 @@ async fn serve_request(cluster: Arc<Cluster>, locks: Rc<LockListCache>, request:
             spawn(&cluster, reply, work);
         }
         ShardTask::Inspect { reply } => drop(reply.send(inspection::inspect(&cluster).await)),
+        ShardTask::ChangesWithReplica { reply } => {
+            let _ = reply.send(changes_with_replica(&cluster, &cluster.catalog()).await);
+        }
         ShardTask::Refresh { params, reply } => {
             let _ = reply.send(table_refresh::refresh(&cluster, &params).await);
         }

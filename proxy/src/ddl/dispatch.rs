@@ -19,7 +19,7 @@ use router::analyze::unknown_call::stored_calls;
 use router::plan::Pin;
 use router::table_references::{CommonPlacement, referenced_tables};
 use sql::cursor::Cursor;
-use sql::ddl::{AlterAction, CreateTable, Ddl};
+use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::PartitionAction;
 use sql::splice::Splices;
 use tokio::time::Instant;

@@ -100,7 +100,7 @@ fn family(catalog: &Catalog, table: &TableName) -> CascadeGraph {
     {
         family
             .definitions
-            .insert(relative.name.clone(), relative.definition.clone());
+            .insert(relative.name.clone(), (*relative.definition).clone());
     }
     family
 }
