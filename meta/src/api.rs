@@ -166,8 +166,23 @@ async fn renew(
     respond(app.node.renew(r, h.may_forward()).await)
 }
 
-async fn state(State(app): State<App>, Query(h): Query<Forwarding>) -> Response {
-    respond(app.node.read(h.may_forward()).await)
+/// The query parameter that leaves only the catalog's epoch in a state.
+#[derive(Deserialize)]
+struct Projection {
+    epoch_only: Option<u8>,
+}
+
+async fn state(
+    State(app): State<App>,
+    Query(h): Query<Forwarding>,
+    Query(projection): Query<Projection>,
+) -> Response {
+    let state = app.node.read(h.may_forward()).await;
+    if projection.epoch_only.is_some() {
+        respond(state.map(|s| serde_json::json!({ "catalog": { "epoch": s.catalog.epoch } })))
+    } else {
+        respond(state)
+    }
 }
 
 async fn proxies(State(app): State<App>, Query(h): Query<Forwarding>) -> Response {

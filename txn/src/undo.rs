@@ -25,7 +25,7 @@ mod generated_columns;
 mod global_row_lock;
 mod key_overlap;
 mod lock_bypass;
-mod lock_procedures;
+mod lock_procedure;
 pub mod lock_records;
 mod logged_tables;
 mod name;
@@ -46,7 +46,7 @@ mod triggers;
 mod update_ignore;
 
 pub use compensation::{Compensation, ConflictPolicy, UndoOutcome, UndoResponse, UndoStep};
-pub use lock_procedures::is_killed_by_lock_check;
+pub use lock_procedure::is_killed_by_lock_check;
 pub use logged_tables::LoggedTables;
 pub use name::{before_images, is_undo_trigger};
 pub use restrictions::NotUndoable;

@@ -100,27 +100,27 @@ pub(crate) async fn copy(catalog: &Catalog, from: &Login, to: &Login) -> Result<
 async fn sync_shard(cluster: &Cluster, manager: &Login) -> Result<bool, ShardError> {
     let mut conn = ManagementConn::connect(manager).await?;
     conn.require_writable().await?;
-    // Read the state under the lock, so that stale privileges never overwrite newer ones.
+    // Read the catalog under the lock, so that stale privileges never overwrite newer ones.
     if !conn.lock_definers().await? {
         return Ok(false);
     }
-    let Ok(state) = cluster.meta.state().await else {
+    let Ok(catalog) = cluster.meta.confirmed_catalog().await else {
         return Ok(false);
     };
-    if !conn.belongs_to(&state.catalog.cluster).await? {
+    if !conn.belongs_to(&catalog.cluster).await? {
         // The server's definers are users of another cluster.
         return Ok(false);
     }
-    let names: BTreeSet<String> = databases(&state.catalog);
-    conn.restore_definers(|user| state.catalog.users.contains_key(user))
+    let names: BTreeSet<String> = databases(&catalog);
+    conn.restore_definers(|user| catalog.users.contains_key(user))
         .await?;
     for definer in conn.definers().await? {
-        let is_gone = !definer.from_config && !state.catalog.users.contains_key(&definer.user);
+        let is_gone = !definer.from_config && !catalog.users.contains_key(&definer.user);
         if is_gone {
             conn.drop_definer(&definer).await?;
             continue;
         }
-        let privileges = definer.privileges(&state.catalog, &names);
+        let privileges = definer.privileges(&catalog, &names);
         conn.put_definer(&definer, &privileges).await?;
     }
     Ok(true)

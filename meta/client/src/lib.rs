@@ -79,6 +79,12 @@ pub trait MetaService: Send + Sync {
     /// Returns the whole state, including every change that was acknowledged before the call.
     fn state(&self) -> BoxFuture<Result<State, MetaError>>;
 
+    /// Returns the catalog of [`MetaService::state`], without transferring it if this process has it.
+    fn confirmed_catalog(&self) -> BoxFuture<Result<Arc<Catalog>, MetaError>> {
+        let state = self.state();
+        Box::pin(async move { Ok(Arc::new(state.await?.catalog)) })
+    }
+
     /// Returns the nodes of the service.
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>>;
 

@@ -550,6 +550,23 @@ impl MetaService for RemoteMeta {
         })
     }
 
+    fn confirmed_catalog(&self) -> BoxFuture<Result<Arc<Catalog>, MetaError>> {
+        self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
+            Box::pin(async move {
+                // An older node ignores the parameter, and sends the whole state.
+                let state: serde_json::Value =
+                    r.get("/v1/state?epoch_only=1", CALL_TIMEOUT).await?;
+                let epoch = state["catalog"]["epoch"].as_u64().unwrap_or(u64::MAX);
+                let mut updates = r.watch();
+                let caught_up =
+                    async { Some(updates.wait_for(|c| c.epoch >= epoch).await.ok()?.clone()) };
+                let catalog = tokio::time::timeout(CALL_TIMEOUT, caught_up).await;
+                let behind = || MetaError::Unavailable(format!("epoch {epoch} has not arrived"));
+                catalog.ok().flatten().ok_or_else(behind)
+            })
+        })
+    }
+
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>> {
         self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move { r.get("/v1/cluster", CALL_TIMEOUT).await })

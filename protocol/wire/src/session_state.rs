@@ -51,14 +51,14 @@ pub fn is_change(raw: &[u8]) -> bool {
 
 /// True if the only named change is the database being set back to `database`. Servers report this when a
 /// trigger of another database ran, or when the connection loads a trigger for the first time. Also ignores
-/// the variables that the global row lock check sets for its own statements only, which servers
+/// the variables that the global row lock check and LOCK TABLES set for one statement only, which servers
 /// report anyway.
 pub fn is_trigger_side_effect(raw: &[u8], database: Option<&str>) -> bool {
     let back = StateEntry::Database(database.unwrap_or_default().as_bytes());
     let harmless = |e: &StateEntry<'_>| match e {
         StateEntry::Variable(name, _) => matches!(
             *name,
-            b"innodb_snapshot_isolation" | b"max_sp_recursion_depth"
+            b"innodb_snapshot_isolation" | b"max_sp_recursion_depth" | b"innodb_table_locks"
         ),
         _ => *e == back || *e == StateEntry::Changed,
     };

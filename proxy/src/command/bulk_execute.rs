@@ -22,6 +22,7 @@ use smallvec::SmallVec;
 use sql::Statement;
 use std::rc::Rc;
 use std::sync::Arc;
+use txn::undo::policy::is_set_up_ahead;
 use wire::Reader;
 use wire::command::bulk_execute::{BulkError, BulkExecute, next_row};
 use wire::command::execute::{ParamList, locate_params};
@@ -50,8 +51,13 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, plan)?,
             None => true,
         };
+        // MariaDB would add the rows that the undo triggers change to the affected rows.
+        let counts_exactly =
+            statement.columns > 0 || !is_set_up_ahead(catalog, s.worker.flavor.get());
         // During a resharding cutover, each row is buffered like a separate statement.
-        match fixed_write_shard(plan).filter(|shard| is_open && catalog.is_native(*shard)) {
+        match fixed_write_shard(plan)
+            .filter(|shard| is_open && counts_exactly && catalog.is_native(*shard))
+        {
             Some(shard) => on_one_shard(s, shard, statement, plan, catalog, types, bulk.rows).await,
             None => row_by_row(s, statement, plan, &types, bulk.rows).await,
         }

@@ -166,6 +166,7 @@ pub(super) async fn execute_prepared(
         Some(name) if executes => revalidate(s, &name, shard, run).await?,
         _ => {
             forget_prepared(s, run, 2);
+            s.branches.write_set.changes_nothing = !executes;
             None
         }
     };

@@ -181,7 +181,9 @@ pub(super) async fn shard_with_variables(
         Some(branch) => branch.shard,
         None => default_shard(s, run.catalog)?,
     };
-    let acquired = s.branches.acquire(&s.worker, &s.client, shard, true);
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, true);
     acquired.await?;
     Ok(shard)
 }

@@ -146,6 +146,14 @@ impl Seen {
         out
     }
 
+    /// Removes the number of affected rows.
+    pub fn without_count(mut self) -> Seen {
+        if let Seen::Success { affected, .. } = &mut self {
+            *affected = 0;
+        }
+        self
+    }
+
     fn without_keys(&self) -> Seen {
         let mut out = self.clone();
         if let Seen::Success { columns, .. } = &mut out {
@@ -301,6 +309,10 @@ impl Pair {
                 matches!(ours, Seen::Error(c, s, t) if (c, s) == (code, state) && head(t) == head(text))
             }
             _ if any_order => ours.normalized_for_mysql() == theirs.normalized_for_mysql(),
+            // The count includes the statements of the undo triggers.
+            _ if is_compensating && sql.starts_with("CALL ") => {
+                ours.without_keys().without_count() == theirs.without_keys().without_count()
+            }
             // Column flags depend on whether a derived table is materialized. They also depend on the join
             // order, which a server chooses by row counts, and temporary tables have fewer rows.
             // Undo logs make a corpus slow enough for InnoDB to update those counts on one side first.

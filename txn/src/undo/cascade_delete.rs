@@ -8,7 +8,7 @@
 use super::cascade_graph::CascadeGraph;
 use super::column;
 use super::global_row_lock::RowChange;
-use super::lock_procedures::BIG_SELECTS;
+use super::lock_procedure::BIG_SELECTS;
 use super::name::{self, ALL_ROWS, GID, SYSTEM_COLUMNS};
 use super::table::{UndoTable, has_delete_trigger, is_unique, shares_column};
 use super::triggers::{OUTDATED, UndoTrigger};

@@ -7,8 +7,8 @@
 use super::cascade_graph::{CascadeGraph, Reached, RowEvent};
 use super::foreign_key_locks::child_prefix;
 use super::global_row_lock::LockedKey;
-use super::lock_procedures::BIG_SELECTS;
-use super::name::{ALL_ROWS, AWAIT_CHILDREN, UNDOING};
+use super::lock_procedure::{BIG_SELECTS, Operation};
+use super::name::{ALL_ROWS, UNDOING};
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
 use super::triggers::{OUTDATED, UndoTrigger};
@@ -171,10 +171,7 @@ impl<'l> Walk<'l> {
                 body += &self.lock_parent(key, &here);
                 body += &lock(&self.children(table, key, &here));
             }
-            body += &format!(
-                "CALL {AWAIT_CHILDREN}({}); ",
-                child_prefix(table, key, &referred, &here)
-            );
+            body += &Operation::AwaitChildren.call(&child_prefix(table, key, &referred, &here));
         }
         Ok(body)
     }

@@ -65,6 +65,12 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     }
 }
 
+/// Returns true for the usual types of indexed columns, whose identical values are also equal.
+pub(super) fn can_look_up(column: &Column) -> bool {
+    let name = column.base_type();
+    EXACT_TYPES.contains(&name) || name.ends_with("char") || name.ends_with("binary")
+}
+
 /// SQL condition: all these columns are [`same`] in two rows.
 pub(super) fn all_same<'c>(columns: impl Iterator<Item = &'c Column>, a: &str, b: &str) -> String {
     let all = columns.map(|column| same(column, a, b));

@@ -6,7 +6,8 @@ use super::bulk_insert;
 use super::cascade_graph::CascadeGraph;
 use super::global_row_lock::{LockedKey, RowChange, request, request_if};
 use super::lock_bypass::{LockBypass, LockKind};
-use super::name::{AWAIT_CHILDREN, AWAIT_PARENT, GID, NEW_PARENT, UNDOING};
+use super::lock_procedure::{FOREIGN_KEY_RANGE, Operation};
+use super::name::{GID, NEW_PARENT, UNDOING};
 use super::table::UndoTable;
 use super::triggers::UndoTrigger;
 use catalog::TableName;
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// SQL expression for the prefix of the lock key of a new parent. `side` is either side of the foreign key.
 fn parent_prefix(key: &ForeignKey, side: &LockedKey, row: &str) -> String {
-    side.hash(&format!("parent {}", referenced(key)), row, 8)
+    prefix("parent", key, side, row)
 }
 
 /// SQL expression for the prefix of the lock keys that changed rows of `child` hold on their parent.
@@ -26,11 +27,19 @@ pub(super) fn child_prefix(
     side: &LockedKey,
     row: &str,
 ) -> String {
-    side.hash(&format!("child {child} {}", referenced(key)), row, 8)
+    prefix(&format!("child {child}"), key, side, row)
 }
 
-fn referenced(key: &ForeignKey) -> String {
-    format!("{} {}", key.table, key.referred.join(" ").to_lowercase())
+fn prefix(role: &str, key: &ForeignKey, side: &LockedKey, row: &str) -> String {
+    let tag = format!(
+        "{role} {} {}",
+        key.table,
+        key.referred.join(" ").to_lowercase()
+    );
+    format!(
+        "CONCAT(x'{FOREIGN_KEY_RANGE}', {})",
+        side.hash(&tag, row, 7)
+    )
 }
 
 impl UndoTable {
@@ -105,9 +114,8 @@ impl UndoTable {
         let mut bodies: BTreeMap<(TableName, &str), BTreeSet<String>> = BTreeMap::new();
         let mut check = |on: &TableName, event, kind, condition: &str, call: &str| {
             let may_have = bypass.may_have(&self.table, kind);
-            let step = format!(
-                "IF {condition} AND {may_have} AND {UNDOING} IS NULL THEN CALL {call}; END IF; "
-            );
+            let step =
+                format!("IF {condition} AND {may_have} AND {UNDOING} IS NULL THEN {call}END IF; ");
             bodies.entry((on.clone(), event)).or_default().insert(step);
         };
         let side =
@@ -118,7 +126,7 @@ impl UndoTable {
             let Some(columns) = side(child, &key.columns) else {
                 continue;
             };
-            let wait = |row| format!("{AWAIT_PARENT}({})", parent_prefix(key, &columns, row));
+            let wait = |row| Operation::AwaitParent.call(&parent_prefix(key, &columns, row));
             check(child, "insert", LockKind::NewParent, "TRUE", &wait("NEW"));
             check(
                 child,
@@ -136,10 +144,8 @@ impl UndoTable {
             let Some(referred) = side(&key.table, &key.referred) else {
                 continue;
             };
-            let wait = format!(
-                "{AWAIT_CHILDREN}({})",
-                child_prefix(&self.table, key, &referred, "OLD")
-            );
+            let wait =
+                Operation::AwaitChildren.call(&child_prefix(&self.table, key, &referred, "OLD"));
             check(
                 &key.table,
                 "update",

@@ -3,11 +3,12 @@
 //!
 //! A participant inserts a *lock record* into the server's *lock table* for each row and unique value that it
 //! changes. Every other writer checks for these in its triggers, while holding the InnoDB row lock. This file
-//! derives the lock keys; [`super::lock_procedures`] takes the locks.
+//! derives the lock keys; [`super::lock_procedure`] takes the locks.
 
 use super::column;
 use super::lock_bypass::{LockBypass, LockKind, bucket};
-use super::name::{GID, LOCK_ROWS};
+use super::lock_procedure::Operation;
+use super::name::GID;
 use super::table::UndoTable;
 use catalog::definition::{Column, TableDefinition, UniqueKey};
 use sql::ident::quote_string;
@@ -88,11 +89,11 @@ impl UndoTable {
             requests.extend(self.whole_row_requests(change));
         }
         requests.extend(self.foreign_key_requests(change));
-        format!(
-            "CALL {LOCK_ROWS}(CONCAT_WS('', {}, x'{:02x}')); ",
-            requests.join(", "),
-            bucket(&self.table)
-        )
+        let bucket = bucket(&self.table);
+        Operation::Lock.call(&format!(
+            "CONCAT_WS('', {}, x'{bucket:02x}')",
+            requests.join(", ")
+        ))
     }
 
     /// SQL condition: lock records that conflict with the change may exist.

@@ -19,11 +19,8 @@ pub(super) const UNDOING: &str = "@shardwright_undoing";
 /// The definer of the triggers: a locked account.
 pub(super) const DEFINER: &str = "`shardwright_undo`@`shardwright_undo`";
 
-/// The lock table, and the procedures that use it.
+/// The table of lock records.
 pub(super) const LOCK_TABLE: &str = "shardwright_sys.row_lock";
-pub(super) const LOCK_ROWS: &str = "shardwright_sys.lock_rows";
-pub(super) const AWAIT_PARENT: &str = "shardwright_sys.await_parent";
-pub(super) const AWAIT_CHILDREN: &str = "shardwright_sys.await_children";
 /// Suffix of the lock key of a new parent. Readers insert their fences on either side of it.
 pub(super) const NEW_PARENT: &str = "x'0200000000000000'";
 

@@ -9,9 +9,8 @@ use super::queries::{system_table_comment, texts};
 use super::quiescence::has_provisional_changes;
 use super::setup_lock::{Patience, locked};
 use super::triggers::UndoTrigger;
-use super::{NotUndoable, UndoTable, lock_procedures, retention, table_metadata};
+use super::{NotUndoable, UndoTable, lock_procedure, retention, table_metadata};
 use catalog::TableName;
-use catalog::definition::Action;
 use schema::trigger_guard;
 use shard::{ServerConn, ShardError};
 use std::time::Duration;
@@ -72,7 +71,7 @@ pub async fn is_undo_log_ready(
 ) -> Result<bool, ShardError> {
     let check = async {
         if retention::is_fresh(conn, table, retention).await?
-            && let Some(bypass) = lock_procedures::installed(conn).await?
+            && let Some(bypass) = lock_procedure::installed(conn).await?
             && let Ok(found) = survey(conn, table, &bypass, is_stable).await?
         {
             return Ok(found.log == LogTable::Fits
@@ -181,13 +180,13 @@ async fn survey(
 
 /// Installs what all undo logs of a server share. Returns `None` if another proxy takes too long to do so.
 async fn prepare_server(conn: &mut ServerConn) -> Result<Option<LockBypass>, ShardError> {
-    match lock_procedures::installed(conn).await? {
+    match lock_procedure::installed(conn).await? {
         None => {
             locked(
                 conn,
                 &TableName::new(SCHEMA, ""),
                 Patience::Wait,
-                lock_procedures::install,
+                lock_procedure::install,
             )
             .await
         }
@@ -271,6 +270,16 @@ pub async fn disable_undo_log(
     table: &TableName,
 ) -> Result<UndoSetup, ShardError> {
     let work = async |conn: &mut ServerConn| {
+        // Rows that ON UPDATE CASCADE has changed are in no undo log, and need their foreign key to move back.
+        let is_moving = async |conn: &mut ServerConn| -> Result<bool, ShardError> {
+            Ok(has_moved_parents(conn).await?
+                && !schema::read::own_foreign_keys(conn, table)
+                    .await?
+                    .is_empty())
+        };
+        if is_moving(conn).await? {
+            return Ok(in_doubt());
+        }
         let removed = remove(conn, table).await?;
         if removed == UndoSetup::Ready {
             let left = ExistingTrigger::read(conn, [table]).await?;
@@ -278,7 +287,11 @@ pub async fn disable_undo_log(
                 existing_triggers::remove(conn, table, &trigger.name).await?;
             }
         }
-        Ok(removed)
+        Ok(if is_moving(conn).await? {
+            in_doubt()
+        } else {
+            removed
+        })
     };
     outcome(locked(conn, table, Patience::Wait, work).await)
 }
@@ -289,23 +302,14 @@ pub(super) async fn remove(
     conn: &mut ServerConn,
     table: &TableName,
 ) -> Result<UndoSetup, ShardError> {
-    let in_doubt = UndoSetup::Busy("a transaction that changed the table is in doubt".into());
     let log_table = undo_table(table);
     let has_log = system_table_comment(conn, &log_table).await?.is_some();
     let mut triggers = ExistingTrigger::read(conn, [table]).await?;
     if !has_log && !triggers.iter().any(|t| name::serves(&t.name, table)) {
         return Ok(UndoSetup::Ready);
     }
-    let undo = table_metadata::read(conn, table)
-        .await?
-        .and_then(Result::ok);
-    // Rows that ON UPDATE CASCADE has changed are in no undo log, and need their foreign key to move back.
-    let mut keys = undo.iter().flat_map(|undo| &undo.definition.foreign_keys);
-    let follows_parent = keys.any(|key| key.on_update == Action::Cascade);
-    if has_provisional_changes(conn, table).await?
-        || follows_parent && has_moved_parents(conn).await?
-    {
-        return Ok(in_doubt);
+    if has_provisional_changes(conn, table).await? {
+        return Ok(in_doubt());
     }
     // Stop other sessions, and the triggers of parents, from relying on the table's triggers.
     retention::forget(conn, table).await?;
@@ -319,7 +323,7 @@ pub(super) async fn remove(
         Err(ShardError::Server { err, .. }) if NO_GRANT.contains(&err.code) => {}
         other => drop(other?),
     }
-    if let Some(undo) = undo {
+    if let Some(Ok(undo)) = table_metadata::read(conn, table).await? {
         let family = table_metadata::family(conn, &undo).await?;
         let relatives = family.definitions.keys().filter(|name| *name != table);
         triggers.extend(ExistingTrigger::read(conn, relatives).await?);
@@ -335,7 +339,7 @@ pub(super) async fn remove(
     conn.run(&lock).await?;
     let drop_unless_needed = async {
         if has_provisional_changes(conn, table).await? {
-            return Ok(in_doubt);
+            return Ok(in_doubt());
         }
         let dropped = conn.run_write(&format!("DROP TABLE {log_table}")).await;
         dropped.map(|_| UndoSetup::Ready)
@@ -343,6 +347,10 @@ pub(super) async fn remove(
     let removed = drop_unless_needed.await;
     conn.unlock_tables().await?;
     removed
+}
+
+fn in_doubt() -> UndoSetup {
+    UndoSetup::Busy("a transaction that changed the table is in doubt".into())
 }
 
 /// Converts the result of work under the setup lock: lock wait timeouts and deadlocks are transient, all other

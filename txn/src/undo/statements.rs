@@ -44,14 +44,17 @@ impl UndoTable {
     pub(super) fn same_row_as(&self, stored: &str, image: &str) -> String {
         let same = |c: &Column| {
             let name = quote_name(&c.name);
-            let identical = column::same(c, stored, image);
-            match c.base_type() {
-                _ if self.identity.is_some() => format!("{stored}.{name} = {image}.{name}"),
-                // Only the plain comparison can use an index.
-                "char" | "varchar" | "binary" | "varbinary" => {
-                    format!("{stored}.{name} <=> {image}.{name} AND {identical}")
-                }
-                _ => identical,
+            let equal = format!("{stored}.{name} = {image}.{name}");
+            // MariaDB reads only one row for `unique_column <=> NULL`, so that must not choose the index.
+            let identical = format!("({}) IS TRUE", column::same(c, stored, image));
+            if self.identity.is_some() {
+                equal
+            } else if column::can_look_up(c) {
+                format!(
+                    "({equal} OR {stored}.{name} IS NULL AND {image}.{name} IS NULL) AND {identical}"
+                )
+            } else {
+                identical
             }
         };
         Vec::from_iter(self.key_columns().map(same)).join(" AND ")

@@ -3,7 +3,7 @@
 //! were never stored.
 
 use super::global_row_lock::LockedKey;
-use super::lock_procedures::BIG_SELECTS;
+use super::lock_procedure::BIG_SELECTS;
 use super::table::UndoTable;
 use super::{column, name};
 use catalog::definition::Column;

@@ -186,11 +186,20 @@ async fn clean_one(
     if others.is_empty() {
         return Ok(true);
     }
+    let Ok(proxies) = cluster.meta.proxies().await else {
+        return Ok(true);
+    };
+    let fence_after_ms = cluster.catalog().integer_setting("fence_after_ms");
+    own.fence_after
+        .set(Some(Duration::from_millis(fence_after_ms)));
+    // The state includes the whole catalog, so it is read only to confirm a departure.
+    others.retain(|n| !proxies.iter().any(|proxy| proxy.incarnation == *n));
+    if others.is_empty() {
+        return Ok(true);
+    }
     let Ok(state) = cluster.meta.state().await else {
         return Ok(true);
     };
-    let ms = state.setting("fence_after_ms").and_then(|v| v.parse().ok());
-    own.fence_after.set(ms.map(Duration::from_millis));
     for n in others {
         let is_gone = n <= state.last_incarnation && !state.incarnations.contains_key(&n);
         if is_gone && conn.end(n).await? {

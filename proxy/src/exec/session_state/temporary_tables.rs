@@ -71,7 +71,9 @@ pub(crate) async fn definition(
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+    let acquired = s
+        .branches
+        .acquire_to_read(&s.worker, &s.client, shard, false);
     acquired.await?;
     read_definition(s, shard, table).await
 }

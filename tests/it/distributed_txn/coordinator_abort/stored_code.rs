@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
 /// Each log is written in one way only, so nothing else sets up its undo log.
-const SCHEMA: [&str; 13] = [
+const SCHEMA: [&str; 12] = [
     "CREATE TABLE account (id INT PRIMARY KEY, v INT)",
     "INSERT INTO account VALUES (1, 0)",
     "CREATE TABLE by_trigger (n INT AUTO_INCREMENT PRIMARY KEY, v INT)",
@@ -22,8 +22,6 @@ const SCHEMA: [&str; 13] = [
      INSERT INTO by_trigger (v) VALUES (LENGTH(_latin1'é')) -- after",
     "/*!50003 CREATE*/ /*!50003 TRIGGER grows AFTER UPDATE ON account FOR EACH ROW PRECEDES audits \
      IF NEW.v < OLD.v THEN SIGNAL SQLSTATE '45000'; END IF */",
-    "CREATE PROCEDURE forge () BEGIN EXECUTE IMMEDIATE CONCAT('SET @shard', 'wright_undoing = 1'); \
-     UPDATE account SET v = -1; END",
     "CREATE PROCEDURE unchecked () SET unique_checks = 0",
 ];
 
@@ -84,5 +82,10 @@ async fn writes_of_stored_code_are_undone_and_clients_cannot_skip_triggers() {
         Some(112)
     );
 
+    // Dynamic SQL is accepted only if it can reach no sharded table.
+    run(&mut c, &["DROP TABLE t"]).await;
+    let forge = "CREATE PROCEDURE forge () BEGIN EXECUTE IMMEDIATE CONCAT('SET @shard', 'wright_undoing = 1'); \
+                 UPDATE account SET v = -1; END";
+    run(&mut owner, &[forge]).await;
     assert_eq!(error_of(&mut owner, "CALL forge()").await.0, 1644);
 }

@@ -148,11 +148,13 @@ async fn persistent_error_is_recorded_as_an_obstacle() {
     let setup = [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT, n INT)",
         "INSERT INTO t VALUES (1, 1, 0)",
-        "CREATE TRIGGER u BEFORE UPDATE ON t FOR EACH ROW \
-         BEGIN CASE NEW.v WHEN 2 THEN SET NEW.n = 1; END CASE; END",
     ];
     let mut fixture = UndoFixture::new(mariadb(), &setup).await;
     fixture.transaction(&["UPDATE t SET v = 2"]).await;
+    // The undo cannot skip a trigger that has bypassed the proxies.
+    let trigger = "CREATE TRIGGER u BEFORE UPDATE ON t FOR EACH ROW \
+         BEGIN CASE NEW.v WHEN 2 THEN SET NEW.n = 1; END CASE; END";
+    fixture.logged.query_drop(trigger).await.unwrap();
     let before = contents(&mut fixture.logged).await;
     let outcome = fixture.undo().await;
     assert!(outcome.to_string().contains("error 1339"), "{outcome:?}");

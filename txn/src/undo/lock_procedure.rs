@@ -1,0 +1,219 @@
+//! The lock table, and the stored procedure with which triggers take global row locks. All tables share
+//! them: a server parses a trigger into every open instance of its table, but a procedure only once per
+//! connection.
+//!
+//! A writer that meets a lock record waits for the signal that its owner has committed. The signal is a named
+//! lock, because anything else that a trigger can read either comes from a snapshot or blocks somebody.
+
+use super::bulk_insert::MAY_BULK;
+use super::lock_bypass::{LockBypass, LockKind};
+use super::lock_records::{COMMITTED, UNDONE, signal_name};
+use super::name::{self, DEFINER, GID, LOCK_TABLE, NEW_PARENT, SCHEMA};
+use super::queries::texts;
+use errors::{ClientError, TransactionError};
+use shard::{ServerConn, ShardError};
+use sql::ident::quote_string;
+
+/// How long a writer waits for a transaction's signal, polling every millisecond. It holds the InnoDB row
+/// lock meanwhile, so this is much shorter than an ordinary lock wait.
+const WAIT_MS: u32 = 1_000;
+/// Number of evenly spaced sentinel rows, which belong to no transaction, among the lock keys of rows and
+/// again among those of foreign keys. A failed statement can leave an InnoDB gap lock where its lock record or
+/// fence was; sentinels keep the gaps narrow.
+const SENTINELS: u16 = 2_048;
+/// The first byte of the lock keys of foreign keys, which keeps their gap locks away from most other keys.
+pub(super) const FOREIGN_KEY_RANGE: &str = "ff";
+/// There is only one procedure. Under LOCK TABLES, MariaDB may refuse to write a table (1442) that another
+/// routine names too.
+const PROCEDURE: &str = "lock_rows";
+/// A length that is too long for a lock name.
+const NO_NAME_CHARS: u32 = 1_000;
+/// ER_TOO_LONG_IDENT, the error for such a name.
+const NAME_TOO_LONG: u16 = 1059;
+
+/// What a call of the procedure does.
+#[derive(Clone, Copy)]
+pub(super) enum Operation {
+    /// Serves a string of lock requests, which ends with one byte for the table's bucket.
+    Lock,
+    /// Waits for the transaction that gave a parent its key. The input is the prefix of its lock keys.
+    AwaitParent,
+    /// Likewise for the transactions that have changed children of a parent, which the writer has locked.
+    AwaitChildren,
+}
+
+impl Operation {
+    /// SQL that runs the operation on the value of an SQL expression.
+    pub(super) fn call(self, input: &str) -> String {
+        format!("CALL {SCHEMA}.{PROCEDURE}({}, {input}); ", self as u8)
+    }
+}
+
+/// Returns the statement that creates the procedure, unless the server has this version of it.
+async fn missing_procedure(
+    conn: &mut ServerConn,
+    bypass: &LockBypass,
+) -> Result<Option<String>, ShardError> {
+    const UNKNOWN_VARIABLE: u16 = 1193;
+    // Lock records can change after a writer's snapshot although its row has not, and that must not raise
+    // error 1020.
+    let unisolated = match conn.run("DO @@innodb_snapshot_isolation").await {
+        Err(ShardError::Server { err, .. }) if err.code == UNKNOWN_VARIABLE => String::new(),
+        Err(error) => return Err(error),
+        Ok(_) => format!(
+            "WHEN @@innodb_snapshot_isolation THEN SET STATEMENT innodb_snapshot_isolation = OFF, \
+             max_sp_recursion_depth = 1 FOR CALL {PROCEDURE}(operation, input); "
+        ),
+    };
+    let body = format!(
+        "CASE {unisolated}WHEN operation = {} THEN BEGIN {}END; ELSE BEGIN {}END; END CASE",
+        Operation::Lock as u8,
+        lock_rows(bypass),
+        await_relatives()
+    );
+    let version = name::version(&body);
+    let sql =
+        format!("SELECT comment FROM mysql.proc WHERE db = '{SCHEMA}' AND name = '{PROCEDURE}'");
+    let is_current = texts(conn, &sql).await?.concat().contains(&version);
+    Ok((!is_current).then(|| {
+        format!(
+            "CREATE OR REPLACE DEFINER={DEFINER} PROCEDURE {SCHEMA}.{PROCEDURE} (operation INT, input BLOB) \
+             SQL SECURITY INVOKER COMMENT '{version}' BEGIN {body}; END"
+        )
+    }))
+}
+
+/// The probe is an INSERT, because a plain read would see an old snapshot and a locking read would lock a
+/// gap. ON DUPLICATE KEY UPDATE would weaken the locks of a writer that uses it too.
+fn lock_rows(bypass: &LockBypass) -> String {
+    let this = "LEFT(input, 16)";
+    let kind = "ASCII(SUBSTRING(input, 17))";
+    let bucket = "ASCII(RIGHT(input, 1))";
+    let wait = wait_for_signal("holder");
+    let end_bypass = wait_while(
+        &bypass.is_held(bucket, kind),
+        "FALSE",
+        &bypass.revoke(bucket, kind, "waited_ms"),
+    );
+    let written = LockKind::Written as u8;
+    // The server resets `unique_checks` when the trigger ends; see `bulk_insert`.
+    format!(
+        "DECLARE CONTINUE HANDLER FOR 1062 BEGIN \
+         DECLARE holder BINARY(16) DEFAULT (SELECT gid FROM {LOCK_TABLE} WHERE mark = {this} FOR UPDATE); \
+         {wait}UPDATE {LOCK_TABLE} SET gid = {GID}, kinds = kinds | {kind} WHERE mark = {this}; END; \
+         IF {MAY_BULK} THEN SET unique_checks = 1; END IF; \
+         WHILE LENGTH(input) > 1 DO IF {GID} IS NOT NULL OR {kind} = {written} THEN \
+         INSERT INTO {LOCK_TABLE} VALUES ({this}, {GID}, {bucket}, {kind}); \
+         IF {GID} IS NULL THEN DELETE FROM {LOCK_TABLE} WHERE mark = {this}; \
+         ELSE {end_bypass}END IF; END IF; SET input = SUBSTRING(input, 18); END WHILE; "
+    )
+}
+
+/// Many transactions may refer to one parent at once, so its lock records are read with shared locks, under
+/// an alias: under a name that is also written, all locks are exclusive. The reads also lock gaps. Two *fence*
+/// rows, which stay in the index until their transaction ends, ensure that nobody else inserts into those.
+fn await_relatives() -> String {
+    let is_parent = format!("operation = {}", Operation::AwaitParent as u8);
+    // UUID_SHORT() increases, so a later child's fences lie outside earlier ones and their locked gaps.
+    let below = format!(
+        "IF({is_parent}, CONCAT(x'01', UNHEX(RIGHT(HEX(~UUID_SHORT()), 14))), REPEAT(x'00', 8))"
+    );
+    let above = format!(
+        "IF({is_parent}, CONCAT(x'03', UNHEX(RIGHT(HEX(UUID_SHORT()), 14))), REPEAT(x'ff', 8))"
+    );
+    let read = format!(
+        "SET record = (SELECT CONCAT(mark, gid) FROM {LOCK_TABLE} AS shared FORCE INDEX (PRIMARY)"
+    );
+    let wait = wait_for_signal("RIGHT(record, 16)");
+    // Read one child at a time: a range read would continue to the row after the fence and lock it.
+    format!(
+        "DECLARE below BINARY(16) DEFAULT CONCAT(input, {below}); \
+         DECLARE above BINARY(16) DEFAULT CONCAT(input, {above}); DECLARE record BINARY(32) DEFAULT below; \
+         IF input IS NOT NULL THEN {BIG_SELECTS}INSERT INTO {LOCK_TABLE} (mark) VALUES (below), (above); \
+         REPEAT IF {is_parent} THEN {read} WHERE mark = CONCAT(input, {NEW_PARENT}) LOCK IN SHARE MODE); \
+         ELSE {read} WHERE mark > LEFT(record, 16) AND mark <= above ORDER BY mark LIMIT 1 \
+         LOCK IN SHARE MODE); END IF; {wait}UNTIL {is_parent} OR record IS NULL END REPEAT; \
+         DELETE FROM {LOCK_TABLE} WHERE mark = below; DELETE FROM {LOCK_TABLE} WHERE mark = above; END IF; "
+    )
+}
+
+/// SQL that lifts `max_join_size` until the trigger ends.
+pub(super) const BIG_SELECTS: &str =
+    "IF NOT @@sql_big_selects THEN SET sql_big_selects = 1; END IF; ";
+
+/// Returns the server's lock-check bypass if its lock table and procedure are up to date.
+pub(super) async fn installed(conn: &mut ServerConn) -> Result<Option<LockBypass>, ShardError> {
+    Ok(match LockBypass::read(conn).await? {
+        Some(bypass) if missing_procedure(conn, &bypass).await?.is_none() => Some(bypass),
+        _ => None,
+    })
+}
+
+/// Creates the definer of the triggers, the lock table, and finally the procedure.
+pub(super) async fn install(conn: &mut ServerConn) -> Result<LockBypass, ShardError> {
+    let secret = LockBypass::new_secret().ok_or_else(|| conn.broken("no random numbers"))?;
+    let step = u16::MAX / SENTINELS + 1;
+    let sentinels = Vec::from_iter(
+        (0..SENTINELS)
+            .map(|n| format!("(x'{0:04x}'), (x'{FOREIGN_KEY_RANGE}{0:04x}01')", n * step)),
+    );
+    let statements = [
+        format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
+        format!("GRANT SELECT, TRIGGER, CONNECTION ADMIN ON *.* TO {DEFINER}"),
+        format!("GRANT INSERT, UPDATE, DELETE, EXECUTE ON `shardwright\\_sys`.* TO {DEFINER}"),
+        format!(
+            "CREATE TABLE IF NOT EXISTS {LOCK_TABLE} (mark BINARY(16) NOT NULL PRIMARY KEY, \
+             gid BINARY(16) NULL, bucket TINYINT UNSIGNED NULL, kinds TINYINT UNSIGNED NULL, KEY gid (gid)) \
+             ENGINE=InnoDB STATS_AUTO_RECALC=0 COMMENT='{secret}'"
+        ),
+        format!(
+            "INSERT IGNORE INTO {LOCK_TABLE} (mark) VALUES {}",
+            sentinels.join(", ")
+        ),
+    ];
+    for sql in statements {
+        conn.run_write(&sql).await?;
+    }
+    let bypass = LockBypass::read(conn).await?;
+    let bypass = bypass.ok_or_else(|| conn.broken("the lock table has an invalid comment"))?;
+    if let Some(sql) = missing_procedure(conn, &bypass).await? {
+        conn.run_write(&sql).await?;
+    }
+    Ok(bypass)
+}
+
+/// SQL that waits until another transaction in the expression `holder` has committed, or fails.
+fn wait_for_signal(holder: &str) -> String {
+    let [committed, undone] = [COMMITTED, UNDONE].map(|signal| signal_name(signal, holder));
+    let is_in_doubt =
+        format!("{holder} IS NOT NULL AND NOT ({holder} <=> {GID}) AND IS_FREE_LOCK({committed})");
+    wait_while(&is_in_doubt, &format!("NOT IS_FREE_LOCK({undone})"), "")
+}
+
+/// SQL that repeats `step` while `condition` holds, and fails on timeout or when `abort_if` is true.
+///
+/// A handler in a function or trigger could swallow a SIGNAL, and the write would remain. So on proxy
+/// connections, recognized by session state tracking, and in events, the statement kills itself with an error
+/// that the proxy recognizes.
+fn wait_while(condition: &str, abort_if: &str, step: &str) -> String {
+    let error = ClientError::from(TransactionError::RowInDoubt);
+    let text = quote_string(&error.to_string(), false);
+    format!(
+        "BEGIN DECLARE waited_ms INT DEFAULT 0; WHILE {condition} DO \
+         IF waited_ms >= {WAIT_MS} OR {abort_if} THEN \
+         IF @@session_track_state_change OR USER() LIKE 'event_scheduler@%' THEN KILL QUERY \
+         CONNECTION_ID() + 0 * COALESCE(IS_FREE_LOCK(RPAD({text}, {NO_NAME_CHARS}, ' ')), 0); END IF; \
+         {}END IF; {step}SET waited_ms = waited_ms + 1 + SLEEP(0.001); END WHILE; END; ",
+        name::signal(TransactionError::RowInDoubt)
+    )
+}
+
+/// Returns true for the error of a statement that the global row lock check has killed. The message arrives
+/// truncated inside an ER_TOO_LONG_IDENT error, in whatever language the server uses.
+pub fn is_killed_by_lock_check(code: u16, message: &str) -> bool {
+    code == NAME_TOO_LONG && {
+        let expected = ClientError::from(TransactionError::RowInDoubt).to_string();
+        let start = expected.split(';').next();
+        start.is_some_and(|start| message.contains(start))
+    }
+}
