@@ -136,9 +136,17 @@ case $1 in
   build) cargo build "${packages[@]}" --bins --tests ;;
   test)
     # A filter also selects the tests that are otherwise left to `make soak`.
-    selection=("${@:2}")
-    [ $# -gt 1 ] || selection=($(sed -n 's/^[a-z]/--skip &/p' tests/soak_only.txt))
-    run test --tests "${no_downloads[@]}" "${selection[@]}" ;;
+    if [ $# -gt 1 ]; then
+      run test --tests "${no_downloads[@]}" "${@:2}"
+      exit
+    fi
+    selection=($(sed -n 's/^[a-z]/--skip &/p' tests/soak_only.txt))
+    # These have clusters of their own. They run apart, because the idle shared cluster takes a third of a core.
+    apart=(backups:: ha:: postgres:: reshard:: distributed_txn::{atomic,coordinator_abort,lost_locks,undo}::)
+    status=0
+    run test-apart --tests "${no_downloads[@]}" "${selection[@]}" "${apart[@]}" || status=1
+    run test --tests "${no_downloads[@]}" "${selection[@]}" "${apart[@]/#/--skip=}" || status=1
+    exit "$status" ;;
   test-mysql)
     # Alone: beside another cluster with replicas, calls to the metadata service time out.
     on_mysql 8.4 mysql::corpora

@@ -93,14 +93,22 @@ pub fn replaced(
     // warnings quote their values. LIMIT prevents that at the price of a full scan, so only statements
     // that can reach the bodies or the order get it.
     let start = Cursor::new(text, tokens, sql::LexMode::default());
-    let reaches_body = |c: Cursor<'_>| {
-        c.is_op(Op::Star)
-            || c.is_word("NATURAL")
-            || is_name(c, "ACTION_STATEMENT")
-            || is_name(c, "ACTION_ORDER")
+    let reaches = |column| {
+        let mut positions = (0..tokens.len()).map(|i| start.at(i));
+        positions.any(|c| c.is_op(Op::Star) || c.is_word("NATURAL") || is_name(c, column))
     };
-    let query = if (0..tokens.len()).any(|i| reaches_body(start.at(i))) {
-        format!("(SELECT {} {VISIBLE} LIMIT {})", columns(flavor), i64::MAX)
+    // A window function makes every column nullable.
+    let order = if reaches("ACTION_ORDER") {
+        VISIBLE_ORDER
+    } else {
+        "0"
+    };
+    let query = if reaches("ACTION_STATEMENT") || reaches("ACTION_ORDER") {
+        format!(
+            "(SELECT {} {VISIBLE} LIMIT {})",
+            columns(flavor, order),
+            i64::MAX
+        )
     } else {
         format!("(SELECT * {VISIBLE})")
     };
@@ -108,13 +116,13 @@ pub fn replaced(
 }
 
 /// The select list that shows triggers as their users created them. Only MariaDB has undo logs.
-fn columns(flavor: Flavor) -> String {
+fn columns(flavor: Flavor, order: &str) -> String {
     if !flavor.mariadb {
         return "*".to_string();
     }
     format!(
         "TRIGGER_CATALOG, TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_MANIPULATION, EVENT_OBJECT_CATALOG, \
-         EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, {VISIBLE_ORDER} AS ACTION_ORDER, ACTION_CONDITION, \
+         EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, {order} AS ACTION_ORDER, ACTION_CONDITION, \
          {} AS ACTION_STATEMENT, ACTION_ORIENTATION, ACTION_TIMING, ACTION_REFERENCE_OLD_TABLE, \
          ACTION_REFERENCE_NEW_TABLE, ACTION_REFERENCE_OLD_ROW, ACTION_REFERENCE_NEW_ROW, CREATED, SQL_MODE, \
          DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, DATABASE_COLLATION",

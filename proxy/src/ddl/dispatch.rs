@@ -92,6 +92,9 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_syntax(s, ddl, run).await?;
     let origin = ownership::origin(s, ddl, run, is_repeatable(ddl, run));
     s.client.ddl.origin = Some(Box::new(origin));
+    let mut tokens = run.lexed.tokens.iter();
+    s.client.ddl.has_nowait =
+        tokens.any(|token| router::statement_flags::is_word(run.text, *token, b"NOWAIT"));
     s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);

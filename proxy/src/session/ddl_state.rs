@@ -35,6 +35,8 @@ pub(crate) struct DdlState {
     pub origin: Option<Box<JobOrigin>>,
     /// The statement is DROP TABLE or DROP VIEW, which starts one job for each object.
     pub is_drop: bool,
+    /// The statement has NOWAIT.
+    pub has_nowait: bool,
     /// The job that the statement started or resumed last.
     pub lease: Option<JobLease>,
     /// A shard has rejected the statement for a reason that retrying does not remove.

@@ -8,9 +8,10 @@ use super::client_state::ClientState;
 use super::exec_error::ExecError;
 use crate::cached_plan::ResolvedWrites;
 use crate::worker::Worker;
-use catalog::{Catalog, ShardId, Table};
+use catalog::{Catalog, ShardId, Table, TableName};
 use errors::TransactionError;
 use router::IdentifierSet;
+use router::plan::ddl::steps::shards_of;
 use router::routine::{StoredProgram, StoredWrites};
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
@@ -36,6 +37,14 @@ impl Branches {
         }
         let mut writes = set.stored.as_deref().cloned().unwrap_or_default();
         writes.is_unknown |= set.has_unknown_tables && set.stored.is_none();
+        let is_elsewhere = |name: &&TableName| {
+            let table = catalog.tables.get(*name);
+            table.is_some_and(|t| !t.is_view() && !shards_of(&catalog, t).contains(&shard))
+        };
+        // This shard does not have their triggers.
+        writes
+            .tables
+            .extend(set.tables.iter().filter(is_elsewhere).cloned());
         for table in set.tables.iter() {
             writes.add_written(&catalog, worker.flavor.get(), table);
         }

@@ -52,9 +52,9 @@ pub(super) async fn execute(
     let mut values = using_values(s, (text, USING_TOKEN), run).await?;
     prepare_context::with_prepare_settings(s, (text, &known.settings), async |s| {
         let current = std::mem::replace(&mut s.client.database, known.database.clone());
-        let mut uses = false;
+        let uses = std::cell::Cell::new(false);
         let execute_and_track = async |s: &mut Session, run: Run<'_>| {
-            uses = matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
+            uses.set(matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_))));
             statement(s, run).await
         };
         let refusal = |place| PrepareError::ParameterPosition { place };
@@ -63,7 +63,7 @@ pub(super) async fn execute(
             Ok(()) => run_with(s, (text, &values), run, execute_and_track).await,
             Err(stop) => Err(stop),
         };
-        if !(uses && done.is_ok()) {
+        if !(uses.get() && done.is_ok()) {
             s.client.database = current;
         }
         done

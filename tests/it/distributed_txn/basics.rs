@@ -1,5 +1,6 @@
 //! Single-shard and distributed transactions.
 
+use super::atomic::testbed::keys;
 use crate::harness::cluster::{connect, database, error_of, shared};
 use mysql_async::prelude::Queryable;
 
@@ -238,4 +239,61 @@ async fn refused_cross_shard_write_leaves_a_read_only_transaction_open() {
         };
         assert_eq!(e.code, 1792, "{}", e.message);
     }
+}
+
+#[tokio::test]
+async fn implicit_begin_and_commit_in_routines_preserve_atomicity() {
+    let (mut c, _) = database().await;
+    for sql in [
+        "CREATE TABLE moves (k INT PRIMARY KEY) SHARD BY HASH (k)",
+        "CREATE TABLE lone (id INT PRIMARY KEY)",
+        "CREATE TABLE same (id INT PRIMARY KEY) SHARD BY REFERENCE",
+        "CREATE PROCEDURE harmless () INSERT INTO lone VALUES (2)",
+        "CREATE PROCEDURE ends () BEGIN INSERT INTO lone VALUES (3); COMMIT; END",
+        "CREATE PROCEDURE calls () CALL ends()",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let [a, b] = keys(&mut c).await;
+    // Start with a read of all shards, so that each server opens its branch implicitly.
+    c.query_drop("SET autocommit = 0").await.unwrap();
+    let none: Vec<u32> = c.query("SELECT k FROM moves").await.unwrap();
+    assert!(none.is_empty());
+    for k in [a, b] {
+        let insert = format!("INSERT INTO moves VALUES ({k})");
+        c.query_drop(insert).await.unwrap();
+    }
+    c.query_drop("COMMIT").await.unwrap();
+    let gid: Option<String> = c.query_first("SELECT @@shardwright_gid").await.unwrap();
+    let status = format!("SHOW TRANSACTION STATUS '{}'", gid.unwrap());
+    let status: mysql_async::Row = c.query_first(status).await.unwrap().unwrap();
+    assert_eq!(status.get::<String, _>("Status").unwrap(), "COMMITTED");
+    c.query_drop("SET autocommit = 1").await.unwrap();
+
+    // The shard of `lone` is the coordinator, where nothing would stop a routine from committing on its own.
+    c.query_drop("BEGIN").await.unwrap();
+    for sql in [
+        "INSERT INTO lone VALUES (1)",
+        "DELETE FROM moves",
+        "CALL harmless()",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    for sql in [
+        "CALL ends()",
+        "CALL calls()",
+        "BEGIN NOT ATOMIC COMMIT; END",
+    ] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert_eq!(code, 1399, "{sql}: {text}");
+    }
+    c.query_drop("ROLLBACK").await.unwrap();
+    let left = "SELECT (SELECT COUNT(*) FROM lone) + (SELECT COUNT(*) FROM moves)";
+    assert_eq!(c.query_first::<u32, _>(left).await.unwrap(), Some(2));
+    // Outside a distributed transaction the routine may commit.
+    c.query_drop("CALL calls()").await.unwrap();
+
+    // This statement would change only one copy of the reference table.
+    let (code, text) = error_of(&mut c, "ANALYZE DELETE FROM same").await;
+    assert_eq!(code, 1235, "{text}");
 }

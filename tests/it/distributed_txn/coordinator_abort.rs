@@ -17,18 +17,24 @@ use crate::harness::configured::servers_of;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The transaction modes that guarantee atomicity.
 pub const MODES: [&str; 2] = ["xa", "compensating"];
 
-/// The calling test's private cluster. The tests count and delete the lock records of a whole server.
+thread_local! {
+    static CLUSTER: OnceCell<Arc<Cluster>> = const { OnceCell::new() };
+}
+
+fn start_cluster() -> Cluster {
+    Cluster::start("aborted", 2, &[])
+}
+
+/// The cluster that only the calling test is using: tests count and delete the lock records of a whole server.
 fn cluster() -> Arc<Cluster> {
-    thread_local! {
-        static OWN: Arc<Cluster> = Arc::new(Cluster::start("aborted", 2, &[]));
-    }
-    OWN.with(Arc::clone)
+    CLUSTER.with(|own| own.get_or_init(|| Arc::new(start_cluster())).clone())
 }
 
 async fn two_sessions(mode: &str) -> [Conn; 2] {

@@ -1,6 +1,6 @@
 //! Locks on reference table rows conflict as on a single server, whichever shard they are taken on.
 
-use crate::harness::cluster::error_of;
+use crate::harness::cluster::{error_of, xa_cluster, xa_database};
 use crate::locking::locking_reads::{Site, sites};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -236,7 +236,14 @@ async fn nowait_fails_the_statement_and_a_deadlock_rolls_back_the_transaction() 
 
 #[tokio::test]
 async fn write_that_fails_on_the_first_shard_leaves_the_copies_identical() {
-    let [site, _] = sites().await;
+    // Mode `compensating` refuses MyISAM.
+    let site = Site {
+        port: xa_cluster().port,
+        login: ("root", ""),
+        database: xa_database().await.1,
+        is_mysql: false,
+    };
+    super::locking_reads::fill(&mut site.session().await).await;
     fill(&site).await;
     let mut c = site.session().await;
     let make = "CREATE TABLE m (id INT PRIMARY KEY) ENGINE = MyISAM COMMENT 'shard by reference'";

@@ -59,8 +59,9 @@ pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
         t if EXACT_TYPES.contains(&t) => format!("{a} <=> {b}"),
         "float" | "double" => format!("({a} <=> {b} AND {})", as_type("BINARY")),
         _ if is_logged_as_string(column) => as_type("BINARY"),
-        // Compare by number: an invalid ENUM value reads as the empty string.
-        "enum" | "set" | "bit" => as_type("UNSIGNED"),
+        // Compare by number: an invalid ENUM value reads as the empty string. CAST would not do that for
+        // a variable.
+        "enum" | "set" | "bit" => format!("{a} | 0 <=> {b} | 0"),
         _ => as_type("BINARY"),
     }
 }

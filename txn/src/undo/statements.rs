@@ -175,7 +175,9 @@ impl UndoTable {
             let table = self.table.quoted();
             return format!(
                 "BEGIN NOT ATOMIC FOR image IN (SELECT * FROM {} AS kept WHERE {}) DO \
-                 DELETE FROM {table} WHERE {} LIMIT 1; END FOR; END",
+                 DELETE FROM {table} WHERE {} LIMIT 1; IF ROW_COUNT() <> 1 THEN \
+                 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'an inserted row was not found'; END IF; \
+                 END FOR; END",
                 self.name(),
                 self.image_filter(gid, "insert", seqs),
                 self.same_row_as(&table, "image")

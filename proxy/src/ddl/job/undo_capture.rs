@@ -4,6 +4,7 @@ use super::catalog_refresh::child_tables;
 use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
+use crate::session::cancellation::cancellable;
 use catalog::TableName;
 use catalog::job::AlterStage;
 use errors::DdlError;
@@ -16,6 +17,8 @@ use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
 /// The pause between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Even a statement that waits for no lock waits this long for the undo log of recent commits to be purged.
+const PURGE_WAIT: Duration = Duration::from_secs(1);
 
 impl DdlExecutor<'_> {
     /// Returns true while the job's stage lets transactions rely on the undo logs of its tables.
@@ -56,7 +59,8 @@ impl DdlExecutor<'_> {
         let attempts = shards
             .iter()
             .map(|name| self.disable_undo_logs_on(name, &tables));
-        let results = join_all(attempts).await;
+        let results =
+            cancellable(&self.worker, self.io, &self.client.info, join_all(attempts)).await?;
         for (name, result) in shards.into_iter().zip(results) {
             let Some((table, why)) = result? else {
                 continue;
@@ -88,7 +92,12 @@ impl DdlExecutor<'_> {
             return Ok(None);
         }
         init_session(&mut conn).await?;
-        let deadline = Instant::now() + self.ddl_timeout();
+        let lock_wait = if self.client.ddl.has_nowait {
+            Duration::ZERO
+        } else {
+            self.lock_wait_timeout()
+        };
+        let deadline = Instant::now() + self.ddl_timeout().min(lock_wait.max(PURGE_WAIT));
         for table in tables {
             loop {
                 let why = match disable_undo_log(&mut conn, table).await? {

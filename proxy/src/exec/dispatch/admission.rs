@@ -3,21 +3,26 @@
 
 use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
-use crate::exec::Run;
 use crate::exec::session_state::{inexact_account, named_locks, temporary_tables};
-use crate::session::{ExecResult, Session};
+use crate::exec::{Run, replan};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
-use errors::{ClientError, NameError, WriteError};
+use errors::{Cause, ClientError, NameError, TransactionError, WriteError};
+use router::statement_flags::is_word;
 use router::table_references::referenced_tables;
 use router::{Local, Plan};
 use sql::Statement;
 use sql::ddl::Ddl;
+use std::time::{Duration, Instant};
+
+/// The pause before a statement that met a schema change is repeated.
+const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A callback that executes a planned statement.
-pub(crate) trait Executor: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult {}
+pub(crate) trait Executor: Copy + AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult {}
 
-impl<F: AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
+impl<F: Copy + AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
 
 /// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
 pub(crate) async fn run_admitted(
@@ -46,9 +51,75 @@ pub(crate) async fn run_admitted(
 }
 
 async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
-    let done = check_and_run(s, run, execute).await;
+    let is_own_transaction = s.client.settings.autocommit && !s.branches.in_transaction();
+    let mut done = check_and_run(s, run, execute).await;
+    if is_own_transaction && lacked_undo_log(&done) && is_repeatable(run) {
+        done = Box::pin(repeat_after_ddl(s, run, execute, done)).await;
+    }
     s.record_result(run);
     done
+}
+
+fn lacked_undo_log(done: &ExecResult) -> bool {
+    matches!(done, Err(ExecError::Error(error))
+        if matches!(error.cause(), Cause::Transaction(TransactionError::UndoSetupFailed { .. })))
+}
+
+/// Returns true for a write that leaves no trace when it is rolled back, and has sent nothing to the client.
+fn is_repeatable(run: Run<'_>) -> bool {
+    let is_transactional = |name| {
+        let table = run.catalog.tables.get(name);
+        table.is_some_and(|table| !table.definition.non_transactional)
+    };
+    matches!(
+        run.plan.statement,
+        Statement::Insert(_) | Statement::Update | Statement::Delete
+    ) && !run.plan.flags.stored_code
+        && !run.plan.flags.writes_user_variables
+        && !run
+            .lexed
+            .tokens
+            .iter()
+            .any(|token| is_word(run.text, *token, b"RETURNING"))
+        && run.plan.tables.iter().all(is_transactional)
+}
+
+/// Repeats a cross-shard write that met a schema change, such as RENAME TABLE, for which a server would wait.
+async fn repeat_after_ddl(
+    s: &mut Session,
+    run: Run<'_>,
+    execute: impl Executor,
+    mut done: ExecResult,
+) -> ExecResult {
+    let deadline = Instant::now() + s.worker.shared.config.cutover_wait_ms.millis();
+    loop {
+        done = s.branches.finish_statement(done).await;
+        if !lacked_undo_log(&done) || Instant::now() >= deadline {
+            return done;
+        }
+        s.cancellable(tokio::time::sleep(REPEAT_PAUSE)).await?;
+        let catalog = s.client.catalog(&s.worker);
+        let (plan, lexed) = replan(&s.worker, &s.client, &catalog, run.text, run.lexed);
+        if plan
+            .resharding
+            .as_ref()
+            .is_some_and(|state| state.is_buffering())
+        {
+            continue;
+        }
+        let run = Run {
+            lexed: &lexed,
+            plan: &plan,
+            catalog: &catalog,
+            ..run
+        };
+        s.branches.note_epoch(catalog.epoch);
+        s.client.set_plan(run.plan);
+        done = check_and_run(s, run, execute).await;
+        if !lacked_undo_log(&done) || !is_repeatable(run) {
+            return done;
+        }
+    }
 }
 
 /// Refuses a write that affects every row, unless `allow_writes_without_where` allows it: the WHERE clause

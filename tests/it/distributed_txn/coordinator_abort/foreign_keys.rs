@@ -6,6 +6,7 @@ use super::{abort_commit, block_decision, direct, two_sessions};
 use crate::distributed_txn::atomic::wait_for;
 use crate::distributed_txn::undo::fixture::{COUNT_LOCKS, LOCK_TABLE, contents};
 use crate::harness::cluster::error_of;
+use crate::harness::module_cluster::ModuleCluster;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -16,13 +17,14 @@ pub(super) const BEGIN_S1: [&str; 2] = ["BEGIN", "UPDATE t SET v = v + 1 WHERE i
 
 /// Two proxy sessions and a direct connection to the second shard.
 ///
-/// Only one test holds a fixture at a time: a server creates triggers one table at a time, and a session that
-/// waits too long for them gets 1213.
+/// The fixtures share a cluster, so only one test holds one at a time.
 pub(super) type FkFixture = ([Conn; 3], MutexGuard<'static, ()>);
 
 /// Creates and fills tables on the second shard.
 pub(super) async fn fixture_with(tables: &[&str], rows: &[&str]) -> FkFixture {
     static ALONE: Mutex<()> = Mutex::const_new(());
+    static SHARED: ModuleCluster = ModuleCluster::new(super::start_cluster);
+    super::CLUSTER.with(|own| own.get_or_init(|| SHARED.get()).clone());
     let alone = ALONE.lock().await;
     let [mut a, b] = two_sessions("compensating").await;
     for table in tables {
@@ -170,7 +172,8 @@ async fn siblings_and_unrelated_parents_do_not_block_each_other() {
     run(&mut a, &[&BEGIN_S1[..], &first].concat()).await;
     // Without the lock table's sentinel rows, a single gap lock would block every session.
     wait_for(&mut second, COUNT_LOCKS, 0).await;
-    run(&mut second, &[&format!("DELETE FROM {LOCK_TABLE}")]).await;
+    let save = format!("CREATE TEMPORARY TABLE sentinels SELECT * FROM {LOCK_TABLE}");
+    run(&mut second, &[&save, &format!("DELETE FROM {LOCK_TABLE}")]).await;
     let mut sessions = [new_session(&mut a).await, b, a];
     for (n, c) in (1..).zip(&mut sessions) {
         run(c, &["SET innodb_lock_wait_timeout = 0", "BEGIN"]).await;
@@ -193,6 +196,8 @@ async fn siblings_and_unrelated_parents_do_not_block_each_other() {
             run(c, &[&step.replace('#', &format!("{n}"))]).await;
         }
     }
+    let restore = format!("INSERT INTO {LOCK_TABLE} SELECT * FROM sentinels");
+    run(&mut second, &[&restore]).await;
 }
 
 #[tokio::test]
