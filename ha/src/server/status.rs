@@ -7,6 +7,18 @@ use shard::{GtidSet, TermMarker};
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
     OR Variable_name IN ('read_only', 'super_read_only', 'server_uuid', 'slave_net_timeout', \
     'replica_net_timeout', 'server_id', 'sync_binlog', 'innodb_flush_log_at_trx_commit')";
+/// Those that the probe uses. MariaDB always has them, and selects them much faster than it shows them.
+const MARIADB_VARIABLES: [&str; 9] = [
+    "read_only",
+    "server_id",
+    "slave_net_timeout",
+    "sync_binlog",
+    "innodb_flush_log_at_trx_commit",
+    "rpl_semi_sync_master_wait_point",
+    "rpl_semi_sync_master_wait_no_slave",
+    "rpl_semi_sync_master_timeout",
+    "rpl_semi_sync_slave_enabled",
+];
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
 pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
@@ -78,7 +90,13 @@ impl InstanceConn {
     pub async fn status(&mut self) -> Result<ServerStatus, InstanceError> {
         // In this order, a stopped receiver means that the positions are final.
         let replication = self.rows("SHOW REPLICA STATUS").await?.into_iter().next();
-        let variables = self.variables(VARIABLES).await?;
+        let variables = if self.mariadb {
+            let list = MARIADB_VARIABLES.map(|name| format!("@@global.{name} AS {name}"));
+            let sql = format!("SELECT {} LIMIT 1", list.join(", "));
+            self.rows(&sql).await?.pop().unwrap_or_default()
+        } else {
+            self.variables(VARIABLES).await?
+        };
         let counters = self.variables(COUNTERS).await?;
         let executed = self.executed().await?;
         let mut received = executed.clone();

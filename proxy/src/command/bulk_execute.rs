@@ -51,18 +51,25 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, plan)?,
             None => true,
         };
-        // MariaDB would add the rows that the undo triggers change to the affected rows.
-        let counts_exactly =
-            statement.columns > 0 || !is_set_up_ahead(catalog, s.worker.flavor.get());
+        // MariaDB adds the rows that the undo triggers change to the affected rows of a whole command.
+        let stays_whole = !is_set_up_ahead(catalog, s.worker.flavor.get())
+            || statement.columns > 0
+            || !can_split(&types, bulk.rows);
         // During a resharding cutover, each row is buffered like a separate statement.
         match fixed_write_shard(plan)
-            .filter(|shard| is_open && counts_exactly && catalog.is_native(*shard))
+            .filter(|shard| is_open && stays_whole && catalog.is_native(*shard))
         {
             Some(shard) => on_one_shard(s, shard, statement, plan, catalog, types, bulk.rows).await,
             None => row_by_row(s, statement, plan, &types, bulk.rows).await,
         }
     })
     .await
+}
+
+/// Returns false if a row is malformed, or has a DEFAULT or IGNORE indicator.
+fn can_split(types: &[u8], rows: &[u8]) -> bool {
+    let mut rows = Reader::new(rows);
+    std::iter::from_fn(|| next_row(&mut rows, types).transpose()).all(|row| row.is_ok())
 }
 
 /// Returns the shard that can take the whole command unchanged, regardless of the parameter values.

@@ -58,8 +58,13 @@ impl ServerConn {
 
     /// Fails unless the server is the primary of this connection's term, and has not restarted during it.
     pub(crate) async fn verify_term_marker(&mut self) -> Result<(), ShardError> {
-        let sql = "SHOW GLOBAL VARIABLES \
-            WHERE Variable_name IN ('rpl_semi_sync_master_timeout', 'rpl_semi_sync_source_timeout')";
+        // SHOW takes ten times as long, but on MySQL the variable depends on the loaded plugin.
+        let sql = if sql::Flavor::from_version(&self.version).mariadb {
+            "SELECT '', @@global.rpl_semi_sync_master_timeout LIMIT 1"
+        } else {
+            "SHOW GLOBAL VARIABLES \
+             WHERE Variable_name IN ('rpl_semi_sync_master_timeout', 'rpl_semi_sync_source_timeout')"
+        };
         let rows = self.run_internal(sql).await?.text_rows();
         let rows = rows.map_err(|e| self.broken(e))?;
         let timeout_ms = rows.first().and_then(|row| row.get(1)?.parse().ok());

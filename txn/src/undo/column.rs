@@ -95,11 +95,12 @@ pub(super) fn checksum(column: &Column, row: &str) -> String {
     }
 }
 
-/// SQL expression for the first `chars` characters of the column in `row`, as bytes that are equal whenever
+/// SQL expression for the first `chars` characters of the column in `row`, whose HEX() is equal whenever
 /// an index treats the values as equal, in any session time zone.
 pub(super) fn in_key(column: &Column, row: &str, chars: u32) -> String {
     let value = format!("{row}.{}", quote_name(&column.name));
     match column.base_type() {
+        t if INTEGER_TYPES.contains(&t) => value,
         // UNIX_TIMESTAMP of a zero date is NULL.
         "timestamp" => {
             format!(

@@ -23,6 +23,8 @@ use tokio::sync::Notify;
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between purges of lock records and undo log entries.
 const PURGE_INTERVAL: Duration = Duration::from_millis(100);
+/// Under steady load, a purge covers this many intervals, unless a job may be waiting for it.
+const BUSY_INTERVALS: u32 = 4;
 /// How long a shard may keep failing before its lock records are left to the sweep.
 const FAILING_MAX: Duration = Duration::from_secs(5);
 /// Interval of the sweep. It removes lock records and undo log entries without a provisional branch (the
@@ -140,7 +142,7 @@ impl PurgeQueue {
                         let name = meta.watch().borrow().shard_name(shard).to_string();
                         Some(shards.all().get(&name)?.privileged_login().clone())
                     };
-                    serving.push(async move { Purger::new(&queue, &login).run().await });
+                    serving.push(async move { Purger::new(&queue, &login).run(meta).await });
                 }
                 tokio::select! {
                     () = self.has_new_queue.notified() => {}
@@ -213,12 +215,12 @@ impl<'a> Purger<'a> {
         }
     }
 
-    async fn run(&self) {
+    async fn run(&self, meta: &dyn MetaService) {
         let bypass = async {
             self.queue.has_undo_log.notified().await;
             lock_bypass::driver::run(self.login).await;
         };
-        tokio::join!(self.signal_outcome(), self.purge(), bypass);
+        tokio::join!(self.signal_outcome(), self.purge(meta), bypass);
     }
 
     /// Runs `work` on a cached connection, which is reused until it fails.
@@ -279,7 +281,11 @@ impl<'a> Purger<'a> {
         }
     }
 
-    async fn purge(&self) {
+    async fn purge(&self, meta: &dyn MetaService) {
+        let has_jobs = || {
+            let catalog = meta.watch().borrow().clone();
+            !catalog.jobs.is_empty() || !catalog.reshards.is_empty()
+        };
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
         let mut with_locks = BTreeSet::new();
         let (mut conn, mut worked) = (None, Instant::now());
@@ -288,7 +294,14 @@ impl<'a> Purger<'a> {
                 self.has_signalled.notified().await;
                 worked = Instant::now();
             }
-            tokio::time::sleep(PURGE_INTERVAL).await;
+            for _ in 0..BUSY_INTERVALS {
+                let before = self.signalled.borrow().gids.len();
+                tokio::time::sleep(PURGE_INTERVAL).await;
+                let now = self.signalled.borrow().gids.len();
+                if now == before || now >= BATCH_SIZE || has_jobs() {
+                    break;
+                }
+            }
             let new = self.signalled.take();
             with_locks.extend(&new.gids);
             let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();

@@ -225,8 +225,11 @@ impl OwnAccounts {
             return Err("another process is changing this proxy's accounts".to_string());
         }
         // Check only after locking: a process that fences the incarnation kills this connection first.
-        let state = meta.state().await.map_err(|e| e.to_string())?;
-        if !state.incarnations.contains_key(&shard_accounts.incarnation) {
+        let proxies = meta.proxies().await.map_err(|e| e.to_string())?;
+        if !proxies
+            .iter()
+            .any(|proxy| proxy.incarnation == shard_accounts.incarnation)
+        {
             return Err(format!(
                 "incarnation {} is fenced",
                 shard_accounts.incarnation

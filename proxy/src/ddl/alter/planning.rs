@@ -100,6 +100,12 @@ impl AlterRequest<'_> {
             && !names.any(|name| keys.iter().any(|key| key.name.is_name(&name)))
     }
 
+    /// Returns true for CREATE INDEX without UNIQUE, whose effect is known without a trial run.
+    fn creates_plain_index(&self) -> bool {
+        let Run { text, lexed, .. } = self.run;
+        matches!(lexed.tokens[..], [first, second, ..] if is_word(text, first, b"CREATE") && is_word(text, second, b"INDEX"))
+    }
+
     /// Falls back to `plan`, unless the statement needs the rebuild that is impossible for the reason `why`.
     fn without_rebuild(&self, why: &str, plan: ShardPlan) -> Result<AlterPlan, ExecError> {
         if self.changes_key {
@@ -146,7 +152,9 @@ impl DdlExecutor<'_> {
         {
             return request.without_rebuild("it has already changed another table", unknown);
         }
-        if !clauses.fits_empty_copy {
+        if !clauses.fits_empty_copy
+            || request.creates_plain_index() && !must_stay_online && !is_adapted
+        {
             return self.plan_unprobed(request, unknown);
         }
         let is_resumed = resumed.is_some();
@@ -238,6 +246,7 @@ impl DdlExecutor<'_> {
             plan.blocks_because = Some(advice.to_string());
         }
         plan.keeps_undo_logs = toggles_keys(request.run)
+            || request.creates_plain_index()
             || request.drops_plain_index() && !self.is_parent_or_child(&request.table.name);
         request.without_rebuild(why, plan)
     }
