@@ -174,7 +174,8 @@ async fn drop_and_rename_leave_no_trigger_with_a_dangling_table_name() {
         "CREATE TABLE p (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)",
         "CREATE TABLE c (k INT, n INT, PRIMARY KEY (k, n)) SHARD BY HASH (k)",
         "CREATE TABLE f (k INT PRIMARY KEY, FOREIGN KEY (k) REFERENCES p (k)) SHARD BY HASH (k)",
-        "CREATE TRIGGER adds AFTER INSERT ON p FOR EACH ROW INSERT INTO c (k, n) VALUES (NEW.k, NEW.v)",
+        "/*!50003 CREATE*/ /*!50003 TRIGGER adds AFTER INSERT ON p FOR EACH ROW \
+         INSERT INTO c (k, n) VALUES (NEW.k, NEW.v) */",
         "CREATE TRIGGER counts BEFORE UPDATE ON p FOR EACH ROW \
          SET NEW.v = (SELECT COUNT(*) FROM p WHERE k = NEW.k)",
     ];

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// SQL expression for the prefix of the lock key of a new parent. `side` is either side of the foreign key.
 fn parent_prefix(key: &ForeignKey, side: &LockedKey, row: &str) -> String {
-    prefix("parent", key, side, row)
+    prefix(&format!("parent {}", key.table), &key.referred, side, row)
 }
 
 /// SQL expression for the prefix of the lock keys that changed rows of `child` hold on their parent.
@@ -27,15 +27,12 @@ pub(super) fn child_prefix(
     side: &LockedKey,
     row: &str,
 ) -> String {
-    prefix(&format!("child {child}"), key, side, row)
+    prefix(&format!("child {child}"), &key.columns, side, row)
 }
 
-fn prefix(role: &str, key: &ForeignKey, side: &LockedKey, row: &str) -> String {
-    let tag = format!(
-        "{role} {} {}",
-        key.table,
-        key.referred.join(" ").to_lowercase()
-    );
+/// Names only the table that has the changed rows, because the other can be renamed while they are in doubt.
+fn prefix(owner: &str, columns: &[String], side: &LockedKey, row: &str) -> String {
+    let tag = format!("{owner} {}", columns.join(" ").to_lowercase());
     format!(
         "CONCAT(x'{FOREIGN_KEY_RANGE}', {})",
         side.hash(&tag, row, 7)

@@ -1,6 +1,6 @@
 //! Keeps rows that UPDATE IGNORE skips out of the undo log (docs/decisions/undo-log.md). When a unique key, a
 //! foreign key or partitioning rejects a change, MariaDB still fires the AFTER triggers, with values that
-//! were never stored.
+//! were never stored. So it does for ON UPDATE CURRENT_TIMESTAMP in a row that has not changed.
 
 use super::global_row_lock::LockedKey;
 use super::lock_procedure::BIG_SELECTS;
@@ -40,7 +40,8 @@ impl UndoTable {
     /// would see an old snapshot, or start one.
     pub(super) fn unless_skipped(&self, then: &str) -> String {
         let refusable = self.refusable();
-        if refusable.is_empty() {
+        let only_clock = self.changes_only_clock();
+        if refusable.is_empty() && only_clock.is_empty() {
             return then.to_string();
         }
         let as_before = |row| column::all_same(refusable.iter().copied(), "OLD", row);
@@ -61,7 +62,8 @@ impl UndoTable {
         } else {
             let table = self.table.to_string();
             format!(
-                "{BIG_SELECTS}IF {} IS NULL THEN LEAVE stored_row; ELSEIF ({}) AND {} THEN {}END IF; ",
+                "{BIG_SELECTS}IF {} IS NULL THEN LEAVE stored_row; \
+                 ELSEIF ({}{only_clock}) AND {} THEN {}END IF; ",
                 read("1", "", "NEW"),
                 self.may_be_rejected_for_twin(),
                 read("1", "", "OLD"),
@@ -69,8 +71,22 @@ impl UndoTable {
             )
         };
         format!(
-            "stored_row: BEGIN IF NOT ({}) THEN {check}END IF; {then}END; ",
+            "stored_row: BEGIN IF NOT ({}){only_clock} THEN {check}END IF; {then}END; ",
             as_before("NEW")
+        )
+    }
+
+    /// SQL alternative (` OR ...`): only automatic timestamps differ. Empty unless they identify the row.
+    fn changes_only_clock(&self) -> String {
+        let clocks = || self.columns.iter().filter(|c| c.on_update.is_some());
+        if self.identity.is_some() || clocks().next().is_none() {
+            return String::new();
+        }
+        let others = self.columns.iter().filter(|c| c.on_update.is_none());
+        format!(
+            " OR {} AND NOT ({})",
+            column::all_same(others, "OLD", "NEW"),
+            column::all_same(clocks(), "OLD", "NEW")
         )
     }
 

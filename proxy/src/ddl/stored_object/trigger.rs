@@ -84,7 +84,9 @@ fn validate(
     if others.iter().any(|t| *t != table.name) {
         return Err(DdlError::TriggerExists { trigger: name }.into());
     }
-    let body = String::from_utf8_lossy(run.text.get(head.body..).unwrap_or_default());
+    // In a dump, the end of an executable comment follows the body.
+    let end = run.lexed.tokens.last().map_or(0, |token| token.range().end);
+    let body = String::from_utf8_lossy(run.text.get(head.body..end).unwrap_or_default());
     let mode = s.client.settings.mode;
     if !body.is_ascii() && mode.non_ascii != NonAscii::Utf8 {
         return Err(NameError::IdentifierNotUtf8.into());

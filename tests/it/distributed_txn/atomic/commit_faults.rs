@@ -270,7 +270,7 @@ async fn kill_a_shard_at_each_step(mut bed: Testbed) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commit_is_atomic_after_stalls() {
+async fn commit_is_atomic_after_stalls_with_xa() {
     stall_at_each_step(Testbed::new("silent", "xa").await).await;
 }
 

@@ -126,6 +126,29 @@ async fn parent_of_in_doubt_child_cannot_be_removed() {
 }
 
 #[tokio::test]
+async fn renamed_parent_of_in_doubt_child_cannot_be_removed() {
+    let ([mut a, mut b, _], _alone) = fixture().await;
+    run(&mut a, &[&BEGIN_S1[..], &["DELETE FROM kept"]].concat()).await;
+    let (error, _) = abort_commit(&mut a, async {
+        // The participant's write restores the triggers.
+        let steps = [
+            "RENAME TABLE parent TO renamed",
+            "BEGIN",
+            "INSERT INTO t VALUES (10, 0)",
+            "INSERT INTO kept VALUES (7, 3)",
+            "ROLLBACK",
+        ];
+        run(&mut b, &steps).await;
+        assert_eq!(
+            error_of(&mut b, "DELETE FROM renamed WHERE id = 1").await.0,
+            1213
+        );
+    })
+    .await;
+    assert_eq!(error.0, 1213, "{error:?}");
+}
+
+#[tokio::test]
 async fn writers_wait_until_coordinator_commits() {
     let ([mut a, mut b, mut second], _alone) = fixture().await;
     for (change, write) in [
