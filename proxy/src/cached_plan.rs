@@ -1,11 +1,11 @@
 //! Plan cache entries: a planned statement, and what was learned from executing it.
 
 use crate::audited_dml::AuditedDml;
+use crate::epoch_tracker::EpochGuard;
 use crate::estimate_cache::EstimateCache;
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
-use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId, Table, TableName};
 use peers::call::TableBits;
 use router::args::text_keys::TextKeyCache;

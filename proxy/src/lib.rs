@@ -16,6 +16,7 @@ pub mod config;
 mod ddl;
 mod ddl_job_handler;
 mod deadlocks;
+mod epoch_tracker;
 mod estimate_cache;
 mod exec;
 mod gauges;

@@ -2,7 +2,6 @@
 
 pub(crate) mod batching;
 pub(crate) mod definition_cache;
-pub(crate) mod epoch_tracker;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
 mod gather_slots;
@@ -26,13 +25,13 @@ mod undo_table_cache;
 mod user_quotas;
 
 use self::definition_cache::DefinitionCache;
-use self::epoch_tracker::EpochTracker;
 use self::exact_definitions::ExactDefinitions;
 use self::lock_waits::LockWaits;
 use self::pipelines::Pipelines;
 use self::text_caches::{Assigned, TextCaches};
 use self::undo_table_cache::UndoTableCache;
 use crate::cached_plan::CachedPlan;
+use crate::epoch_tracker::EpochTracker;
 use crate::process_state::Shared;
 use crate::reader_accounts::ReadersByLevel;
 use crate::resharded_tables::ReshardedTables;

@@ -439,9 +439,10 @@ impl ServerConn {
         let runs_no_code = std::mem::take(&mut self.runs_no_code);
         let leaves_session = std::mem::take(&mut self.leaves_session);
         if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {
+            // After a result set, such as that of RETURNING, the flag comes without details.
             if runs_no_code
-                // After a result set, such as that of RETURNING, the flag comes without details.
-                && (state.is_empty() || wire::session_state::is_trigger_side_effect(state, self.database.as_deref()))
+                && (state.is_empty()
+                    || wire::session_state::is_trigger_side_effect(state, self.database.as_deref()))
             {
                 return;
             }

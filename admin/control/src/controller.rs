@@ -546,7 +546,8 @@ impl Controller {
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::Backup(c) => backups::start(&self.cluster, c, dry_run).await?,
             AdminCommand::Replication(c) => {
-                return instances::change(&self.cluster, &self.tasks, c).await;
+                return instances::change(&self.cluster, self.tasks.changes_with_replica(), c)
+                    .await;
             }
             AdminCommand::Administrator(request) => Change::Catalog(Command::Administrator(
                 administrators::command(request).await?,

@@ -11,12 +11,12 @@ pub(crate) use listing::{list, list_with_progress};
 
 use crate::Cluster;
 use crate::refusal::refused;
-use crate::shard_tasks::ShardTasks;
 use admin_types::instance::ReplicationCommand;
 use catalog::replication::{FailoverMode, InstanceCommand, PrimaryChangeKind};
 use catalog::{Catalog, Change, Command, Rejected, Shard};
 use checks::Admission;
 use facts::ServerFacts;
+use meta_client::BoxFuture;
 use meta_client::MetaError;
 
 const SEMI_SYNC_STAYS: &str = "the servers keep their settings, and nothing corrects them any more: with \
@@ -26,7 +26,7 @@ const SEMI_SYNC_STAYS: &str = "the servers keep their settings, and nothing corr
 /// Validates a command and converts it to a metadata change, with notes for the user.
 pub(crate) async fn change(
     cluster: &Cluster,
-    tasks: &ShardTasks,
+    first_replica_notes: BoxFuture<Vec<String>>,
     command: ReplicationCommand,
 ) -> Result<(Change, Vec<String>), MetaError> {
     use ReplicationCommand as R;
@@ -38,7 +38,7 @@ pub(crate) async fn change(
             port,
             zone,
         } => {
-            return add(cluster, tasks, &shard, (&host, port), &zone).await;
+            return add(cluster, first_replica_notes, &shard, (&host, port), &zone).await;
         }
         R::EvacuateZone { zone, evacuated } => {
             return Ok((
@@ -79,7 +79,7 @@ pub(crate) async fn change(
 
 async fn add(
     cluster: &Cluster,
-    tasks: &ShardTasks,
+    first_replica_notes: BoxFuture<Vec<String>>,
     shard: &str,
     (host, port): (&str, u16),
     zone: &str,
@@ -107,7 +107,7 @@ async fn add(
     })?;
     notes.extend(effects(found, admission));
     if !catalog.has_replicas() {
-        notes.extend(tasks.changes_with_replica().await);
+        notes.extend(first_replica_notes.await);
     }
     let command = command(admission == Admission::Provision);
     Ok((Change::Catalog(command), notes))

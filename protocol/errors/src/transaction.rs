@@ -155,9 +155,14 @@ area! {
         "Changes cascaded by foreign key {key} cannot be undone on a participant shard; use a separate \
          transaction";
 
+    /// In `compensating` mode, an undo must not run the user's triggers, so each is created again inside a
+    /// condition. That could change the behavior of this trigger.
+    TriggerNotSkippable { trigger: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Trigger {trigger} {why}; drop the trigger and create it again";
+
     /// In `compensating` mode, a participant identifies the rows of a table without a key by their values. If
     /// an UPDATE changes a unique or referenced column in one of several identical rows, the undo log cannot
-    /// tell whether the change was stored or skipped.
+    /// determine whether the change was stored or skipped.
     IdenticalRowsNotUndoable { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "A change to one of several identical rows of {table} cannot be undone on a participant shard; add a \
          primary key";

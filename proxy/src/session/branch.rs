@@ -1,9 +1,9 @@
 //! A shard connection held by a session, and the reasons it is pinned.
 
+use crate::epoch_tracker::EpochGuard;
 use crate::session::cancellation::kill_abandoned;
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
-use crate::worker::epoch_tracker::EpochGuard;
 use catalog::{Catalog, ShardId, TableName};
 use peers::call::TableBits;
 use shard::commands::status::{Scope, StatusVariables};

@@ -7,7 +7,7 @@ use super::current_database::CurrentDatabase;
 use super::exec_error::ExecError;
 use super::long_data::PendingLongData;
 use crate::cached_plan::CachedPlan;
-use crate::worker::epoch_tracker::EpochGuard;
+use crate::epoch_tracker::EpochGuard;
 use catalog::ShardId;
 use errors::PrepareError;
 use shard::Settings;

@@ -2,6 +2,7 @@
 
 use super::emulated_prepare;
 use crate::cached_plan::CachedPlan;
+use crate::epoch_tracker::EpochGuard;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::{Executor, check_safe_update};
@@ -9,7 +10,6 @@ use crate::exec::transaction::procedure_check;
 use crate::session::branch::Branch;
 use crate::session::prepared_statements::{PreparedText, TextLocation};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use crate::worker::epoch_tracker::EpochGuard;
 use catalog::ShardId;
 use errors::PrepareError;
 use router::statement_flags::is_word;

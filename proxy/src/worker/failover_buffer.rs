@@ -2,7 +2,7 @@
 //! the sessions that are already using it.
 
 use super::Worker;
-use super::epoch_tracker::EpochGuard;
+use crate::epoch_tracker::EpochGuard;
 use crate::registry::{Kill, SessionInfo};
 use catalog::ShardId;
 use catalog::replication::PrimaryChangePhase;

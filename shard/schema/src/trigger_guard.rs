@@ -5,6 +5,7 @@
 
 use crate::read::rows;
 use catalog::TableName;
+use errors::TransactionError;
 use router::trigger_guard::{END, START};
 use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
@@ -12,7 +13,6 @@ use sql::ident::{quote_name, quote_qualified, quote_string};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, NonAscii};
 use wire::framer::Expect;
-use wire::reply::ErrPacket;
 
 const SAVE_SETTINGS: &str = "SET @shardwright_mode = @@sql_mode, \
     @shardwright_client = @@character_set_client, @shardwright_results = @@character_set_results, \
@@ -20,8 +20,6 @@ const SAVE_SETTINGS: &str = "SET @shardwright_mode = @@sql_mode, \
 const RESTORE_SETTINGS: &str = "SET SESSION sql_mode = @shardwright_mode, \
     character_set_client = @shardwright_client, character_set_results = @shardwright_results, \
     collation_connection = @shardwright_collation";
-/// ER_NOT_SUPPORTED_YET.
-const NOT_SUPPORTED: u16 = 1235;
 
 /// A user's trigger that lacks the guard.
 struct UnguardedTrigger {
@@ -197,13 +195,13 @@ impl UnguardedTrigger {
     }
 
     fn refusal(&self, conn: &ServerConn, why: &str) -> ShardError {
-        let message = format!(
-            "its trigger {} {why}; drop the trigger and create it again",
-            self.name
-        );
+        let error = TransactionError::TriggerNotSkippable {
+            trigger: self.name.to_string(),
+            why: why.into(),
+        };
         ShardError::Server {
             shard: conn.shard.to_string(),
-            err: ErrPacket::new(NOT_SUPPORTED, "42000", message.as_str()),
+            err: shard::err_packet(&error.into()),
         }
     }
 }

@@ -20,7 +20,8 @@ impl ServerConn {
         locks: &[String],
         tail: &str,
     ) -> Result<(), ShardError> {
-        // Under autocommit=0, InnoDB would also lock the lock table, which the undo triggers of all tables use.
+        // Under autocommit=0, InnoDB would also lock the lock table, which the undo triggers of all tables
+        // use.
         let prefix = if self.engine.is_native() && Flavor::from_version(&self.version).mariadb {
             "SET STATEMENT innodb_table_locks = 0 FOR "
         } else {

@@ -409,8 +409,9 @@ async fn bulk_execute_is_atomic_across_shards() {
         let default = [&row(1, Some("d"))[..], &[2, 1]].concat();
         run("INSERT INTO bulk.single (a, b) VALUES (?, ?)", &[default]);
         // Its affected rows may include those of the undo triggers (docs/reference/known-differences.md).
+        // Its id differs too, because the first command ran row by row and left no gap.
         let response = seen.len() - 3;
-        seen[response][0].1[1] = 0;
+        seen[response][0].1[1..3].fill(0);
     };
     let caps = CAPABILITIES | MARIADB_CLIENT_STMT_BULK_OPERATIONS;
     let seen = tokio::task::spawn_blocking(move || compare(caps, talk))

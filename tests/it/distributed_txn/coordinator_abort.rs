@@ -32,7 +32,8 @@ fn start_cluster() -> Cluster {
     Cluster::start("aborted", 2, &[])
 }
 
-/// The cluster that only the calling test is using: tests count and delete the lock records of a whole server.
+/// The cluster that only the calling test is using: tests count and delete the lock records of a whole
+/// server.
 fn cluster() -> Arc<Cluster> {
     CLUSTER.with(|own| own.get_or_init(|| Arc::new(start_cluster())).clone())
 }

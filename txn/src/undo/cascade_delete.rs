@@ -175,7 +175,8 @@ impl<'f> Cascade<'f> {
         let columns = Vec::from_iter(columns.map(|c| format!("{READ}.{}", quote_name(&c.name))));
         // The empty INSERT fails if the undo table has since got more columns.
         Some(format!(
-            "BEGIN DECLARE {cursor} CURSOR FOR SELECT {} FROM {} AS {READ}{rows} {ALL_ROWS} LOCK IN SHARE MODE; \
+            "BEGIN DECLARE {cursor} CURSOR FOR SELECT {} FROM {} AS {READ}{rows} \
+             {ALL_ROWS} LOCK IN SHARE MODE; \
              INSERT INTO {} SELECT {} FROM DUAL WHERE FALSE; \
              FOR {old} IN {cursor} DO BEGIN {steps}{}{}END; END FOR; END; ",
             columns.join(", "),
@@ -206,7 +207,8 @@ impl<'f> Cascade<'f> {
     }
 
     /// SQL that locks the children of `row`, and runs `action` if there are any. The statement is refused if
-    /// that cannot run. Error 1442 means that the child table is in use by the statement itself or by a cycle.
+    /// that cannot run. Error 1442 means that the child table is in use by the statement itself or by a
+    /// cycle.
     fn if_children(&self, child: &TableName, key: &ForeignKey, row: &str, action: &str) -> String {
         let count = |table: &TableName, rows: String| {
             let table = table.quoted();

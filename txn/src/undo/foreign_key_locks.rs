@@ -1,6 +1,6 @@
-//! Global row locks along foreign keys (docs/decisions/global-row-locks.md). A table's own triggers insert the
-//! lock records, and *link triggers* on its parents and children check them. The lock records and fences of
-//! one referenced value share their first eight bytes.
+//! Global row locks along foreign keys (docs/decisions/global-row-locks.md). A table's own triggers insert
+//! the lock records, and *link triggers* on its parents and children check them. The lock records and fences
+//! of one referenced value share their first eight bytes.
 
 use super::bulk_insert;
 use super::cascade_graph::CascadeGraph;

@@ -18,8 +18,8 @@ use sql::ident::quote_string;
 /// lock meanwhile, so this is much shorter than an ordinary lock wait.
 const WAIT_MS: u32 = 1_000;
 /// Number of evenly spaced sentinel rows, which belong to no transaction, among the lock keys of rows and
-/// again among those of foreign keys. A failed statement can leave an InnoDB gap lock where its lock record or
-/// fence was; sentinels keep the gaps narrow.
+/// again among those of foreign keys. A failed statement can leave an InnoDB gap lock where its lock record
+/// or fence was; sentinels keep the gaps narrow.
 const SENTINELS: u16 = 2_048;
 /// The first byte of the lock keys of foreign keys, which keeps their gap locks away from most other keys.
 pub(super) const FOREIGN_KEY_RANGE: &str = "ff";
@@ -110,8 +110,9 @@ fn lock_rows(bypass: &LockBypass) -> String {
 }
 
 /// Many transactions may refer to one parent at once, so its lock records are read with shared locks, under
-/// an alias: under a name that is also written, all locks are exclusive. The reads also lock gaps. Two *fence*
-/// rows, which stay in the index until their transaction ends, ensure that nobody else inserts into those.
+/// an alias: under a name that is also written, all locks are exclusive. The reads also lock gaps. Two
+/// *fence* rows, which stay in the index until their transaction ends, ensure that nobody else inserts into
+/// those.
 fn await_relatives() -> String {
     let is_parent = format!("operation = {}", Operation::AwaitParent as u8);
     // UUID_SHORT() increases, so a later child's fences lie outside earlier ones and their locked gaps.

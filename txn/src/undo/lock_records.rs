@@ -102,7 +102,8 @@ async fn remove_new_parents(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<
     Ok(())
 }
 
-/// Deletes abandoned lock records, whose transactions can no longer be undone. Returns true if there were any.
+/// Deletes abandoned lock records, whose transactions can no longer be undone. Returns true if there were
+/// any.
 pub async fn sweep(conn: &mut ServerConn) -> Result<bool, ShardError> {
     // Lock records commit together with the provisional record; uncommitted ones are not visible.
     let sql = format!(

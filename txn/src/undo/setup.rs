@@ -270,7 +270,8 @@ pub async fn disable_undo_log(
     table: &TableName,
 ) -> Result<UndoSetup, ShardError> {
     let work = async |conn: &mut ServerConn| {
-        // Rows that ON UPDATE CASCADE has changed are in no undo log, and need their foreign key to move back.
+        // Rows that ON UPDATE CASCADE has changed are in no undo log, and need their foreign key to move
+        // back.
         let is_moving = async |conn: &mut ServerConn| -> Result<bool, ShardError> {
             Ok(has_moved_parents(conn).await?
                 && !schema::read::own_foreign_keys(conn, table)
@@ -353,8 +354,8 @@ fn in_doubt() -> UndoSetup {
     UndoSetup::Busy("a transaction that changed the table is in doubt".into())
 }
 
-/// Converts the result of work under the setup lock: lock wait timeouts and deadlocks are transient, all other
-/// server errors are permanent.
+/// Converts the result of work under the setup lock: lock wait timeouts and deadlocks are transient, all
+/// other server errors are permanent.
 fn outcome(done: Result<Option<UndoSetup>, ShardError>) -> Result<UndoSetup, ShardError> {
     match done {
         Ok(Some(setup)) => Ok(setup),

@@ -117,7 +117,8 @@ impl UndoTable {
                         .any(|t| t.event == "BEFORE UPDATE") =>
                 {
                     format!(
-                        "IF({untouched}, IF({as_written}, '=', 'b'), IF({as_written}, 'l', IF({not_nulled}, '=', 'n')))"
+                        "IF({untouched}, IF({as_written}, '=', 'b'), \
+                         IF({as_written}, 'l', IF({not_nulled}, '=', 'n')))"
                     )
                 }
                 Change::Update => format!(

@@ -120,7 +120,8 @@ impl UndoTable {
         self.key.iter().map(|position| &self.columns[*position])
     }
 
-    /// Returns true if the triggers of parent tables may delete rows of this table ([`super::cascade_delete`]).
+    /// Returns true if the triggers of parent tables may delete rows of this table
+    /// ([`super::cascade_delete`]).
     pub(super) fn accepts_cascades(&self) -> bool {
         let mut keys = self.definition.foreign_keys.iter();
         keys.any(|key| key.on_delete == Action::Cascade) && !has_delete_trigger(&self.definition)

@@ -103,7 +103,8 @@ impl AlterRequest<'_> {
     /// Returns true for CREATE INDEX without UNIQUE, whose effect is known without a trial run.
     fn creates_plain_index(&self) -> bool {
         let Run { text, lexed, .. } = self.run;
-        matches!(lexed.tokens[..], [first, second, ..] if is_word(text, first, b"CREATE") && is_word(text, second, b"INDEX"))
+        matches!(lexed.tokens[..], [first, second, ..]
+            if is_word(text, first, b"CREATE") && is_word(text, second, b"INDEX"))
     }
 
     /// Falls back to `plan`, unless the statement needs the rebuild that is impossible for the reason `why`.

@@ -2,9 +2,9 @@
 //! is closed.
 
 use super::bound_statement::BoundStatement;
+use crate::epoch_tracker::EpochGuard;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, Session};
-use crate::worker::epoch_tracker::EpochGuard;
 use catalog::ShardId;
 
 /// Records the cursor that an execution opened on a shard, or that it opened none (`uses` is `None`).

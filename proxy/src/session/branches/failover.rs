@@ -1,10 +1,10 @@
 //! Acquires a session's connection to a shard whose primary may be replaced at any time.
 
 use super::Branches;
+use crate::epoch_tracker::EpochGuard;
 use crate::session::client_state::ClientState;
 use crate::session::exec_error::ExecError;
 use crate::worker::Worker;
-use crate::worker::epoch_tracker::EpochGuard;
 use crate::worker::failover_buffer::Progress;
 use catalog::ShardId;
 use errors::SessionError;

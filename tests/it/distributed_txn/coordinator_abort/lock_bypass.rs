@@ -42,8 +42,10 @@ impl Participant {
     /// Name of the lock that lets deletes from a table skip the check.
     async fn lock(&mut self, table: &str) -> String {
         let sql = format!(
-            "SELECT REGEXP_SUBSTR(ACTION_STATEMENT, '[0-9a-f]{{32}}_[0-9]+_1') FROM information_schema.TRIGGERS \
-             WHERE TRIGGER_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = '{table}' AND EVENT_MANIPULATION = 'DELETE'"
+            "SELECT REGEXP_SUBSTR(ACTION_STATEMENT, '[0-9a-f]{{32}}_[0-9]+_1') \
+             FROM information_schema.TRIGGERS \
+             WHERE TRIGGER_SCHEMA = DATABASE() AND EVENT_OBJECT_TABLE = '{table}' \
+             AND EVENT_MANIPULATION = 'DELETE'"
         );
         self.conn.query_first(sql).await.unwrap().unwrap()
     }

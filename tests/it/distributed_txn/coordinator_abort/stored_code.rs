@@ -84,7 +84,8 @@ async fn writes_of_stored_code_are_undone_and_clients_cannot_skip_triggers() {
 
     // Dynamic SQL is accepted only if it can reach no sharded table.
     run(&mut c, &["DROP TABLE t"]).await;
-    let forge = "CREATE PROCEDURE forge () BEGIN EXECUTE IMMEDIATE CONCAT('SET @shard', 'wright_undoing = 1'); \
+    let forge = "CREATE PROCEDURE forge () BEGIN \
+                 EXECUTE IMMEDIATE CONCAT('SET @shard', 'wright_undoing = 1'); \
                  UPDATE account SET v = -1; END";
     run(&mut owner, &[forge]).await;
     assert_eq!(error_of(&mut owner, "CALL forge()").await.0, 1644);

@@ -99,7 +99,8 @@ pub const LOCK_TABLE: &str = "shardwright_sys.row_lock";
 /// Counts the lock records.
 pub const COUNT_LOCKS: &str = "SELECT COUNT(gid) FROM shardwright_sys.row_lock";
 
-/// Deletes the lock records of in-doubt transactions, which disables the global row lock check for their rows.
+/// Deletes the lock records of in-doubt transactions, which disables the global row lock check for their
+/// rows.
 pub async fn delete_lock_records(shard: &mut Conn) {
     let sql = format!("DELETE FROM {LOCK_TABLE} WHERE gid IS NOT NULL");
     shard.query_drop(sql).await.unwrap();
