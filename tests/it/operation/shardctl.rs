@@ -1,6 +1,6 @@
 //! The `shardctl` command line, run against the admin port of a live cluster.
 
-use crate::harness::cluster::{Cluster, connect, plain, xa_cluster};
+use crate::harness::cluster::{Cluster, connect, xa_cluster};
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::admin_api::get;
 use mysql_async::Conn;
@@ -243,14 +243,15 @@ async fn shard_joins_a_running_cluster_and_inspect_reports_drift() {
     c.query_drop("CREATE TABLE r (id INT) SHARD BY REFERENCE")
         .await
         .unwrap();
-    let port = plain().shard_port.to_string();
+    let other = Cluster::start("taken-over", 1, &[]);
+    let port = other.shard_port.to_string();
     let add = ["shard", "add", "s2", "127.0.0.1", "--port", &port];
     let forced = [&add[..], &["--force"]].concat();
     refused(ctl, &forced, "reference table grow.r has no primary key");
     c.query_drop("DROP TABLE r").await.unwrap();
     let unreachable = ["shard", "add", "s2", "127.0.0.1", "--port", "9"];
     refused(ctl, &unreachable, "cannot be reached");
-    let mut server = connect(plain().shard_port).await;
+    let mut server = connect(other.shard_port).await;
     server.query_drop("CREATE DATABASE grow").await.unwrap();
     server
         .query_drop("CREATE TABLE grow.old (id INT)")

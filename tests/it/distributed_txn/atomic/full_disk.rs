@@ -11,13 +11,18 @@ use mysql_async::{Conn, Error};
 /// ER_RECORD_FILE_FULL.
 const FULL: u16 = 1114;
 
-/// Fills all the space that a table can allocate.
+/// Fills all the space that a table can allocate, and then the pages that the decision records already own.
 async fn fill(shard: &mut Conn) {
     let table = "CREATE TABLE ballast.t (n INT AUTO_INCREMENT PRIMARY KEY, v VARBINARY(7000))";
     run(shard, &["CREATE DATABASE ballast", table]).await;
+    fill_table(shard, "ballast.t (v)", "(REPEAT('x', 7000))").await;
+    let decision = "(CONCAT(x'ff', UNHEX(HEX(UUID_SHORT()))), 'aborted')";
+    fill_table(shard, "shardwright_sys.branch (gid, state)", decision).await;
+}
+
+async fn fill_table(shard: &mut Conn, table: &str, row: &str) {
     for rows in [100, 1] {
-        let values = vec!["(REPEAT('x', 7000))"; rows].join(", ");
-        let insert = format!("INSERT INTO ballast.t (v) VALUES {values}");
+        let insert = format!("INSERT INTO {table} VALUES {}", vec![row; rows].join(", "));
         for n in 0.. {
             match shard.query_drop(&insert).await {
                 Ok(()) => assert!(n < 1_000, "the data file keeps growing"),
@@ -51,7 +56,11 @@ async fn full_shard_leaves_no_partial_transaction() {
                 "{mode}: no transaction has failed"
             );
         }
-        run(&mut bed.direct[1], &["DROP DATABASE ballast"]).await;
+        let free = [
+            "DROP DATABASE ballast",
+            "DELETE FROM shardwright_sys.branch WHERE gid >= x'ff'",
+        ];
+        run(&mut bed.direct[1], &free).await;
         let until = std::time::Instant::now() + super::RECOVERY_TIMEOUT;
         while bed.run_faults(proxy.port, []).await < transactions() {
             assert!(
