@@ -52,7 +52,7 @@ pub fn read(path: &Path) -> Result<Catalog, CacheError> {
         let commands = match decode_update(line) {
             Some(commands) => commands,
             // A crash has interrupted the write, so the proxy has not used this update.
-            None if lines.peek().is_none() => break,
+            None if lines.peek().is_none() && is_incomplete(line) => break,
             None => return Err(damaged("unreadable update")),
         };
         for command in &commands {
@@ -62,6 +62,13 @@ pub fn read(path: &Path) -> Result<Catalog, CacheError> {
         }
     }
     Ok(catalog)
+}
+
+/// Distinguishes an update that ends early from a damaged one, which the proxy may have used.
+fn is_incomplete(line: &[u8]) -> bool {
+    let json = line.splitn(2, |byte| *byte == b' ').nth(1);
+    serde_json::from_slice::<serde_json::Value>(json.unwrap_or_default())
+        .is_err_and(|error| error.is_eof())
 }
 
 fn decode_update(line: &[u8]) -> Option<Vec<Command>> {

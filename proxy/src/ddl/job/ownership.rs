@@ -11,6 +11,7 @@ use crate::worker::Worker;
 use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransition, JobType};
 use errors::{Cause, DdlError};
 use jobs::JobError;
+use meta_client::{MetaError, Precondition};
 use router::plan::ddl::create_select::is_filling;
 use sql::ddl::Ddl;
 use std::sync::Arc;
@@ -162,8 +163,8 @@ pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobEr
     let transient = |error: ExecError| JobError::Transient(message(&error));
     let is_idle = ddl_lock::check_not_running(s, lease.id).await;
     is_idle.map_err(transient)?;
-    let state = s.worker.shared.meta.state().await;
-    let catalog = Arc::new(state.map_err(|e| transient(e.into()))?.catalog);
+    let catalog = s.worker.shared.meta.confirmed_catalog().await;
+    let catalog = catalog.map_err(|e| transient(e.into()))?;
     let Some(job) = catalog.jobs.get(&lease.id) else {
         return Ok(());
     };
@@ -196,11 +197,22 @@ pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobEr
             names.join(", "),
         )));
     }
-    // Rejected if anything has changed since the job was read, so that no late progress is overlooked.
-    let abandon = Command::AbandonJob { job: job.id }.as_job_owner(job.id, lease.owner);
-    let meta = &executor.worker.shared.meta;
-    let abandoned = meta.propose(abandon, Some(catalog.epoch)).await;
-    abandoned.map(drop).map_err(|e| transient(e.into()))
+    let abandoned = abandon(&executor.worker, &catalog, lease).await;
+    abandoned.map_err(|e| transient(e.into()))
+}
+
+/// Abandons a job. Fails if it has changed since `catalog`, so that no late progress is overlooked.
+async fn abandon(worker: &Worker, catalog: &Catalog, lease: JobLease) -> Result<(), MetaError> {
+    let precondition = Precondition {
+        epoch: catalog.epoch,
+        holds: |now: &Catalog| now.jobs.get(&lease.id) == catalog.jobs.get(&lease.id),
+        timeout: worker.shared.config.ddl_wait_ms.millis(),
+    };
+    let command = Command::AbandonJob { job: lease.id }.as_job_owner(lease.id, lease.owner);
+    precondition
+        .propose(&*worker.shared.meta, "proxy", command)
+        .await
+        .map(drop)
 }
 
 /// Ends a job that the job runner has failed to resume for good, if no shard can have applied it.
@@ -212,8 +224,7 @@ pub(crate) async fn abandon_if_unapplied(s: &Session, lease: JobLease) {
         .get(&lease.id)
         .is_some_and(|job| job.changed_shards(true).is_empty())
     {
-        let abandon = Command::AbandonJob { job: lease.id }.as_job_owner(lease.id, lease.owner);
         // If this fails, the job is paused instead.
-        let _ = shared.meta.propose(abandon, Some(catalog.epoch)).await;
+        let _ = abandon(&s.worker, &catalog, lease).await;
     }
 }
