@@ -1,0 +1,100 @@
+#!/usr/bin/env bash
+# Runs a command beside a cluster in the production shape, and one plain server to compare it with. Each primary and
+# the plain server commit durably and have a semi-synchronous replica. The two proxies have default settings.
+#
+#   [BIN=target/release] [SHARDS=3] [PORT=24400] benches/production_shape.sh mariadb|mysql COMMAND...
+#   benches/production_shape.sh mysql benches/write_cost.py 24400 24410
+#
+# Ports: the proxies PORT and PORT + 1, their admin ports the next two, the plain server PORT + 10. All are on loopback
+# and take root with the password that the command gets in PASSWORD.
+# Needs mariadb-server, and micromamba for MySQL 8.4.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+case ${1:-} in mariadb | mysql) flavor=$1 ;; *) sed -n '2,9s/^# \?//p' "$0" >&2; exit 2 ;; esac
+bin=$(realpath "${BIN:-target/release}")
+mysql=${CARGO_TARGET_DIR:-target}/mysql-8.4
+shards=${SHARDS:-3}
+port=${PORT:-24400}
+plain=$((port + 10))
+export PASSWORD=benchmark
+dir=$(mktemp -d)
+trap 'kill -9 $(cat "$dir"/*.pid) 2>/dev/null || true; sleep 1; rm -rf "$dir"' EXIT
+
+sql() { mariadb --no-defaults -h127.0.0.1 -uroot -N -P"$1" -e "$2" "${@:3}"; }
+ctl() { "$bin/shardctl" --endpoint "127.0.0.1:$((port + 2))" --token-file "$dir/token" "$@"; }
+primary_of() { echo $((plain + 2 * $1)); }
+retry() {
+  for _ in $(seq 100); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done
+  "$@" || { tail -n 2 "$dir"/*.log >&2; exit 1; }
+}
+in_background() { # name, command
+  "${@:2}" >"$dir/$1.log" 2>&1 &
+  echo $! >"$dir/$1.pid"
+  disown
+}
+
+options=(--log-bin=binlog --relay-log=relay --binlog-format=ROW --sync-binlog=1
+  --character-set-server=utf8mb4 --innodb-buffer-pool-size=256M --max-connections=500)
+start_mysql() { # port
+  tests/servers/mysql.sh start "$mysql" "$dir/$1" "$1" "${options[@]}" --gtid-mode=ON \
+    --enforce-gtid-consistency=ON --innodb-redo-log-capacity=100M --skip-replica-start \
+    --plugin-load-add="semisync_source.so;semisync_replica.so;mysql_clone.so" >/dev/null
+}
+start_mariadb() { # port
+  cp -a "$dir/new" "$dir/$1"
+  PATH=$PATH:/usr/sbin in_background "$1" mariadbd --no-defaults --user="$(id -un)" --datadir="$dir/$1" --port="$1" \
+    --bind-address=127.0.0.1 --socket="$dir/$1.sock" --server-id="$1" --log-slave-updates "${options[@]}"
+}
+replicate_mysql() { # port of the primary
+  sql $(($1 + 1)) "SET GLOBAL rpl_semi_sync_replica_enabled = ON; CHANGE REPLICATION SOURCE TO
+    SOURCE_HOST = '127.0.0.1', SOURCE_PORT = $1, SOURCE_USER = 'replica', SOURCE_AUTO_POSITION = 1; START REPLICA"
+  sql "$1" "SET GLOBAL rpl_semi_sync_source_enabled = ON"
+}
+replicate_mariadb() { # port of the primary
+  sql $(($1 + 1)) "SET GLOBAL rpl_semi_sync_slave_enabled = ON; CHANGE MASTER TO
+    MASTER_HOST = '127.0.0.1', MASTER_PORT = $1, MASTER_USER = 'replica', MASTER_USE_GTID = slave_pos; START REPLICA"
+  sql "$1" "SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, rpl_semi_sync_master_enabled = ON"
+}
+start_proxy() { # 0 or 1
+  cat >"$dir/p$1.toml" <<END
+[proxy]
+listen = "127.0.0.1:$((port + $1))"
+[admin]
+listen = "127.0.0.1:$((port + 2 + $1))"
+token_file = "$dir/token"
+[meta]
+endpoints = ["127.0.0.1:$((port + 4))"]
+token_file = "$dir/token"
+dir = "$dir/p$1"
+[[users]]
+name = "root"
+$(printf %s "$PASSWORD" | "$bin/shardwright" hash-password)
+END
+  for n in $(seq "$shards"); do
+    printf '[[shards]]\nname = "s%s"\nhost = "127.0.0.1"\nport = %s\nmanager_user = "root"\n' "$n" "$(primary_of "$n")"
+  done >>"$dir/p$1.toml"
+  in_background "p$1" "$bin/shardwright" proxy --config "$dir/p$1.toml"
+  retry sql $((port + $1)) "DO 1" -p$PASSWORD
+}
+
+if [ "$flavor" = mysql ]; then
+  tests/servers/mysql.sh get "$mysql" 8.4
+else
+  mariadb-install-db --no-defaults --datadir="$dir/new" --skip-test-db --auth-root-authentication-method=normal >/dev/null
+fi
+servers=$(seq $plain $(($(primary_of "$shards") + 1)))
+for server in $servers; do "start_$flavor" "$server" & done
+wait
+for server in $servers; do retry sql "$server" "DO 1"; done
+for n in $(seq 0 "$shards"); do
+  sql "$(primary_of "$n")" "CREATE USER replica@localhost; GRANT REPLICATION SLAVE ON *.* TO replica@localhost"
+  "replicate_$flavor" "$(primary_of "$n")"
+done
+sql $plain "ALTER USER CURRENT_USER() IDENTIFIED BY '$PASSWORD'"
+(umask 077 && od -An -N16 -tx1 /dev/urandom | tr -d ' ' >"$dir/token")
+in_background meta "$bin/shardwright" meta --init --id 1 --dir "$dir/meta" --listen "127.0.0.1:$((port + 4))" \
+  --token-file "$dir/token"
+start_proxy 0
+start_proxy 1
+for n in $(seq "$shards"); do ctl instance add "s$n" 127.0.0.1 --port $(($(primary_of "$n") + 1)) >/dev/null; done
+SHARDWRIGHT_ENDPOINT=127.0.0.1:$((port + 2)) SHARDWRIGHT_TOKEN_FILE=$dir/token "${@:2}"
