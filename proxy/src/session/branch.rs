@@ -2,6 +2,7 @@
 
 use crate::epoch_tracker::EpochGuard;
 use crate::session::cancellation::kill_abandoned;
+use crate::session::client_state::ClientState;
 use crate::session::settings::is_on;
 use crate::session::transaction::OpenTransaction;
 use catalog::{Catalog, ShardId, TableName};
@@ -291,15 +292,17 @@ impl Branch {
     /// branch if one is needed. The prefix is sent in the same write as the request.
     pub(crate) fn plan(
         &mut self,
-        (all, wanted): (&Rc<Settings>, &Rc<Settings>),
-        database: Option<&Rc<str>>,
-        (open, xid): (Option<&OpenTransaction>, Option<Rc<str>>),
+        client: &ClientState,
+        wanted: &Rc<Settings>,
+        open: Option<&OpenTransaction>,
+        xid: Option<Rc<str>>,
         next: Option<&NextTransaction>,
     ) -> Result<(), ShardError> {
+        let all = &client.settings.all;
         // User variables that exist only on the pinned connection must not be reset.
         let settings = if self.pins.is_empty() { wanted } else { all };
         let conn = self.lease.conn()?;
-        conn.plan_session(settings, database);
+        conn.plan_session(settings, client.database.on_servers());
         if !self.open {
             let savepoints = open.map_or(&[][..], |o| &o.savepoints);
             match (open, xid) {
@@ -313,7 +316,8 @@ impl Branch {
                 _ => conn.plan_transaction(next, open.map(|o| o.begin), savepoints),
             }
             self.has_next |= open.is_none() && next.is_some();
-            (self.wrote, self.written) = (false, TableBits::default());
+            self.wrote = false;
+            self.written = TableBits::default();
             self.has_locked = false;
             self.undo_tables.clear();
             // Treat the branch as open even if BEGIN fails: only its end may follow.

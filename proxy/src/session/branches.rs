@@ -217,7 +217,8 @@ impl Branches {
 
     /// Removes and returns the open branches. Pinned connections without a transaction stay.
     pub(crate) fn take_open(&mut self) -> Vec<Branch> {
-        (self.changed, self.undo_bytes) = (0, 0);
+        self.changed = 0;
+        self.undo_bytes = 0;
         self.steps.forget_branches();
         let mut open = Vec::new();
         for branch in std::mem::take(&mut self.list) {
@@ -233,7 +234,8 @@ impl Branches {
 
     /// Puts back a branch whose transaction has ended, if its connection is pinned.
     pub(crate) fn keep_if_pinned(&mut self, mut branch: Branch) {
-        (branch.open, branch.primary_use) = (false, None);
+        branch.open = false;
+        branch.primary_use = None;
         branch.note_unknown_state();
         // An in-doubt branch belongs to recovery: the session's next COMMIT must not end it.
         let is_in_doubt = branch.conn().is_ok_and(|c| c.has_prepared_branch());
@@ -287,7 +289,8 @@ impl Branches {
         let runs_code = self.write_set.has_unknown_tables;
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
-        (branch.wrote, branch.written) = (true, branch.written.union(written));
+        branch.wrote = true;
+        branch.written = branch.written.union(written);
         branch.has_only_variables &= !runs_code;
         if writes && worker.flavor.get().mariadb {
             // The triggers of mode `compensating` need this, whatever this session's mode is
@@ -338,7 +341,6 @@ impl Branches {
         }
         let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
-        let database = client.database.on_servers();
         if client.database.is_virtual()
             && let Some(branch) = self.get(shard)
             && branch.conn().is_ok_and(|c| c.database.is_some())
@@ -362,16 +364,15 @@ impl Branches {
                 Err(e) => return Err(self.lease_failed(e).await),
             }
         }
-        let settings = (&client.settings.all, wanted);
         let is_transactional = self.transaction != Transaction::Idle || !client.settings.autocommit;
         // A branch keeps the level with which it began.
         let begins = is_transactional && self.get(shard).is_some_and(|b| !b.open);
         let locks = self.write_set.locks_reads
             || begins && self.isolation(worker, client) == Isolation::Serializable;
-        let (open, next) = (self.transaction.open(), self.next.as_ref());
+        let open = self.transaction.open();
         let planned = match self.list.iter_mut().find(|b| b.shard == shard) {
             None => Ok(()),
-            Some(branch) => branch.plan(settings, database, (open, xid), next),
+            Some(branch) => branch.plan(client, wanted, open, xid, self.next.as_ref()),
         };
         match planned {
             Ok(()) => {

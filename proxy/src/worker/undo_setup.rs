@@ -81,15 +81,7 @@ impl Worker {
         let row_bytes = row_bytes(&mut conn, table).await?;
         known.connections.put(handle.privileged_login(), conn);
         let state = UndoLogState::Ready { row_bytes };
-        self.cache_undo_log(
-            &catalog,
-            table,
-            UndoTable {
-                shard,
-                since,
-                state,
-            },
-        );
+        self.cache_undo_log(&catalog, since, shard, table, state);
         Ok(UndoSetup::Ready)
     }
 
@@ -115,9 +107,21 @@ impl Worker {
     }
 
     /// Caches the result of a check that began under `catalog`, unless a later change has outdated it.
-    fn cache_undo_log(&self, catalog: &Catalog, table: &TableName, found: UndoTable) {
+    fn cache_undo_log(
+        &self,
+        catalog: &Catalog,
+        since: Instant,
+        shard: ShardId,
+        table: &TableName,
+        state: UndoLogState,
+    ) {
         let now = self.catalog();
         if now.epoch == catalog.epoch || !OutdatedLogs::between(catalog, &now).contains(table) {
+            let found = UndoTable {
+                shard,
+                since,
+                state,
+            };
             self.undo_tables.put(table, found);
         }
     }
@@ -152,15 +156,7 @@ impl Worker {
             UndoSetup::Refused(_) => return Ok(true),
             UndoSetup::Busy(_) => return Ok(false),
         };
-        self.cache_undo_log(
-            &catalog,
-            table,
-            UndoTable {
-                shard,
-                since,
-                state,
-            },
-        );
+        self.cache_undo_log(&catalog, since, shard, table, state);
         Ok(true)
     }
 

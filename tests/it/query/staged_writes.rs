@@ -229,10 +229,8 @@ async fn load_data_matches_a_single_server() {
 #[tokio::test]
 async fn writes_without_where_are_refused_if_configured() {
     let settings = [("SHARDWRIGHT_PROXY__ALLOW_WRITES_WITHOUT_WHERE", "false")];
-    let (servers, users) = (
-        servers_of(xa_cluster(), 2),
-        crate::security::logins::users(),
-    );
+    let servers = servers_of(xa_cluster(), 2);
+    let users = crate::security::logins::users();
     let proxy = ProxyProcess::start_with_env("careful", &servers, &users, &settings);
     let mut c = connect_as(proxy.port, "native", crate::security::logins::PASSWORD).await;
     run(&mut c, &["CREATE DATABASE careful", "USE careful"]).await;
