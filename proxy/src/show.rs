@@ -33,7 +33,11 @@ use crate::session::{Outcome, Session};
 use wire::resultset::ResultSet;
 
 /// Sends a result set that the proxy has built.
-pub(crate) fn send_result(s: &mut Session, set: &ResultSet, run: Run<'_>) -> Outcome {
+pub(crate) fn send_result(
+    s: &mut Session,
+    set: &ResultSet<impl AsRef<[u8]>>,
+    run: Run<'_>,
+) -> Outcome {
     let (caps, status) = (s.io.capabilities, s.status() | run.more);
     s.io.put_packets(|out, seq| set.encode(out, seq, caps, status, run.format()));
     Outcome {

@@ -5,13 +5,14 @@ use crate::read::put_lenenc_bytes;
 use crate::result_writer::ResultWriter;
 use crate::rows::RowsEnd;
 
-/// An in-memory result set. All values are strings (numbers in decimal).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ResultSet {
+/// An in-memory result set. All values are strings (numbers in decimal); `V` is `Vec<u8>` if they need not be
+/// UTF-8.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ResultSet<V = String> {
     /// Column definitions.
     pub columns: Vec<ResultColumn>,
     /// The rows; `None` is NULL.
-    pub rows: Vec<Vec<Option<String>>>,
+    pub rows: Vec<Vec<Option<V>>>,
     /// Warning count, as listed by SHOW WARNINGS.
     pub warnings: u16,
 }
@@ -23,6 +24,17 @@ pub enum RowFormat {
     Text,
     /// For COM_STMT_EXECUTE.
     Binary,
+}
+
+// Not derived, so that `ResultSet::default()` needs no type annotation.
+impl Default for ResultSet {
+    fn default() -> Self {
+        Self {
+            columns: Vec::new(),
+            rows: Vec::new(),
+            warnings: 0,
+        }
+    }
 }
 
 impl ResultSet {
@@ -40,7 +52,9 @@ impl ResultSet {
         self.rows
             .push(values.into_iter().map(|v| Some(v.into())).collect());
     }
+}
 
+impl<V: AsRef<[u8]>> ResultSet<V> {
     /// Appends all packets of this result.
     pub fn encode(
         &self,
@@ -54,10 +68,7 @@ impl ResultSet {
         for row in &self.rows {
             writer.row_with(out, seq, |b| match format {
                 RowFormat::Text => {
-                    let row: Vec<_> = row
-                        .iter()
-                        .map(|v| v.as_deref().map(str::as_bytes))
-                        .collect();
+                    let row: Vec<_> = row.iter().map(|v| v.as_ref().map(V::as_ref)).collect();
                     put_text_row(b, &row);
                 }
                 RowFormat::Binary => self.put_binary_row(b, row),
@@ -70,14 +81,17 @@ impl ResultSet {
         writer.end(out, seq, end);
     }
 
-    fn put_binary_row(&self, out: &mut Vec<u8>, row: &[Option<String>]) {
+    fn put_binary_row(&self, out: &mut Vec<u8>, row: &[Option<V>]) {
         out.push(0);
         let at = out.len();
         out.resize(at + (self.columns.len() + 2).div_ceil(8), 0);
         for (i, (column, value)) in self.columns.iter().zip(row).enumerate() {
             match value {
                 None => out[at + (i + 2) / 8] |= 1 << ((i + 2) % 8),
-                Some(v) => put_binary_value(out, column.kind, v),
+                Some(v) => match str::from_utf8(v.as_ref()) {
+                    Ok(text) => put_binary_value(out, column.kind, text),
+                    Err(_) => put_lenenc_bytes(out, v.as_ref()),
+                },
             }
         }
     }
