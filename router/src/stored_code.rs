@@ -9,6 +9,7 @@ use crate::statement_flags::StatementFlags;
 use crate::stored_function::StoredCalls;
 use crate::table_references::{ReferencedTables, has_column_list, referenced_tables};
 use catalog::TableId;
+use sql::ddl::{CreateTable, Ddl};
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
 
@@ -78,6 +79,15 @@ pub(crate) fn may_run(
         Statement::Query | Statement::Do | Statement::Set(_) => (false, 0),
         // A server evaluates constant calls for EXPLAIN, and everything for ANALYZE.
         Statement::Other | Statement::Explain(_) => (true, 0),
+        // Other DDL commits first. Calls in SHOW are refused, and servers refuse them in HANDLER.
+        Statement::Ddl(ddl) => match &**ddl {
+            Ddl::CreateTable(CreateTable {
+                temporary: true,
+                query: Some(query),
+                ..
+            }) => (false, *query),
+            _ => return false,
+        },
         _ => return false,
     };
     let mut tables = names.tables.iter();
@@ -187,5 +197,11 @@ mod tests {
         assert!(may("CALL p()") && may("SELECT f(1)") && may("SELECT d.now()"));
         assert!(!may("SELECT COUNT(*), UPPER('x') FROM t WHERE a IN (1, 2)"));
         assert!(may("EXECUTE s") && may("DO f(1)") && may("SET @a = f(1)"));
+        assert!(may("CREATE TEMPORARY TABLE t SELECT f(1)"));
+        assert!(may("CREATE TEMPORARY TABLE t (SELECT f(1))"));
+        assert!(may("CREATE TEMPORARY TABLE t AS VALUES (f(1))"));
+        assert!(!may(
+            "CREATE TEMPORARY TABLE t (a INT, KEY k (a)) SELECT 1 AS a"
+        ));
     }
 }

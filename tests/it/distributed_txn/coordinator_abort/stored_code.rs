@@ -8,12 +8,14 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
 /// Each log is written in one way only, so nothing else sets up its undo log.
-const SCHEMA: [&str; 12] = [
+const SCHEMA: [&str; 14] = [
     "CREATE TABLE account (id INT PRIMARY KEY, v INT)",
     "INSERT INTO account VALUES (1, 0)",
     "CREATE TABLE by_trigger (n INT AUTO_INCREMENT PRIMARY KEY, v INT)",
     "CREATE TABLE by_nested LIKE by_trigger",
     "CREATE TABLE by_function LIKE by_trigger",
+    "CREATE TABLE by_create LIKE by_trigger",
+    "CREATE FUNCTION g () RETURNS INT DETERMINISTIC BEGIN INSERT INTO by_create SET v = 1; RETURN 1; END",
     "CREATE VIEW entries AS SELECT v FROM by_function",
     "CREATE PROCEDURE note (x INT) INSERT INTO by_nested (v) VALUES (x)",
     "CREATE FUNCTION f () RETURNS INT DETERMINISTIC BEGIN INSERT INTO entries VALUES (1); RETURN 1; END",
@@ -81,6 +83,13 @@ async fn writes_of_stored_code_are_undone_and_clients_cannot_skip_triggers() {
         owner.query_first("SELECT v FROM account").await.unwrap(),
         Some(112)
     );
+
+    // A temporary table is created on the default shard of the current database.
+    let current: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
+    let create =
+        format!("USE {db}; CREATE OR REPLACE TEMPORARY TABLE own SELECT g(); USE {current}");
+    let shards = [direct(&mut c, 0).await, direct(&mut owner, 1).await];
+    abort_then_commit_on(&mut c, shards, &create).await;
 
     // Dynamic SQL is accepted only if it can reach no sharded table.
     run(&mut c, &["DROP TABLE t"]).await;
