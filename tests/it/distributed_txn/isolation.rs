@@ -273,7 +273,9 @@ async fn consistent_snapshot_spans_all_shards() {
     let without = [on[0], "SET autocommit = 0"];
     assert_eq!(totals("DO 1", &without, rounds).await, vec![2000; rounds]);
     // Without a consistent snapshot the anomaly must appear, or the test proves nothing.
-    assert_ne!(totals("BEGIN", &[], 60).await, [2000; 60]);
+    if totals("BEGIN", &[], 20).await == [2000; 20] {
+        assert_ne!(totals("BEGIN", &[], 60).await, [2000; 60]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,13 +8,20 @@ use std::time::{Duration, Instant};
 /// Turns a hang into a failure. It is far above what an overloaded machine needs, and no measure of speed.
 pub const DEADLINE: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// Polls `holds` until it is true. Panics, naming `what`, after [`DEADLINE`].
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let until = Instant::now() + DEADLINE;
-    while !holds().await {
+    loop {
+        let started = Instant::now();
+        if holds().await {
+            return;
+        }
         assert!(Instant::now() < until, "timed out waiting until {what}");
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // A costly check, such as a run of shardctl, must leave the CPU to what it waits for.
+        let pause = (3 * started.elapsed()).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX);
+        tokio::time::sleep(pause).await;
     }
 }
 

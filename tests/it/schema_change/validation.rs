@@ -26,7 +26,14 @@ async fn alter_that_fails_validation_on_one_shard_changes_nothing() {
         row.unwrap().1
     };
     // Vary the invalid row so that each shard gets it.
-    for bad in 1..9 {
+    let fill = "INSERT INTO t (id) VALUES (1), (2), (3), (4), (5), (6), (7), (8)";
+    run(&mut c, &[fill]).await;
+    let mut one_per_shard: Vec<u32> = Vec::new();
+    for shard in &mut servers {
+        let last = shard.query_first(format!("SELECT MAX(id) FROM {db}.t"));
+        one_per_shard.push(last.await.unwrap().unwrap());
+    }
+    for bad in one_per_shard {
         let rows: Vec<_> = (1..9)
             .map(|n| {
                 if n == bad {
