@@ -29,7 +29,7 @@ pub(crate) async fn update_catalog(meta: &dyn MetaService, case: &NameCase) {
     let command = Command::SetNameCase { lower_case };
     if let Err(why) = catalog.apply(&command) {
         return case.refuse(format!(
-            "{why}; see \"Names in lower case\" in docs/reference/configuration.md"
+            "{why}; see \"Names in lower case\" in docs/reference/cluster-settings.md"
         ));
     }
     if let Err(error) = meta.propose(command, Some(catalog.epoch)).await {

@@ -408,7 +408,7 @@ async fn bulk_execute_is_atomic_across_shards() {
         // The DEFAULT indicator.
         let default = [&row(1, Some("d"))[..], &[2, 1]].concat();
         run("INSERT INTO bulk.single (a, b) VALUES (?, ?)", &[default]);
-        // Its affected rows may include those of the undo triggers (docs/reference/known-differences.md).
+        // Its affected rows may include those of the undo triggers (transaction-differences.md).
         // Its id differs too, because the first command ran row by row and left no gap.
         let response = seen.len() - 3;
         seen[response][0].1[1..3].fill(0);
