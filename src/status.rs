@@ -10,6 +10,7 @@ use shard::HealthStatus;
 use stats::audit::AuditEvent;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::UNIX_EPOCH;
 
 /// The state that the admin port reports on.
@@ -107,6 +108,16 @@ fn encode_tasks(page: &mut String) {
     let help =
         "Unix time at which a background task last completed its work; 0 before the first time";
     registry.register("last_success_timestamp_seconds", help, last_success);
+    let costs = Family::<_, Counter<f64, AtomicU64>>::default();
+    let charged = shard::budget::costs();
+    for name in supervisor::tasks().into_keys() {
+        let cost = charged.get(name).copied().unwrap_or_default();
+        costs
+            .get_or_create(&[("task", name)])
+            .inc_by(cost.as_secs_f64());
+    }
+    let help = "Time that servers have spent on the requests of a background task";
+    registry.register("server_seconds", help, costs);
     // Writing to a String cannot fail.
     let _ = encode_registry(page, &registry);
 }

@@ -1,9 +1,9 @@
 //! Detects cross-shard deadlocks, which no single server can see, and kills one victim statement in each.
 //!
 //! A task on the first worker sleeps until a statement in a distributed transaction has run for
-//! `pool.deadlock_check_after_ms`. Every proxy then reports its statements of that kind, the shards shared by
-//! two of them report their lock waits, and `txn::deadlock` builds the wait-for graph. Of the proxies with
-//! such statements, only the first to have registered queries the shards, so the load does not grow with the
+//! `pool.deadlock_check_after_ms`. Every proxy then reports its statements of that kind, the shards of a
+//! possible cycle report their lock waits, and `txn::deadlock` builds the wait-for graph. Of the proxies
+//! with slow statements, only the first registered one queries the shards, so the load does not grow with the
 //! number of proxies. A victim is killed only if two consecutive polls show the same cycle. If a proxy or a
 //! shard does not reply, no statement is killed for it, and innodb_lock_wait_timeout ends the wait.
 
@@ -18,8 +18,9 @@ use stats::history::Deadlock;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
+use txn::deadlock::screening::{Screening, Suspect, Suspicion};
 use txn::deadlock::{
     DistributedStatement, LockHolder, LockWait, StatementId, Thread, WaitSnapshot,
 };
@@ -28,6 +29,8 @@ use txn::deadlock::{
 const CONFIRM_DELAY: Duration = Duration::from_millis(120);
 /// How long a kill waits for the sessions of its deadlock to be described.
 const RECORD_WAIT: Duration = Duration::from_millis(30);
+/// The detector closes its connections once it has slept for this long.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// What the detector does after a poll.
 enum Next {
@@ -40,15 +43,23 @@ enum Next {
 /// Runs deadlock detection for the lifetime of the runtime.
 pub(crate) async fn watch(worker: Rc<Worker>) {
     let slow = worker.shared.slow_statements.clone();
+    let mut detector = Detector {
+        worker,
+        conns: HashMap::new(),
+        screening: Screening::default(),
+        before: WaitSnapshot::default(),
+        victims: Vec::new(),
+        has_warned: false,
+    };
     loop {
-        slow.notified().await;
-        let mut detector = Detector {
-            worker: worker.clone(),
-            conns: HashMap::new(),
-            before: WaitSnapshot::default(),
-            victims: Vec::new(),
-            has_warned: false,
-        };
+        if tokio::time::timeout(IDLE_TIME_MAX, slow.notified())
+            .await
+            .is_err()
+        {
+            detector.conns.clear();
+            detector.has_warned = false;
+            slow.notified().await;
+        }
         while let Next::PollAfter(pause) = detector.poll().await {
             supervisor::succeeded();
             tokio::time::sleep(CONFIRM_DELAY.min(pause)).await;
@@ -61,8 +72,8 @@ pub(crate) async fn watch(worker: Rc<Worker>) {
 
 struct Detector {
     worker: Rc<Worker>,
-    /// Shard connections, cached until the detector goes back to sleep.
     conns: HashMap<ShardId, ServerConn>,
+    screening: Screening,
     before: WaitSnapshot,
     /// The victims of the previous poll.
     victims: Vec<StatementId>,
@@ -91,16 +102,28 @@ impl Detector {
                 _ => {}
             }
         }
-        if !proxies.contains_key(&own) {
+        let before = std::mem::take(&mut self.before);
+        // A proxy that has only fast statements is asleep, and must not be relied on.
+        let slow_age = Duration::from_millis(self.worker.shared.pool.deadlock_check_after_ms / 2);
+        let mut suspects = Vec::new();
+        for (proxy, (_, list)) in &proxies {
+            suspects.extend(list.iter().map(|c| suspect(*proxy, c)));
+        }
+        let slow = suspects.iter().filter(|s| s.age >= slow_age);
+        let awake = BTreeSet::from_iter(slow.map(|s| s.id.proxy));
+        if !awake.contains(&own) {
             return Next::Sleep;
         }
-        let before = std::mem::take(&mut self.before);
-        if proxies.keys().next() != Some(&own) {
+        if awake.first() != Some(&own) {
             return Next::PollAfter(interval);
         }
-        let Some(waits) = self.collect_lock_waits(shared_shards(&proxies)).await else {
-            return Next::PollAfter(interval);
+        let now = Instant::now();
+        let shards = match self.screening.judge(&suspects, now) {
+            Suspicion::NoCycle => return Next::PollAfter(interval),
+            Suspicion::TooEarly => return Next::PollAfter(CONFIRM_DELAY),
+            Suspicion::Read(shards) => shards,
         };
+        let waits = self.collect_lock_waits(servers_of(&shards, &proxies)).await;
         let statements = proxies
             .iter()
             .flat_map(|(proxy, (_, list))| list.iter().map(|c| statement(*proxy, c)))
@@ -123,23 +146,18 @@ impl Detector {
         }
         self.victims = victims;
         let pause = if snapshot.victims().is_empty() {
+            self.screening.found_nothing(now);
             interval
         } else {
+            self.screening.found_cycle();
             CONFIRM_DELAY
         };
         self.before = snapshot;
         Next::PollAfter(pause)
     }
 
-    /// Queries the lock waits of these shards concurrently; `None` if the set is empty. A shard that does not
-    /// respond contributes no waits.
-    async fn collect_lock_waits(
-        &mut self,
-        shards: BTreeSet<(ShardId, String)>,
-    ) -> Option<Vec<LockWait>> {
-        if shards.is_empty() {
-            return None;
-        }
+    /// Queries the lock waits of these shards concurrently. One that does not respond contributes no waits.
+    async fn collect_lock_waits(&mut self, shards: BTreeSet<(ShardId, String)>) -> Vec<LockWait> {
         let mut pending: JoinSet<ShardReply> = JoinSet::new();
         for (shard, server) in shards {
             let Ok(pool) = self.worker.pool(shard) else {
@@ -148,7 +166,8 @@ impl Detector {
             // Skip a shard whose address has changed, and an unresponsive one, which would delay the others.
             if pool.login.address() == server && pool.health.status() == HealthStatus::Up {
                 let conn = self.conns.remove(&shard).filter(|c| !c.is_stale());
-                pending.spawn_local(query_shard(shard, server, pool.login.clone(), conn));
+                let query = query_shard(shard, server, pool.login.clone(), conn);
+                pending.spawn_local(supervisor::inherit(query));
             }
         }
         let mut all = Vec::new();
@@ -169,7 +188,7 @@ impl Detector {
                 Err(_) => {}
             }
         }
-        Some(all)
+        all
     }
 
     async fn kill_victim(&self, victim: StatementId, number: Option<u16>, own: u64) {
@@ -218,20 +237,15 @@ async fn record(worker: Rc<Worker>, snapshot: WaitSnapshot, victim: StatementId)
     });
 }
 
-/// Returns the shards on which at least two statements have connections. A cross-shard cycle can only pass
-/// through these.
-fn shared_shards(proxies: &BTreeMap<u64, (u16, Vec<Contender>)>) -> BTreeSet<(ShardId, String)> {
-    let mut once = BTreeSet::new();
+/// Returns the addresses at which the statements are connected to `shards`.
+fn servers_of(
+    shards: &BTreeSet<ShardId>,
+    proxies: &BTreeMap<u64, (u16, Vec<Contender>)>,
+) -> BTreeSet<(ShardId, String)> {
     let all = proxies.values().flat_map(|(_, list)| list);
     let connections = all.flat_map(|c| &c.connections);
-    let mut place = connections.map(|c| (c.shard, c.server.clone()));
-    let mut twice = BTreeSet::new();
-    place.by_ref().for_each(|p| {
-        if !once.insert(p.clone()) {
-            twice.insert(p);
-        }
-    });
-    twice
+    let wanted = connections.filter(|c| shards.contains(&c.shard));
+    wanted.map(|c| (c.shard, c.server.clone())).collect()
 }
 
 /// Queries one shard's lock waits, reusing `conn` if there is one.
@@ -256,6 +270,21 @@ async fn query_shard(
     };
     let reply = tokio::time::timeout(limit, pending).await;
     (shard, server, reply.unwrap_or_else(timed_out))
+}
+
+fn suspect(proxy: u64, contender: &Contender) -> Suspect {
+    let awaited = contender.connections.iter().filter(|c| !c.is_idle);
+    Suspect {
+        id: StatementId {
+            proxy,
+            number: contender.number,
+        },
+        age: contender
+            .age_ms
+            .map_or(Duration::MAX, Duration::from_millis),
+        branches: contender.connections.iter().map(|c| c.shard).collect(),
+        awaited: awaited.map(|c| c.shard).collect(),
+    }
 }
 
 fn statement(proxy: u64, c: &Contender) -> DistributedStatement {

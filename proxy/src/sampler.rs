@@ -1,15 +1,17 @@
 //! Samples statements that are becoming slow, and reads the deadlocks that servers have resolved. It runs
-//! outside the workers, within `slow_log.samples_per_second_max`.
+//! outside the workers, within `slow_log.samples_per_second_max` and the servers' background budgets.
 
 use crate::process_state::Shared;
 use crate::registry::SessionInfo;
 use crate::statistics::DeadlockVictim;
 use sampling::{Prober, ServerDeadlock};
+use shard::budget::{self, OptionalWork};
 use shard::{PooledThread, ServerConn};
 use stats::history::Deadlock;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
@@ -23,6 +25,8 @@ const INTERVAL_MS: u64 = 1_000;
 const CHECKED_SHARDS_MAX: usize = 16;
 /// Samples in progress.
 const CONCURRENT_MAX: usize = 4;
+/// While the cluster runs no more statements than this, optional work delays hardly anybody.
+const QUIET_STATEMENTS_MAX: usize = 4;
 /// Limit for one sample, or one read of a deadlock.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -74,9 +78,16 @@ impl Shared {
             let rate = rate.get() as f64;
             sampler.rate = rate;
             sampler.allowance = rate.min(sampler.allowance + rate * TICK.as_secs_f64());
+            budget::set_proxies(sampler.shared.proxies.load(Ordering::Relaxed));
             sampler.tick();
             supervisor::succeeded();
         }
+    }
+
+    /// Returns true if optional work needs no budget, assuming that all proxies are as busy as this one.
+    fn is_quiet(&self) -> bool {
+        let proxies = self.proxies.load(Ordering::Relaxed).max(1);
+        self.registry.running_for(0).len().max(1) * proxies <= QUIET_STATEMENTS_MAX
     }
 
     /// Records the deadlocks of single servers for the lifetime of the runtime, at most one per second.
@@ -111,8 +122,13 @@ impl Shared {
     async fn server_deadlock(&self, victim: &DeadlockVictim) -> Option<(String, ServerDeadlock)> {
         let (shards, connections) = (self.shards(), sampling::Connections::default());
         for (name, thread) in &victim.threads {
+            let login = &shards.get(name)?.login;
+            if !budget::admit(OptionalWork::DeadlockHistory, &[login.address()]) && !self.is_quiet()
+            {
+                continue;
+            }
             let read = async |conn: &mut ServerConn| conn.innodb_status().await;
-            let status = connections.with(&shards.get(name)?.login, read).await;
+            let status = connections.with(login, read).await;
             let found =
                 ServerDeadlock::parse(&status.unwrap_or_default(), self.statistics.literals());
             if let Some(found) =
@@ -140,6 +156,9 @@ impl Sampler {
             return;
         }
         let mut due = self.due();
+        if due.is_empty() {
+            return;
+        }
         // New statements first, and of those the youngest, which end soonest. Many may be queued for a
         // connection, and must not use up the allowance.
         due.sort_by_key(|c| (c.threads.is_empty(), c.schedule.samples, c.age_ms));
@@ -147,10 +166,23 @@ impl Sampler {
         let has_spare = self.allowance >= self.rate / 2.0 && self.tasks.len() < CONCURRENT_MAX / 2;
         due.truncate(with_threads + usize::from(has_spare));
         let room = CONCURRENT_MAX.saturating_sub(self.tasks.len());
-        for candidate in due.into_iter().take(room.min(self.allowance as usize)) {
+        let is_quiet = self.shared.is_quiet();
+        let admitted = due.into_iter().filter(|c| is_quiet || self.admit(c));
+        let admitted = Vec::from_iter(admitted.take(room.min(self.allowance as usize)));
+        for candidate in admitted {
             self.allowance -= 1.0;
             self.start(candidate);
         }
+    }
+
+    /// Asks the budgets of the servers that a sample would query.
+    fn admit(&self, candidate: &Candidate) -> bool {
+        let mut servers = Vec::from_iter(candidate.threads.iter().map(|t| t.login.address()));
+        let shards = self.shared.shards();
+        if servers.is_empty() && shards.len() <= CHECKED_SHARDS_MAX {
+            servers.extend(shards.values().map(|shard| shard.login.address()));
+        }
+        budget::admit(OptionalWork::Sample, &servers)
     }
 
     /// Lists the statements that are due, and forgets those that have ended.
@@ -206,7 +238,7 @@ impl Sampler {
         schedule.due_ms = age_ms + age_ms.min(INTERVAL_MS.max(age_ms / 4));
         self.schedules.insert(session.id, schedule);
         let (shared, prober) = (self.shared.clone(), self.prober.clone());
-        self.tasks.spawn_local(async move {
+        self.tasks.spawn_local(supervisor::inherit(async move {
             let (now, catalog) = (Instant::now(), shared.catalog());
             let began = now
                 .checked_sub(Duration::from_millis(age_ms))
@@ -233,6 +265,6 @@ impl Sampler {
             };
             session.add_sample(schedule.number, age_ms * 1_000, sample);
             (session.id, true)
-        });
+        }));
     }
 }

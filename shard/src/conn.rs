@@ -11,6 +11,7 @@ mod response;
 pub use class::ConnClass;
 pub use response::{ServerResponse, TextRow};
 
+use crate::budget::{LOGIN_ROUND_TRIPS, Meter};
 use crate::call_timing::{CallTimer, ShardCalls};
 use crate::commands::transaction::TransactionKind;
 use crate::error::ShardError;
@@ -126,6 +127,8 @@ pub struct ServerConn {
     health: Option<Arc<InstanceHealth>>,
     /// Times the requests of the session that leases the connection.
     calls: Option<CallTimer>,
+    /// Set if a background task has opened the connection.
+    meter: Option<Box<Meter>>,
     /// Set for a pooled connection.
     pub(crate) pooled: Option<ThreadEntry>,
 }
@@ -138,7 +141,12 @@ impl ServerConn {
         fresh: Rc<Settings>,
         prepared_max: usize,
     ) -> Result<Self, ShardError> {
+        let meter = Meter::of_task(&login.host, login.port).map(Box::new);
+        let started = Instant::now();
         let l = login.connect(class).await?;
+        if let Some(meter) = &meter {
+            meter.charge(started, LOGIN_ROUND_TRIPS);
+        }
         if class.deprecate_eof && l.capabilities & CLIENT_DEPRECATE_EOF == 0 {
             let what = "the server is too old: CLIENT_DEPRECATE_EOF is required".to_string();
             let shard = login.shard.to_string();
@@ -146,6 +154,7 @@ impl ServerConn {
         }
         let shard = login.shard.clone();
         let mut conn = Self::of(shard, l, class, fresh, prepared_max);
+        conn.meter = meter;
         conn.engine = login.engine();
         conn.timeouts = login.timeouts;
         conn.term = login.term.clone();
@@ -263,6 +272,7 @@ impl ServerConn {
             is_external: false,
             engine: Engine::default(),
             calls: None,
+            meter: None,
             pooled: None,
         }
     }

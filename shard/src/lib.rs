@@ -6,6 +6,7 @@
 pub mod account;
 pub mod batch;
 pub mod binlog;
+pub mod budget;
 mod call_timing;
 pub mod commands;
 pub mod conn;

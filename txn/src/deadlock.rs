@@ -5,6 +5,7 @@
 //! lock waits with the proxies' sessions. Servers and proxies are polled one after another, so one snapshot
 //! may show a cycle that never existed: only waits common to two snapshots count.
 
+pub mod screening;
 #[cfg(test)]
 mod tests;
 

@@ -25,6 +25,7 @@ async fn read(cluster: &Cluster, login: &Login) -> Result<ServerLocks, String> {
             &address,
             &cluster.proxies.0,
             cluster.proxy.literals(),
+            usize::MAX,
         )
         .await
     };

@@ -120,9 +120,12 @@ impl Link {
     }
 
     async fn status(&mut self) -> Option<Result<crate::observation::ServerStatus, InstanceError>> {
+        let started = std::time::Instant::now();
         let status = within(PROBE_TIMEOUT, self.server.as_mut()?.status()).await;
         if status.is_err() {
             self.close();
+        } else if let Some(meter) = shard::budget::Meter::of_task(&self.address.0, self.address.1) {
+            meter.charge(started, 1);
         }
         Some(status)
     }

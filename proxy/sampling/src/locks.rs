@@ -76,19 +76,21 @@ pub struct ServerLocks {
 
 impl ServerLocks {
     /// Reads the lock waits of the server at `address`; `None` if other readers keep its list stale.
+    /// Blockers of row locks are named only if at most `waiters_max` transactions wait.
     pub async fn read(
         conn: &mut ServerConn,
         address: &str,
         peers: &Peers,
         literals: Literals,
+        waiters_max: usize,
     ) -> Result<Option<Self>, ShardError> {
         if !conn.has_row_lock_waits().await? && conn.activity(&[]).await?.is_empty() {
             return Ok(Some(Self::default()));
         }
-        let mut waits = conn.lock_waits().await?;
+        let mut waits = conn.lock_waits_up_to(waiters_max).await?;
         if waits.is_none() {
             tokio::time::sleep(STALE_PAUSE).await;
-            waits = conn.lock_waits().await?;
+            waits = conn.lock_waits_up_to(waiters_max).await?;
         }
         let Some(mut waits) = waits else {
             return Ok(None);

@@ -28,6 +28,8 @@ const LOOKUP_ROWS_MAX: u64 = 10_000;
 /// Time between reads of a server's lock waits, per proxy of the cluster. Each read keeps InnoDB's list stale
 /// for 0.1 s, which delays the detection of cross-shard deadlocks.
 const LOCK_READ_INTERVAL: Duration = Duration::from_millis(400);
+/// With more row lock waits on a server, a sample does not name the blockers.
+const WAITERS_MAX: usize = 24;
 /// Plan rows per sample.
 const PLAN_ROWS_MAX: usize = 16;
 /// Scanned tables that are checked per sample.
@@ -226,10 +228,9 @@ impl Prober {
         let (connections, own) = (self.connections.clone(), own.clone());
         let mut request = Box::pin(async move {
             let list = async |conn: &mut ServerConn| {
-                Ok((
-                    conn.activity(&[thread]).await?,
-                    conn.has_row_lock_waits().await?,
-                ))
+                let threads = conn.activity(&[thread]).await?;
+                let is_running = threads.iter().any(|t| t.id == thread && t.is_running);
+                Ok((threads, is_running && conn.has_row_lock_waits().await?))
             };
             connections.with(&own, list).await
         });
@@ -308,7 +309,7 @@ impl Prober {
             reads.insert(address.clone(), (now, None));
         }
         let read = async |conn: &mut ServerConn| {
-            ServerLocks::read(conn, &address, &self.peers, self.literals).await
+            ServerLocks::read(conn, &address, &self.peers, self.literals, WAITERS_MAX).await
         };
         let locks = self.connections.with(own, read).await.ok()?.map(Rc::new);
         self.lock_reads

@@ -13,7 +13,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -29,9 +29,11 @@ struct BranchThread {
     pool: Rc<ShardPool>,
     account: AccountId,
     thread_id: u32,
+    is_idle: bool,
 }
 
 struct Watched {
+    started: Instant,
     session: u32,
     changed: u64,
     branches: SmallVec<[BranchThread; 2]>,
@@ -95,10 +97,12 @@ impl LockWaits {
     }
 
     /// Tracks a statement that runs on `leases`, in a transaction that has changed `changed` rows.
+    /// With `target`, it waits only on that shard and for the requests that it has already sent.
     pub(crate) fn watch<'l>(
         self: &Rc<Self>,
         session: u32,
         changed: u64,
+        target: Option<ShardId>,
         leases: impl Iterator<Item = (ShardId, &'l mut Lease)>,
     ) -> Watch {
         let mut branches = 0;
@@ -111,10 +115,12 @@ impl LockWaits {
                 pool,
                 account: conn.class.account,
                 thread_id: conn.thread_id,
+                is_idle: !conn.dirty && target.is_some_and(|target| target != shard),
             })
         });
         let is_victim = Rc::new(Cell::new(false));
         let watched = Watched {
+            started: Instant::now(),
             session,
             changed,
             branches: held.collect(),
@@ -163,12 +169,14 @@ impl LockWaits {
             shard: held.shard,
             server: held.pool.login.address(),
             thread_id: held.thread_id,
+            is_idle: held.is_idle,
         };
         let list = self.list.borrow();
         let contender = |(number, w): (&u64, &Watched)| Contender {
             number: *number,
             session: w.session,
             changed: w.changed,
+            age_ms: Some(w.started.elapsed().as_millis() as u64),
             connections: w.branches.iter().map(connection).collect(),
         };
         list.iter().map(contender).collect()

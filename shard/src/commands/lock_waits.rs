@@ -60,6 +60,15 @@ impl ServerConn {
     /// Returns the current waits for row locks and around DDL, or `None` if the server served a stale cache.
     /// InnoDB refreshes that cache only after 0.1 s without a read, so other readers can keep it stale.
     pub async fn lock_waits(&mut self) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
+        self.lock_waits_up_to(usize::MAX).await
+    }
+
+    /// Like [`Self::lock_waits`], but omits InnoDB's row lock waits if there are more than `waiters_max`: the
+    /// cost of listing their blockers grows at least with the square of their number.
+    pub async fn lock_waits_up_to(
+        &mut self,
+        waiters_max: usize,
+    ) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
         if !self.engine.is_native() {
             let pairs = self
                 .ask_engine(EngineCommand::LockWaits, &[PAIRS_MAX.to_string()])
@@ -76,17 +85,20 @@ impl ServerConn {
             read_only: None,
         };
         self.plan_transaction(Some(&repeatable), Some(begin), &[]);
-        let waits = self.lock_waits_if_fresh().await;
+        let waits = self.lock_waits_if_fresh(waiters_max).await;
         self.rollback().await?;
         waits
     }
 
-    async fn lock_waits_if_fresh(&mut self) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
+    async fn lock_waits_if_fresh(
+        &mut self,
+        waiters_max: usize,
+    ) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
         static ASKED: AtomicU64 = AtomicU64::new(0);
         let number = ASKED.fetch_add(1, Ordering::Relaxed);
         let sql = format!(
             "SELECT trx_query FROM information_schema.INNODB_TRX \
-             WHERE trx_mysql_thread_id = {} AND {number} = {number}",
+             WHERE trx_mysql_thread_id = {} AND {number} = {number} OR trx_state = 'LOCK WAIT'",
             self.thread_id
         );
         let response = self.run_internal(&sql).await?;
@@ -99,7 +111,12 @@ impl ServerConn {
         } else {
             MYSQL
         };
-        let mut pairs = self.bounded_rows(pairs).await?;
+        // All rows but this connection's own are waiters.
+        let mut pairs = if (1..=waiters_max).contains(&(seen.len() - 1)) {
+            self.bounded_rows(pairs).await?
+        } else {
+            Vec::new()
+        };
         let waiters = self.bounded_rows(METADATA_WAITERS).await?;
         if !waiters.is_empty() {
             pairs.extend(ddl_pairs(&waiters, &self.bounded_rows(TRANSACTIONS).await?));

@@ -100,6 +100,12 @@ impl ServerConn {
         // The flag applied to the previous request, which may have failed without clearing it.
         self.leaves_session = false;
         self.calls.iter_mut().for_each(CallTimer::on_request);
+        // A pooled connection serves clients, whichever task has opened it.
+        if let Some(meter) = &mut self.meter
+            && self.pooled.is_none()
+        {
+            meter.on_request(self.out.get(start..).unwrap_or_default());
+        }
     }
 
     /// Returns the server's id for a statement, preparing it first if it is not cached.

@@ -85,6 +85,9 @@ impl ServerConn {
                 Step::Need => poll_fn(|cx| self.poll_read_with(cx, |_| (0, ()))).await?,
             }
         }
+        if let Some(meter) = &mut self.meter {
+            meter.on_response();
+        }
         self.dirty = !self.carry.is_empty();
         response.status = framer.status;
         response.warnings = framer.warnings;

@@ -43,9 +43,19 @@ pub fn tasks() -> BTreeMap<&'static str, TaskStatus> {
     lock().clone()
 }
 
+/// The name of the calling task; `None` outside of a supervised task.
+pub fn current() -> Option<&'static str> {
+    CURRENT.try_with(|name| *name).ok()
+}
+
+/// Makes `work`, which is about to be spawned, run under the name of the calling task.
+pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    CURRENT.scope(current().unwrap_or("unnamed"), work)
+}
+
 /// Records that the calling task has completed a round of work. Does nothing outside of a supervised task.
 pub fn succeeded() {
-    if let Ok(name) = CURRENT.try_with(|name| *name) {
+    if let Some(name) = current() {
         lock().entry(name).or_default().last_success = Some(SystemTime::now());
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::wait::eventually;
+use crate::operation::admin_api::get;
 use crate::operation::dashboard::browse;
 use crate::operation::peers::{MultiProxy, signal};
 use crate::operation::shardctl::{ctl_ok, json};
@@ -198,6 +199,11 @@ async fn the_dashboard_names_each_planted_cause_and_no_other() {
     }
     let planted = serde_json::to_string(&PLANTED).unwrap();
     tokio::task::block_in_place(|| browse("diagnosis.js", first, &[("PLANTED", &planted)]));
+
+    let metrics = get(first.admin, "/metrics");
+    let series = "shardwright_task_server_seconds_total{task=\"statement_sampling\"} ";
+    let cost = metrics.lines().find_map(|line| line.strip_prefix(series));
+    assert!(cost.unwrap().parse::<f64>().unwrap() > 0.0, "{metrics}");
 
     // Each shard's time is its own, whichever response is read first.
     let slow = json(first, &["slow", "--limit", "1000"]);

@@ -16,6 +16,9 @@ pub struct Contender {
     pub session: u32,
     /// Rows that the transaction had changed when the statement started.
     pub changed: u64,
+    /// For how long the statement has run, in milliseconds; `None` from an older proxy.
+    #[serde(default)]
+    pub age_ms: Option<u64>,
     /// The transaction's connections.
     pub connections: Vec<BranchConnection>,
 }
@@ -29,6 +32,9 @@ pub struct BranchConnection {
     pub server: String,
     /// Thread id on the server.
     pub thread_id: u32,
+    /// True if the statement is known not to wait on this connection.
+    #[serde(default)]
+    pub is_idle: bool,
 }
 
 /// Aborts the statement and transaction chosen as the deadlock victim.

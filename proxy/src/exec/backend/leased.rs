@@ -400,7 +400,7 @@ pub(crate) async fn relay_on(
     }
     // A caller that sent to several shards watches their lock waits itself.
     let watch = match options.deadlock {
-        None => s.watch_lock_waits(),
+        None => s.watch_lock_waits_on(Some(shard)),
         Some(_) => None,
     };
     if let Some(watch) = &watch {
