@@ -31,6 +31,7 @@ use crate::error::ShardError;
 use crate::login::Login;
 use catalog::{GrantLevel, Grants, PrivilegeSet};
 use name::PREFIX;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use wire::auth::native_verifier;
 use wire::reply::ErrPacket;
@@ -58,6 +59,19 @@ impl ManagementConn {
     /// See [`ServerConn::require_writable`].
     pub async fn require_writable(&mut self) -> Result<(), ShardError> {
         self.conn.require_writable().await
+    }
+
+    /// See [`ServerConn::is_stale`].
+    pub fn is_stale(&self) -> bool {
+        self.conn.is_stale()
+    }
+
+    /// See [`ServerConn::sync_globals`].
+    pub async fn sync_globals(
+        &mut self,
+        wanted: &BTreeMap<String, String>,
+    ) -> Result<(), ShardError> {
+        self.conn.sync_globals(wanted).await
     }
 
     /// Returns the first column of a query, without trailing spaces: account names are CHAR columns, which

@@ -2,6 +2,7 @@
 //! not registered is half-open: the server missed the close.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Shard name and server thread id.
@@ -9,6 +10,7 @@ type Thread = (Arc<str>, u32);
 
 /// Connection count per thread; a restarted server reuses ids.
 static OPEN: Mutex<BTreeMap<Thread, usize>> = Mutex::new(BTreeMap::new());
+static CLOSED: AtomicU64 = AtomicU64::new(0);
 
 fn open() -> MutexGuard<'static, BTreeMap<Thread, usize>> {
     OPEN.lock().unwrap_or_else(PoisonError::into_inner)
@@ -28,11 +30,17 @@ impl OpenThread {
 impl Drop for OpenThread {
     fn drop(&mut self) {
         let mut open = open();
+        CLOSED.fetch_add(1, Ordering::Relaxed);
         match open.get_mut(&self.0) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(open.remove(&self.0)),
         }
     }
+}
+
+/// Returns the number of connections that this process has closed.
+pub(crate) fn closed_count() -> u64 {
+    CLOSED.load(Ordering::Relaxed)
 }
 
 pub(crate) fn is_open(shard: &Arc<str>, id: u32) -> bool {

@@ -1,5 +1,6 @@
 //! High availability: replicas, failover, switchover and self-healing, on real servers.
 
+pub mod background_load;
 pub mod deployment;
 mod disk;
 pub mod failover;

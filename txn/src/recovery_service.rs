@@ -1,5 +1,6 @@
 //! Transaction recovery on real servers: a background task that scans for in-doubt branches, queries their
 //! coordinator shard, and commits or rolls them back. Every proxy runs the task; concurrent runs are safe.
+//! While nothing stays in doubt, one proxy scans for all ([`peers::SharedPoll`]).
 
 use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
 use crate::recovery::{Decision, Recovery};
@@ -10,6 +11,7 @@ use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
 use meta_client::MetaService;
 use peers::Peers;
+use peers::call::PollTask;
 use shard::{ConnClass, HealthStatus, ServerConn, ShardDirectory, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -122,7 +124,7 @@ impl RecoveryService {
             let retention = this.config.undo_log_retention();
             this.state
                 .purge_queue
-                .run(&this.shards, &*this.meta, retention)
+                .run(&this.shards, &*this.meta, &this.peers, retention)
                 .await;
         });
     }
@@ -131,6 +133,8 @@ impl RecoveryService {
         let (began, mut recovery, mut conns) =
             (Instant::now(), Recovery::default(), Conns::default());
         let (mut last_purge, mut rescan) = (Instant::now(), false);
+        let scan_interval = self.config.recovery_interval();
+        let mut poll = self.peers.shared_poll(PollTask::Recovery, scan_interval);
         loop {
             let wakeup = self.state.wakeup.notified();
             let interval = if self.state.has_expedited() {
@@ -140,8 +144,20 @@ impl RecoveryService {
             } else {
                 Duration::MAX
             };
-            let interval = interval.min(self.config.recovery_interval());
+            let interval = interval.min(scan_interval);
             let _ = tokio::time::timeout(interval, wakeup).await;
+            let epoch = self.meta.watch().borrow().epoch;
+            let has_own_work = rescan
+                || self.state.has_expedited()
+                || last_purge.elapsed() > self.config.decision_retention();
+            if !has_own_work && poll.can_skip(epoch).await {
+                recovery = Recovery::default();
+                conns.1 = ProvisionalBranches::default();
+                self.state.prepared.store(0, Ordering::Relaxed);
+                self.state.oldest_ms.store(0, Ordering::Relaxed);
+                supervisor::succeeded();
+                continue;
+            }
             let catalog = self.meta.watch().borrow().clone();
             let should_purge =
                 last_purge.elapsed() > PURGE_INTERVAL.min(self.config.decision_retention());
@@ -174,6 +190,9 @@ impl RecoveryService {
             let oldest = in_doubt.oldest(began.elapsed());
             let oldest = oldest.as_millis() as u64;
             self.state.oldest_ms.store(oldest, Ordering::Relaxed);
+            // Younger branches are commits in flight. All proxies report and resolve the others.
+            let is_settled = recovery.oldest(began.elapsed()) < scan_interval && conns.1.is_idle();
+            poll.record(catalog.epoch, all_listed && is_settled);
             if all_listed {
                 supervisor::succeeded();
             }

@@ -2,6 +2,7 @@
 //! one account per privilege set, created when the first user with that set connects. Dropped accounts are
 //! recreated, and the accounts of departed proxies are removed.
 
+mod cleanup;
 mod half_open;
 mod maintenance;
 mod own_accounts;

@@ -9,6 +9,7 @@ pub mod ids;
 mod key_moves;
 mod kill;
 mod log;
+mod polls;
 mod sessions;
 mod statistics;
 
@@ -18,6 +19,7 @@ pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
+pub use polls::{PollRequest, PollTask};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{
     DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest, ThreadAddress,
@@ -86,6 +88,8 @@ pub enum PeerCall {
     ThreadClients(ThreadClientsRequest),
     /// Read or set the log filter.
     Log(LogFilterRequest),
+    /// Ask whether a poll of the shards can be skipped.
+    Poll(PollRequest),
 }
 
 /// The reply to a [`PeerCall`].
@@ -133,6 +137,8 @@ pub enum PeerReply {
     ThreadClients(Vec<(ThreadAddress, LockClient)>),
     /// To [`PeerCall::Log`].
     Log(LogFilterResult),
+    /// To [`PeerCall::Poll`].
+    Poll(bool),
 }
 
 /// A request type together with its reply type.
@@ -214,6 +220,7 @@ rpc!(KeyMoves(KeyMovesRequest) -> Vec<KeyMove>, idempotent: true);
 rpc!(ExcludeIds(ExcludeIds) -> Option<IdExclusion>, idempotent: true);
 rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
 rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);
+rpc!(Poll(PollRequest) -> bool, idempotent: true);
 rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);
 rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
 rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);

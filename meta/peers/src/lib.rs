@@ -27,6 +27,7 @@ pub use config::PeersConfig;
 pub use error::{CallRefused, PeerError};
 pub use identity::Identity;
 pub use latency::LATENCY_WINDOW;
+pub use peers::shared_poll::SharedPoll;
 pub use peers::{CallHandler, LocalPeer, PeerOutcome, PeerReplies, Peers, ProxyListFn};
 pub use port::OwnPort;
 pub use proxy_list::{AGE_MAX as PROXY_LIST_AGE_MAX, ProxySnapshot};

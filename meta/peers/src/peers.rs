@@ -1,8 +1,9 @@
 //! Calls to all proxies, or to one proxy by its number or incarnation.
 
 mod monitor;
+pub(crate) mod shared_poll;
 
-use crate::call::{PeerCall, PeerReply, Rpc};
+use crate::call::{PeerCall, PeerReply, PollTask, Rpc};
 use crate::client::{Outgoing, OutgoingCall};
 use crate::config::PeersConfig;
 use crate::error::{CallRefused, PeerError};
@@ -13,6 +14,8 @@ use crate::responsiveness::Responsiveness;
 use crate::server::{self, Reply, Request};
 use meta_client::{BoxFuture, MetaError, ProxyView, Registered};
 use serde_json::value::to_raw_value;
+use shared_poll::CleanPoll;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -110,6 +113,7 @@ pub(crate) struct Inner {
     outgoing: Outgoing,
     outgoing_permits: Semaphore,
     responsiveness: Mutex<Responsiveness>,
+    clean_polls: Mutex<BTreeMap<PollTask, CleanPoll>>,
     /// The runtime that owns the connections, regardless of the calling thread.
     runtime: Handle,
 }
@@ -134,6 +138,7 @@ impl Peers {
             outgoing: Outgoing::new(identity.clone(), config.reply_bytes_max),
             outgoing_permits: Semaphore::new(config.calls_max),
             responsiveness: Mutex::default(),
+            clean_polls: Mutex::default(),
             runtime: Handle::current(),
             config,
             identity,

@@ -72,6 +72,7 @@ impl CallHandler for RpcHandler {
                 (PeerCall::ThreadClients(request), Some(s)) => {
                     PeerReply::ThreadClients(s.thread_clients(request))
                 }
+                (PeerCall::Poll(request), Some(s)) => PeerReply::Poll(s.peers.has_polled(request)),
                 (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
                 (PeerCall::BorrowIds(call), Some(s)) => {
                     PeerReply::BorrowIds(s.ids.lend(call).await)
@@ -106,6 +107,7 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
         PeerCall::History(_) => PeerReply::History(None),
         PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
+        PeerCall::Poll(_) => PeerReply::Poll(false),
         PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
         PeerCall::BorrowIds(_) => PeerReply::BorrowIds(Err(IdRefusal::NotHolder)),
         PeerCall::ExcludeIds(_) => PeerReply::ExcludeIds(None),

@@ -6,9 +6,12 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
 use crate::open_threads;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// Maximum interval between scans.
+const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// Identifies a server connection. The id alone could be reused after a restart or by another server at the
 /// same address.
@@ -57,14 +60,43 @@ async fn list(conn: &mut ServerConn) -> Result<Vec<ProcessRow>, ShardError> {
         .collect())
 }
 
-/// Scans one server for half-open connections, using the internal account. Each scan is also the heartbeat
-/// that tells other proxies that this one can reach the server.
+/// A scan that found nothing. Another can find something only after this process has closed a connection, or
+/// another proxy has had the time to fall silent.
+struct EmptyScan {
+    began: Instant,
+    closed_count: u64,
+    longest_silence: Duration,
+}
+
+impl EmptyScan {
+    fn is_current(&self, silence: Duration) -> bool {
+        let remaining = silence.saturating_sub(self.longest_silence);
+        self.closed_count == open_threads::closed_count()
+            && self.began.elapsed() < remaining.min(SCAN_INTERVAL_MAX)
+    }
+}
+
+/// Returns an upper bound of the time for which any incarnation has sent nothing.
+fn longest_silence(listed: &[ProcessRow]) -> Duration {
+    let mut silences = BTreeMap::<u64, Duration>::new();
+    for row in listed {
+        let silence = silences.entry(row.incarnation).or_insert(row.idle_time);
+        *silence = row.idle_time.min(*silence);
+    }
+    let longest = silences.into_values().max().unwrap_or_default();
+    // The server reports whole seconds.
+    longest.saturating_add(Duration::from_secs(1))
+}
+
+/// Scans one server for half-open connections, using the internal account. Each scan, or the ping that
+/// replaces it, is also the heartbeat that tells other proxies that this one can reach the server.
 pub struct HalfOpenSearch {
     conn: ServerConn,
     incarnation: u64,
     /// False behind a middlebox whose handshake ids differ from those in the server's process list.
     knows_ids: bool,
     suspects: BTreeSet<ServerThread>,
+    empty_scan: Option<EmptyScan>,
 }
 
 impl HalfOpenSearch {
@@ -81,16 +113,35 @@ impl HalfOpenSearch {
             conn,
             incarnation: own.incarnation,
             suspects: BTreeSet::new(),
+            empty_scan: None,
         }))
     }
 
     /// Returns the threads found by both this scan and the previous one. One scan is not enough: after a
     /// server freeze or a clock change, all proxies briefly appear silent.
     pub async fn next(&mut self, silence: Duration) -> Result<Vec<ServerThread>, ShardError> {
+        // A middlebox may respond to a ping itself.
+        let is_current = |scan: &EmptyScan| scan.is_current(silence);
+        if self.knows_ids && self.empty_scan.as_ref().is_some_and(is_current) {
+            self.conn.send_ping().await?;
+            self.conn.pong().await?;
+            return Ok(Vec::new());
+        }
+        let began = Instant::now();
+        let closed_count = open_threads::closed_count();
         let listed = list(&mut self.conn).await?;
         let is_open =
             |id| !self.knows_ids || open_threads::is_open(&self.conn.shard, handshake_id(id));
         let found = half_open(&listed, self.incarnation, is_open, silence);
+        // A closed connection whose statement still runs becomes half-open later.
+        let is_closed =
+            |row: &ProcessRow| row.incarnation == self.incarnation && !is_open(row.thread.id);
+        let is_empty = found.is_empty() && !listed.iter().any(is_closed);
+        self.empty_scan = is_empty.then(|| EmptyScan {
+            began,
+            closed_count,
+            longest_silence: longest_silence(&listed),
+        });
         let confirmed = found.intersection(&self.suspects).cloned().collect();
         self.suspects = found;
         Ok(confirmed)
@@ -184,5 +235,6 @@ mod tests {
         ];
         let found = half_open(&listed(&rows), 1, |id| id == 1, Duration::from_secs(30));
         assert_eq!(found.iter().map(|t| t.id).collect::<Vec<_>>(), [2, 6, 7]);
+        assert_eq!(longest_silence(&listed(&rows)), Duration::from_secs(31));
     }
 }

@@ -30,7 +30,7 @@ pub struct Deployment {
     pub admin: usize,
     pub ledger: Ledger,
     token: String,
-    _dir: TestDir,
+    dir: TestDir,
 }
 
 impl Deployment {
@@ -85,13 +85,8 @@ impl Deployment {
         }
         let mut proxies = Vec::new();
         for n in [4, 5] {
-            let mut proxy = Host::new(&dir, n);
-            let file = proxy.dir.join("shardwright.toml");
             let primaries = [&servers[0], &servers[zones[0].len()]];
-            std::fs::write(&file, proxy_config(&proxy, primaries, &meta, &token)).unwrap();
-            proxy.run(&format!("{SHARDWRIGHT} proxy --config {}", file.display()));
-            proxy.connect().await;
-            proxies.push(proxy);
+            proxies.push(start_proxy(Host::new(&dir, n), primaries, &meta, &token).await);
         }
         let ledger = create_bank(&mut proxies[0].connect().await).await;
         let mut cluster = Deployment {
@@ -101,10 +96,20 @@ impl Deployment {
             admin: 0,
             ledger,
             token,
-            _dir: dir,
+            dir,
         };
         cluster.add_replicas(zones).await;
         cluster
+    }
+
+    /// Starts one more proxy.
+    pub async fn add_proxy(&mut self) {
+        let host = Host::new(&self.dir, 4 + self.proxies.len());
+        let first = self.members(SHARDS[0]).await[0];
+        let second = self.members(SHARDS[1]).await[0];
+        let primaries = [&self.servers[first], &self.servers[second]];
+        let proxy = start_proxy(host, primaries, &self.meta, &self.token).await;
+        self.proxies.push(proxy);
     }
 
     async fn add_replicas(&mut self, zones: [&[&str]; 2]) {
@@ -289,6 +294,14 @@ fn is_healthy(instance: &Value, all: &[Value]) -> bool {
         && instance["replicating"] == true
         && instance["acknowledges"] == acknowledges
         && instance["confirmed"] == acknowledges
+}
+
+async fn start_proxy(mut proxy: Host, primaries: [&Host; 2], meta: &[Host], token: &str) -> Host {
+    let file = proxy.dir.join("shardwright.toml");
+    std::fs::write(&file, proxy_config(&proxy, primaries, meta, token)).unwrap();
+    proxy.run(&format!("{SHARDWRIGHT} proxy --config {}", file.display()));
+    proxy.connect().await;
+    proxy
 }
 
 fn proxy_config(proxy: &Host, primaries: [&Host; 2], meta: &[Host], token: &str) -> String {

@@ -36,3 +36,11 @@ async fn work_continues_on_overloaded_machines() {
         crate::ha::overload::overload_machines(Some(&root)).await;
     }
 }
+
+#[tokio::test]
+async fn idle_primary_gets_few_statements() {
+    if enter_namespace(module_path!(), "idle_primary_gets_few_statements") {
+        let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
+        crate::ha::background_load::measure_idle_load(Some(&root)).await;
+    }
+}

@@ -10,6 +10,8 @@ use catalog::{ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use meta_client::MetaService;
+use peers::Peers;
+use peers::call::PollTask;
 use shard::{Login, ServerConn, ShardDirectory, ShardError};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -131,6 +133,7 @@ impl PurgeQueue {
         &self,
         shards: &ShardDirectory,
         meta: &dyn MetaService,
+        peers: &Peers,
         undo_log_retention: Duration,
     ) {
         let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
@@ -151,17 +154,32 @@ impl PurgeQueue {
             }
         };
         let every = SWEEP_INTERVAL.min(undo_log_retention / SWEEPS_PER_RETENTION);
-        tokio::join!(serve, self.sweep(shards, meta, every));
+        tokio::join!(serve, self.sweep(shards, meta, peers, every));
     }
 
-    async fn sweep(&self, shards: &ShardDirectory, meta: &dyn MetaService, every: Duration) {
+    async fn sweep(
+        &self,
+        shards: &ShardDirectory,
+        meta: &dyn MetaService,
+        peers: &Peers,
+        every: Duration,
+    ) {
+        let mut poll = peers.shared_poll(PollTask::UndoSweep, every);
         let mut swept = Instant::now();
         let mut pause = SWEEP_INTERVAL_MIN;
         loop {
             let until = pause.min(every.saturating_sub(swept.elapsed()));
             pause = every.min(pause * 2 + SWEEP_INTERVAL_MIN);
-            let _ = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
+            let wanted = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= every;
+            let is_routine = is_due && wanted.is_err() && pause == every;
+            let epoch = meta.watch().borrow().epoch;
+            if is_routine && poll.can_skip(epoch).await {
+                swept = Instant::now();
+                supervisor::succeeded();
+                continue;
+            }
+            let mut all_swept = shards.all().values().all(|handle| !handle.health.is_down());
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
             for (name, handle) in shards
                 .all()
@@ -178,12 +196,14 @@ impl PurgeQueue {
                     (Ok(Swept::Clean), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
                     (Ok(_), _) => {}
                     (Err(error), _) => {
+                        all_swept = false;
                         tracing::debug!(%error, "cannot sweep abandoned lock records and \
                         undo log entries")
                     }
                 }
             }
             if is_due {
+                poll.record(epoch, all_swept);
                 swept = Instant::now();
             }
             supervisor::succeeded();

@@ -77,6 +77,11 @@ impl ProvisionalBranches {
         self.found.values().flatten().count()
     }
 
+    /// Returns true if no branch is blocked, and this proxy locks the rows of none.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.blocked() == 0 && self.blocked.is_empty() && self.held.is_empty()
+    }
+
     /// Closes this round's connections, and keeps alive those that lock rows.
     pub(crate) async fn end_round(&mut self) {
         self.undoing.clear();

@@ -9,16 +9,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval between scans. Must be well below the minimum `fence_after_ms`, because other proxies treat the
-/// scans as heartbeats.
-const SCAN_INTERVAL: Duration = Duration::from_millis(1_500);
+/// Interval between heartbeats, some of which are scans. Must be well below the minimum `fence_after_ms`.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1_500);
 
 /// Scans a shard for as long as it keeps this name and this process manages accounts on it. Each shard has
 /// its own task, so that a slow shard cannot delay the others.
 pub(super) async fn watch(cluster: Arc<Cluster>, own: Rc<OwnAccounts>, shard: String) {
     let mut cached: Option<(Login, HalfOpenSearch)> = None;
     loop {
-        tokio::time::sleep(SCAN_INTERVAL).await;
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
         let handle = cluster.shards.all().get(&shard).cloned();
         let Some((login, manager)) = handle.and_then(|h| Some((h.login, h.manager?))) else {
             return;

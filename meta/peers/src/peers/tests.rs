@@ -117,6 +117,7 @@ impl CallHandler for Fake {
             PeerCall::History(_) => PeerReply::History(None),
             PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
             PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
+            PeerCall::Poll(_) => PeerReply::Poll(false),
             PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
             PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
             PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),

@@ -5,17 +5,22 @@ use crate::undo::driver::connect;
 use crate::undo::name::LOCK_TABLE;
 use crate::undo::queries::texts;
 use shard::account::{bypass_lock_name, lock_name};
-use shard::{Login, ServerConn, ShardError};
+use shard::{ConnClass, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// The pause between two rounds. It runs on the server, so that the proxy notices a kill at once.
 const PAUSE: &str = "DO SLEEP(1)";
+/// The pause while every class has the bypass.
+const IDLE_PAUSE: &str = "DO SLEEP(3)";
 /// The pause before a new connection grants, which bounds the rate of kills.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// A frozen server never finishes a round, and the shard may get a new primary.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Retry interval after a failure, or while another proxy grants the bypass.
+/// Interval between checks that another proxy still grants the bypass.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(20);
+/// Retry interval after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a class stays without the bypass after it had lock records. Ending one bypass interrupts all, so
 /// the time doubles for a class that keeps coming back.
@@ -131,7 +136,12 @@ impl Granter {
         if !self.withheld.iter().all(|class| used.is_resting(class)) {
             self.grant(used).await?;
         }
-        self.conn.run(PAUSE).await.map(drop)
+        let pause = if self.withheld.is_empty() {
+            IDLE_PAUSE
+        } else {
+            PAUSE
+        };
+        self.conn.run(pause).await.map(drop)
     }
 
     async fn grant(&mut self, used: &mut UsedClasses) -> Result<(), ShardError> {
@@ -156,6 +166,18 @@ impl Granter {
     }
 }
 
+/// Waits while another proxy grants the bypass on this primary.
+async fn stand_by(primary: &Login) -> Result<(), ShardError> {
+    let mut conn = ServerConn::connect(primary, ConnClass::default(), Rc::default(), 1).await?;
+    let is_free = format!("SELECT IS_FREE_LOCK({})", lock_name("granter"));
+    while let Ok(response) = tokio::time::timeout(ROUND_TIMEOUT, conn.run(&is_free)).await
+        && response?.number() == Some(0)
+    {
+        tokio::time::sleep(STANDBY_INTERVAL).await;
+    }
+    Ok(())
+}
+
 /// Runs for the lifetime of the proxy. `login` is `None` while the shard is not in the cluster.
 pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>) {
     use tokio::time::{sleep, timeout};
@@ -171,5 +193,10 @@ pub(in crate::undo) async fn run(login: &dyn Fn() -> Option<Login>) {
             }
         }
         sleep(RETRY_INTERVAL).await;
+        if let Some(primary) = login()
+            && let Err(error) = stand_by(&primary).await
+        {
+            tracing::debug!(%error, "cannot check who grants the lock-check bypass");
+        }
     }
 }
