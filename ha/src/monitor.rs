@@ -67,6 +67,10 @@ impl Monitor {
     }
 
     async fn follow_catalog(self: Arc<Self>) {
+        let monitor = self.clone();
+        supervisor::spawn_local("failover_leader_check", async move || {
+            monitor.watch_leader().await
+        });
         let (mut updates, mut tasks) = (
             self.meta.watch(),
             BTreeMap::<ShardId, JoinHandle<()>>::new(),

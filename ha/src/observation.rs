@@ -245,6 +245,11 @@ impl Observations {
         self.is_outdated = true;
     }
 
+    /// Notes that an instance failed a check at `since`. That counts only if the next round confirms it.
+    pub(crate) fn start_timer(&mut self, instance: InstanceId, since: Duration) {
+        self.unhealthy_since.entry(instance).or_insert(since);
+    }
+
     /// Restarts the failure timers of the instances that get new roles: all but `except`.
     pub fn restart_timers(&mut self, except: Option<InstanceId>) {
         self.unhealthy_since.retain(|id, _| Some(*id) == except);

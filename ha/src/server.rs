@@ -1,12 +1,14 @@
 //! The management connection to one instance, in the dialects of MariaDB and MySQL.
 
 mod actions;
+mod liveness;
 mod process_list;
 mod status;
 
 pub(crate) use actions::ReplicationLogin;
+pub(crate) use liveness::Liveness;
 
-use crate::observation::ProbeFailure;
+use crate::observation::{ProbeFailure, SourceStatus};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts};
 use std::collections::HashMap;
@@ -104,6 +106,8 @@ pub struct InstanceConn {
     /// True if MySQL has loaded the semi-sync plugins whose variables say `source` and `replica`.
     has_new_plugins: bool,
     commit_sample: Option<process_list::CommitSample>,
+    /// The replication that the last probe or liveness check found.
+    last_source: Option<SourceStatus>,
 }
 
 impl InstanceConn {
@@ -133,6 +137,7 @@ impl InstanceConn {
             with_tls: login.tls_ca.is_some(),
             has_new_plugins: false,
             commit_sample: None,
+            last_source: None,
         };
         server
             .run("SET SESSION lock_wait_timeout = 2, autocommit = 1, sql_mode = ''")
@@ -150,6 +155,15 @@ impl InstanceConn {
     /// Runs a query and returns its rows, with NULL as the empty string. Column names are in lower case, with
     /// `source` and `replica` for MariaDB's older words.
     pub async fn rows(&mut self, sql: &str) -> Result<Vec<NamedValues>, InstanceError> {
+        self.projected_rows(sql, |_| true).await
+    }
+
+    /// Like [`Self::rows`], with only the columns whose original name `is_wanted` accepts.
+    async fn projected_rows(
+        &mut self,
+        sql: &str,
+        is_wanted: fn(&[u8]) -> bool,
+    ) -> Result<Vec<NamedValues>, InstanceError> {
         let rows: Vec<Row> = self.conn.query(sql).await?;
         let named = |row: &Row| {
             let cell = |(n, column): (usize, &mysql_async::Column)| {
@@ -157,7 +171,11 @@ impl InstanceConn {
                 let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
                 (normalized(&column.name_str()), text)
             };
-            row.columns_ref().iter().enumerate().map(cell).collect()
+            let columns = row.columns_ref().iter().enumerate();
+            columns
+                .filter(|(_, column)| is_wanted(column.name_ref()))
+                .map(cell)
+                .collect()
         };
         Ok(rows.iter().map(named).collect())
     }
@@ -274,21 +292,21 @@ impl InstanceConn {
         self.run("SET SESSION sql_log_bin = 0").await
     }
 
+    /// Translates the words `source` and `replica` in a variable's name for this server.
+    fn in_dialect(&self, text: &str) -> String {
+        if self.mariadb || (text.starts_with("rpl_semi") && !self.has_new_plugins) {
+            text.replace("source_", "master_")
+                .replace("replica", "slave")
+        } else {
+            text.to_string()
+        }
+    }
+
     /// Sets global variables, given with the words `source` and `replica`.
     async fn set_globals(&mut self, assignments: &[&str]) -> Result<(), InstanceError> {
-        let translated = assignments.iter().map(|text| {
-            let has_old_words =
-                self.mariadb || (text.starts_with("rpl_semi") && !self.has_new_plugins);
-            if has_old_words {
-                format!(
-                    "GLOBAL {}",
-                    text.replace("source_", "master_")
-                        .replace("replica", "slave")
-                )
-            } else {
-                format!("GLOBAL {text}")
-            }
-        });
+        let translated = assignments
+            .iter()
+            .map(|text| format!("GLOBAL {}", self.in_dialect(text)));
         let sql = format!("SET {}", Vec::from_iter(translated).join(", "));
         self.run(&sql).await
     }

@@ -5,13 +5,16 @@ use crate::observation::{Probe, ReplicaSet};
 use crate::throttle::ThrottleLevel;
 use catalog::{InstanceId, ShardId};
 use shard::GtidSet;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 /// Maximum number of the primary's positions that are retained to measure lag.
 const SAMPLES_MAX: usize = 256;
+/// The age up to which a report is fresh, and the longest wait for a fresh one.
+const FRESH_FOR: Duration = Duration::from_millis(400);
+const REFRESH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A moment at which the primary's position was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +41,8 @@ pub struct InstanceReport {
 pub struct ShardReport {
     /// The shard's term when it was probed.
     pub term: u16,
+    /// When the round of probes began.
+    pub probed_at: Option<Instant>,
     /// All instances, including the primary.
     pub instances: BTreeMap<InstanceId, InstanceReport>,
     /// What an operator should know.
@@ -81,6 +86,14 @@ impl ShardReport {
 pub struct Topology {
     reports: RwLock<BTreeMap<ShardId, Arc<ShardReport>>>,
     version: AtomicU64,
+    demand: Mutex<Demand>,
+}
+
+/// What the readers of the reports need from the monitors of steady shards.
+#[derive(Debug, Default)]
+struct Demand {
+    requested_at: Option<Instant>,
+    tracked: BTreeSet<ShardId>,
 }
 
 impl Topology {
@@ -93,6 +106,44 @@ impl Topology {
     pub fn report(&self, shard: ShardId) -> Option<Arc<ShardReport>> {
         let reports = self.reports.read().unwrap_or_else(PoisonError::into_inner);
         reports.get(&shard).cloned()
+    }
+
+    /// Keeps [`InstanceReport::applied`] of a shard current from now on, as reads from replicas need.
+    pub fn track_positions(&self, shard: ShardId) {
+        self.demand().tracked.insert(shard);
+    }
+
+    /// Requests a round of probes of every shard.
+    pub fn request_probes(&self) {
+        self.demand().requested_at = Some(Instant::now());
+    }
+
+    /// Requests probes, and waits briefly if a report is not fresh.
+    pub async fn refresh(&self) {
+        let began = Instant::now();
+        self.request_probes();
+        while began.elapsed() < FRESH_FOR && !self.is_fresh_at(began) {
+            tokio::time::sleep(REFRESH_POLL_INTERVAL).await;
+        }
+    }
+
+    fn is_fresh_at(&self, time: Instant) -> bool {
+        let reports = self.reports.read().unwrap_or_else(PoisonError::into_inner);
+        reports
+            .values()
+            .all(|report| report.probed_at.is_some_and(|at| at + FRESH_FOR >= time))
+    }
+
+    pub(crate) fn are_positions_tracked(&self, shard: ShardId) -> bool {
+        self.demand().tracked.contains(&shard)
+    }
+
+    pub(crate) fn is_requested_since(&self, time: Instant) -> bool {
+        self.demand().requested_at.is_some_and(|at| at >= time)
+    }
+
+    fn demand(&self) -> MutexGuard<'_, Demand> {
+        self.demand.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn publish(&self, shard: ShardId, report: Option<ShardReport>) {
@@ -111,11 +162,9 @@ impl Topology {
 pub(crate) struct PositionHistory(VecDeque<(SyncPoint, GtidSet)>);
 
 impl PositionHistory {
-    /// Records the round of probes that began at `point`, and reports on the shard.
-    pub(crate) fn report(&mut self, set: &ReplicaSet<'_>, point: SyncPoint) -> ShardReport {
-        if let Some(primary) = set.primary().filter(|p| p.is_writable) {
-            self.0.push_back((point, primary.executed.clone()));
-        }
+    /// Records a position of the primary that was read after `point`.
+    pub(crate) fn record(&mut self, point: SyncPoint, position: &GtidSet) {
+        self.0.push_back((point, position.clone()));
         if self.0.len() > SAMPLES_MAX {
             // Thin out the older half, so that a long lag is still measured, if coarsely.
             let mut index = 0;
@@ -123,6 +172,13 @@ impl PositionHistory {
                 index += 1;
                 index % 2 == 1 || index > SAMPLES_MAX / 2
             });
+        }
+    }
+
+    /// Records the round of probes that began at `point`, and reports on the shard.
+    pub(crate) fn report(&mut self, set: &ReplicaSet<'_>, point: SyncPoint) -> ShardReport {
+        if let Some(primary) = set.primary().filter(|p| p.is_writable) {
+            self.record(point, &primary.executed);
         }
         let instances = set.shard.instances().iter().filter_map(|instance| {
             let failure = set.failure(instance).cloned().map(Err);
@@ -143,6 +199,7 @@ impl PositionHistory {
         });
         ShardReport {
             term: set.shard.term,
+            probed_at: Some(point.at),
             instances: instances.collect(),
             problems: crate::diagnosis::problems(set),
             throttle: ThrottleLevel::default(),
@@ -150,7 +207,11 @@ impl PositionHistory {
     }
 
     /// Returns the last position that a replica has applied, and the age of the first that it has not.
-    fn progress(&self, executed: &GtidSet, now: Instant) -> (Option<SyncPoint>, Option<Duration>) {
+    pub(crate) fn progress(
+        &self,
+        executed: &GtidSet,
+        now: Instant,
+    ) -> (Option<SyncPoint>, Option<Duration>) {
         let last = self
             .0
             .iter()

@@ -82,6 +82,15 @@ pub struct ServerDefaults {
 impl ServerDefaults {
     /// Reads the variables from a server.
     pub async fn of(conn: &mut ServerConn) -> Result<Self, ShardError> {
+        Ok(Self::with_value(conn, None).await?.0)
+    }
+
+    /// Reads the variables and the value of `expression` in one statement. Without one, the value is empty.
+    pub(crate) async fn with_value(
+        conn: &mut ServerConn,
+        expression: Option<&str>,
+    ) -> Result<(Self, String), ShardError> {
+        let extra = expression.map(|sql| format!(", {sql}")).unwrap_or_default();
         let isolation = Flavor::from_version(&conn.version).isolation_variable();
         let required = REQUIRED.iter().map(|(name, ..)| *name);
         let names = Vec::from_iter(required.chain(MUST_MATCH).chain(OTHERS).chain([isolation]));
@@ -91,24 +100,28 @@ impl ServerDefaults {
             format!("/*!80002 , @@GLOBAL.{ACTIVATE_ROLES} */ /*!80030 , @@GLOBAL.{SHOW_GIPK} */");
         let first = "VERSION(), @@system_time_zone = 'UTC'";
         let response = conn
-            .run(&format!("SELECT {first}, {ZONE}{list} {last} LIMIT 1"))
+            .run(&format!(
+                "SELECT {first}, {ZONE}{extra}{list} {last} LIMIT 1"
+            ))
             .await?;
         let rows = response.text_rows().map_err(|e| conn.broken(e))?;
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
         let system_is_utc = row.next().is_some_and(|is| is == "1");
         let zone = row.next().unwrap_or_default();
+        let value = expression.and_then(|_| row.next()).unwrap_or_default();
         let values = names
             .into_iter()
             .chain([ACTIVATE_ROLES, SHOW_GIPK])
             .zip(row)
             .collect();
-        Ok(Self {
+        let defaults = Self {
             version,
             values,
             zone,
             system_is_utc,
-        })
+        };
+        Ok((defaults, value))
     }
 
     /// Returns a query for the variables on which all instances of a shard must agree: one row, with a column

@@ -20,6 +20,10 @@ use tokio::sync::watch;
 
 /// Share of max_prepared_stmt_count from which cached statements are evicted.
 const EVICT_FROM_PERCENT: u64 = 75;
+/// How often prepared statements are counted while this process adds none. SHOW STATUS is expensive.
+const RECOUNT_INTERVAL: Duration = Duration::from_secs(60);
+/// A fast statement may take this many times as long as a check that only selects variables.
+const LATENCY_MARGIN: u32 = 3;
 
 /// Intervals and thresholds of the health checks.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +65,8 @@ pub struct InstanceHealth {
     down: AtomicBool,
     check_us: AtomicU64,
     evictions: AtomicU64,
+    /// True if this process has prepared a statement since the last check.
+    has_prepared: AtomicBool,
     detail: Mutex<ServerInfo>,
 }
 
@@ -81,10 +87,18 @@ pub struct ServerInfo {
     pub engine: Option<EngineStatus>,
     /// Number of prepared statements over all of the server's clients.
     prepared: u64,
+    /// When they were counted.
+    counted_at: Option<Instant>,
     /// Why the last check failed; empty if it did not.
     pub error: String,
     /// Start of the first check in the current run of failures.
     failing_since: Option<Instant>,
+}
+
+impl ServerInfo {
+    fn needs_eviction(&self) -> bool {
+        self.prepared > self.defaults.max_prepared() * EVICT_FROM_PERCENT / 100
+    }
 }
 
 impl Default for InstanceHealth {
@@ -94,6 +108,7 @@ impl Default for InstanceHealth {
             down: AtomicBool::new(false),
             check_us: AtomicU64::new(0),
             evictions: AtomicU64::new(0),
+            has_prepared: AtomicBool::new(false),
             detail: Mutex::default(),
         }
     }
@@ -114,6 +129,11 @@ impl InstanceHealth {
     pub(crate) fn evict_prepared(&self) {
         self.evictions.fetch_add(1, Ordering::Relaxed);
         self.status.send_modify(|_| {});
+    }
+
+    /// Makes the next check count the server's prepared statements.
+    pub(crate) fn note_prepare(&self) {
+        self.has_prepared.store(true, Ordering::Relaxed);
     }
 
     /// Returns the number of evictions requested so far.
@@ -166,7 +186,7 @@ impl InstanceHealth {
     ) {
         let (started, connected) = (Instant::now(), conn.is_some());
         let limit = login.timeouts.connect;
-        let result = match tokio::time::timeout(limit, probe(login, conn)).await {
+        let result = match tokio::time::timeout(limit, probe(self, login, conn)).await {
             Ok(result) => result.map_err(|e| e.to_string()),
             Err(_) => Err(format!("no response within {} ms", limit.as_millis())),
         };
@@ -177,7 +197,9 @@ impl InstanceHealth {
             Ok(found) => {
                 // Exclude checks whose time includes a login.
                 if connected {
-                    self.note_check(started.elapsed());
+                    let has_counted = found.counted_at >= Some(started);
+                    let margin = if has_counted { 1 } else { LATENCY_MARGIN };
+                    self.note_check(started.elapsed() * margin);
                 }
                 let admitted = kind.admit(found.flavor);
                 match admitted.and_then(|()| kind.admit_defaults(&login.shard, &found.defaults)) {
@@ -200,7 +222,7 @@ impl InstanceHealth {
     }
 
     fn record_success(&self, login: &Login, found: ServerInfo) {
-        if found.prepared > found.defaults.max_prepared() * EVICT_FROM_PERCENT / 100 {
+        if found.needs_eviction() {
             self.evict_prepared();
         }
         *self.lock() = found;
@@ -280,7 +302,11 @@ async fn prepared_count(conn: &mut ServerConn) -> Result<u64, ShardError> {
     Ok(count.await?.parse().unwrap_or(0))
 }
 
-async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInfo, ShardError> {
+async fn probe(
+    health: &InstanceHealth,
+    login: &Login,
+    slot: &mut Option<ServerConn>,
+) -> Result<ServerInfo, ShardError> {
     let conn = match slot {
         Some(conn) => conn,
         None => {
@@ -293,18 +319,31 @@ async fn probe(login: &Login, slot: &mut Option<ServerConn>) -> Result<ServerInf
         conn.require_writable().await?;
         engine = Some(conn.engine_status().await?);
     }
-    let defaults = Arc::new(ServerDefaults::of(conn).await?);
-    let version = defaults.version.clone();
-    Ok(ServerInfo {
-        flavor: Flavor::from_version(&version),
-        version,
-        defaults,
-        gtids: conn.logged_gtids().await?,
-        prepared: prepared_count(conn).await?,
+    let expression = conn.logged_gtids_expression();
+    let (defaults, gtids) = ServerDefaults::with_value(conn, expression).await?;
+    let before = health.detail();
+    let mut found = ServerInfo {
+        flavor: Flavor::from_version(&defaults.version),
+        version: defaults.version.clone(),
+        defaults: Arc::new(defaults),
+        gtids,
+        prepared: before.prepared,
+        counted_at: before.counted_at,
         greeting: conn.version.to_string(),
         engine,
         ..ServerInfo::default()
-    })
+    };
+    if health.has_prepared.swap(false, Ordering::Relaxed)
+        || found.needs_eviction()
+        || found.defaults != before.defaults
+        || found
+            .counted_at
+            .is_none_or(|at| at.elapsed() >= RECOUNT_INTERVAL)
+    {
+        found.prepared = prepared_count(conn).await?;
+        found.counted_at = Some(Instant::now());
+    }
+    Ok(found)
 }
 
 #[cfg(test)]

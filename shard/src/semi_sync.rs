@@ -6,25 +6,31 @@
 //!
 //! One task per term polls that counter. An OK that was slow, or that arrives while the last check found
 //! something wrong, is held until the next check. Any other OK costs no request.
+//!
+//! Polling pauses when no OK has relied on it for one interval. The next OK is then held too.
 
 use crate::commands::xa::BARRIER_WRITE;
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
 use crate::login::Login;
-use crate::term::REPLACED;
+use crate::term::{PrimaryTerm, REPLACED};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use wire::framer::Expect;
 
 /// A response that takes this long may have been waiting for a replica that is gone.
 const SLOW_RESPONSE: Duration = Duration::from_millis(50);
 /// The interval between checks while no response is held.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval while polling pauses, which keeps the connection open.
+const PAUSED_INTERVAL: Duration = Duration::from_secs(30);
+/// The shortest interval between checks for slow responses, of which a saturated server has many.
+const SLOW_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// The shortest interval between checks, which bounds their load on the server.
 const INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// How often one check writes before it gives up on a server that acknowledges nothing.
@@ -37,7 +43,10 @@ pub(crate) struct SemiSyncState {
     is_checked: AtomicBool,
     /// True if even a fast OK may lack an acknowledgement.
     is_suspect: AtomicBool,
-    check_wanted: Notify,
+    /// True if an OK was trusted since the last check.
+    is_relied_on: AtomicBool,
+    /// The arrival of the latest response that has asked for a check.
+    wanted_after: watch::Sender<Option<Instant>>,
     last_check: watch::Sender<Option<Check>>,
 }
 
@@ -56,15 +65,29 @@ impl SemiSyncState {
 
     /// Returns true if the OK for a request sent at `requested_at` needs a check.
     pub(crate) fn doubts(&self, requested_at: Instant) -> bool {
-        self.is_suspect.load(Ordering::Relaxed) || requested_at.elapsed() >= SLOW_RESPONSE
+        let has_doubt =
+            self.is_suspect.load(Ordering::Relaxed) || requested_at.elapsed() >= SLOW_RESPONSE;
+        // Reading first keeps the workers from contending for the cache line.
+        if !has_doubt && !self.is_relied_on.load(Ordering::Relaxed) {
+            self.is_relied_on.store(true, Ordering::Relaxed);
+        }
+        has_doubt
     }
 
     /// Returns the verdict of a check that begins after this call. The caller bounds the wait.
-    pub(crate) async fn next_verdict(&self) -> Result<(), &'static str> {
+    pub(crate) async fn next_verdict(&self, requested_at: Instant) -> Result<(), &'static str> {
         let now = Instant::now();
         let mut checks = self.last_check.subscribe();
-        self.check_wanted.notify_one();
         let is_later = |check: &Option<Check>| check.as_ref().is_some_and(|c| c.began >= now);
+        let last_began = checks.borrow().as_ref().map(|check| check.began);
+        let due = last_began.map_or(now, |began| began + SLOW_INTERVAL_MIN);
+        if due > now && requested_at.elapsed() >= SLOW_RESPONSE {
+            let _ = tokio::time::timeout_at(due.into(), checks.wait_for(is_later)).await;
+        }
+        self.wanted_after.send_if_modified(|wanted| {
+            *wanted = (*wanted).max(Some(now));
+            *wanted == Some(now)
+        });
         let check = checks.wait_for(is_later).await.map_err(|_| REPLACED)?;
         check.as_ref().map_or(Ok(()), |c| c.verdict)
     }
@@ -102,8 +125,28 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
             .last_check
             .send_replace(Some(Check { began, verdict }));
         supervisor::succeeded();
-        tokio::time::sleep(INTERVAL_MIN).await;
-        let _ = tokio::time::timeout(POLL_INTERVAL, state.check_wanted.notified()).await;
+        if login.term.is_marked() {
+            tokio::time::sleep(INTERVAL_MIN).await;
+        }
+        // A pause needs a count to compare with, which a kept connection implies.
+        let may_pause = checker.conn.is_some() && !state.is_suspect.load(Ordering::Relaxed);
+        until_check_is_due(&login.term, began, may_pause).await;
+    }
+}
+
+async fn until_check_is_due(term: &PrimaryTerm, last_began: Instant, may_pause: bool) {
+    let state = term.semi_sync();
+    let mut wanted_after = state.wanted_after.subscribe();
+    loop {
+        let wanted = wanted_after.wait_for(|after| *after > Some(last_began));
+        let is_wanted = tokio::time::timeout(POLL_INTERVAL, wanted).await.is_ok();
+        let is_relied_on = state.is_relied_on.swap(false, Ordering::Relaxed);
+        let is_over =
+            !term.is_marked() || term.has_ended() || last_began.elapsed() >= PAUSED_INTERVAL;
+        if is_wanted || is_relied_on || is_over || !may_pause {
+            return;
+        }
+        state.set_suspect(true);
     }
 }
 
@@ -200,4 +243,28 @@ async fn show(conn: &mut ServerConn, what: &str) -> Result<HashMap<String, Strin
         Some((name.to_lowercase().replace("master", "source"), value))
     };
     Ok(rows.into_iter().filter_map(entry).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn no_commit_is_trusted_while_polling_pauses() {
+        let term = PrimaryTerm::new(1);
+        term.set_marked(true);
+        let state = term.semi_sync();
+        let never_slow = Instant::now() + Duration::from_secs(3_600);
+        assert!(!state.doubts(never_slow));
+        until_check_is_due(&term, Instant::now(), true).await;
+        assert!(!state.is_suspect.load(Ordering::Relaxed));
+
+        let paused = until_check_is_due(&term, Instant::now(), true);
+        assert!(
+            tokio::time::timeout(POLL_INTERVAL * 2, paused)
+                .await
+                .is_err()
+        );
+        assert!(state.doubts(never_slow));
+    }
 }

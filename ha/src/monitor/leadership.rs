@@ -4,16 +4,41 @@
 
 use super::{AUDIT_USER, Monitor};
 use catalog::replication::LeaderCommand;
-use catalog::{Catalog, Command};
+use catalog::{Catalog, Command, Shard};
 use std::time::Duration;
 
 /// Timeout for a read from the metadata service.
 const META_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval at which other proxies check the leader's lease while there is nothing to do.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Monitor {
     /// Returns this proxy's incarnation if the catalog names it as the leader.
     pub(super) fn leader(&self, catalog: &Catalog) -> Option<u64> {
         Some((self.incarnation)()).filter(|me| *me != 0 && *me == catalog.failover_leader)
+    }
+
+    /// Replaces a lost leader even if there is nothing to do, since it alone probes steady shards often.
+    pub(super) async fn watch_leader(&self) {
+        let updates = self.meta.watch();
+        loop {
+            supervisor::succeeded();
+            tokio::time::sleep(LEASE_CHECK_INTERVAL).await;
+            let catalog = updates.borrow().clone();
+            if self.leader(&catalog).is_none() && self.is_candidate(&catalog) {
+                self.take_over(&catalog).await;
+            }
+        }
+    }
+
+    fn is_candidate(&self, catalog: &Catalog) -> bool {
+        let is_reached = |shard: &Shard| {
+            let report = self.topology.report(shard.id);
+            report.is_some_and(|r| r.instances.values().any(|seen| seen.probe.is_ok()))
+        };
+        let mut managed = catalog.shards.values().filter(|shard| shard.is_managed());
+        // A leader that has resigned over an unreachable shard must not return at once.
+        managed.clone().any(is_reached) && (catalog.failover_leader != 0 || managed.all(is_reached))
     }
 
     /// Becomes the leader if there is none, or if its lease has expired.

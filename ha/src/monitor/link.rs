@@ -1,7 +1,9 @@
 //! The connection to one instance. An instance that is known to be down never delays a round of probes.
 
 use crate::observation::{Probe, ProbeFailure};
-use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, PROBE_TIMEOUT};
+use crate::server::{
+    InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, Liveness, PROBE_TIMEOUT,
+};
 use catalog::Instance;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -117,6 +119,28 @@ impl Link {
             }
             _ => probe,
         }
+    }
+
+    /// Runs [`InstanceConn::check_liveness`]. Returns `None` unless it passes.
+    pub(super) async fn check_liveness(
+        &mut self,
+        is_replica: bool,
+        with_position: bool,
+    ) -> Option<Liveness> {
+        let check = self
+            .server
+            .as_mut()?
+            .check_liveness(is_replica, with_position);
+        let error = match within(PROBE_TIMEOUT, check).await {
+            Ok(liveness) => return liveness,
+            Err(error) => error,
+        };
+        self.close();
+        // The next probe must not wait for a silent server a second time.
+        if matches!(error, InstanceError::Timeout) {
+            self.failure = Some(Err((error.failure(), error.to_string())));
+        }
+        None
     }
 
     async fn status(&mut self) -> Option<Result<crate::observation::ServerStatus, InstanceError>> {

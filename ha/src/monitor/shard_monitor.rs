@@ -2,6 +2,7 @@
 
 mod saving;
 mod stalls;
+mod steady;
 
 use super::errant_binlog::ErrantBinlog;
 use super::link::{Link, within};
@@ -44,6 +45,8 @@ pub(super) struct ShardMonitor {
     last_round: (u64, u16, u64),
     /// When this proxy last reached an instance, or was not the leader.
     last_contact: Instant,
+    /// Since when every round has found nothing wrong and nothing to do.
+    in_order_since: Option<Instant>,
 }
 
 impl ShardMonitor {
@@ -60,6 +63,7 @@ impl ShardMonitor {
             saving: saving::Saving::default(),
             last_round: (0, 0, 0),
             last_contact: Instant::now(),
+            in_order_since: None,
         }
     }
 
@@ -72,6 +76,13 @@ impl ShardMonitor {
                 None => IDLE_PAUSE,
             };
             supervisor::succeeded();
+            let is_steady = self
+                .in_order_since
+                .is_some_and(|since| since.elapsed() >= steady::STEADY_AFTER);
+            if let Some(shard) = catalog.shards.get(&self.id).filter(|_| is_steady) {
+                self.watch_steady(&catalog, shard, &mut updates).await;
+                continue;
+            }
             let version = |c: &Catalog| c.shards.get(&self.id).map(|s| s.replication.version);
             let changed = updates.wait_for(|now| version(now) != version(&catalog));
             let _ = timeout(pause, changed).await;
@@ -103,10 +114,16 @@ impl ShardMonitor {
         };
         let mut report = self.positions.report(&set, point);
         report.throttle = self.throttle.adjust(&set);
+        let has_problems = !report.problems.is_empty();
         self.monitor.publish(shard, report);
         let step = self.machine.next(&set);
         let has_contact = shard.instances().iter().any(|i| set.status(i).is_some());
         let is_term_witnessed = is_term_witnessed(&set);
+        let is_in_order = matches!(step, NextStep::Idle)
+            && !has_problems
+            && is_term_witnessed
+            && steady::is_in_order(&set);
+        self.in_order_since = is_in_order.then_some(self.in_order_since.unwrap_or(point.at));
         if leader.is_some() && shard.is_managed() {
             let stalls = stalls::Stalls::of(&set);
             let unsaved = self

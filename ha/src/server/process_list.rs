@@ -103,7 +103,8 @@ fn hanging_probe(threads: Vec<Thread>) -> Option<InstanceError> {
 
 impl InstanceConn {
     async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
-        let rows = self.rows("SHOW PROCESSLIST").await?;
+        let is_used = |name: &[u8]| matches!(name, b"Id" | b"User" | b"Time" | b"State" | b"Info");
+        let rows = self.projected_rows("SHOW PROCESSLIST", is_used).await?;
         Ok(rows.iter().map(Thread::read).collect())
     }
 

@@ -7,18 +7,21 @@ use shard::{GtidSet, TermMarker};
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
     OR Variable_name IN ('read_only', 'super_read_only', 'server_uuid', 'slave_net_timeout', \
     'replica_net_timeout', 'server_id', 'sync_binlog', 'innodb_flush_log_at_trx_commit')";
-/// Those that the probe uses. MariaDB always has them, and selects them much faster than it shows them.
-const MARIADB_VARIABLES: [&str; 9] = [
+/// Those that the probe uses on both servers, which select them much faster than they show them.
+const SELECTED_VARIABLES: [&str; 9] = [
     "read_only",
     "server_id",
-    "slave_net_timeout",
+    "replica_net_timeout",
     "sync_binlog",
     "innodb_flush_log_at_trx_commit",
-    "rpl_semi_sync_master_wait_point",
-    "rpl_semi_sync_master_wait_no_slave",
-    "rpl_semi_sync_master_timeout",
-    "rpl_semi_sync_slave_enabled",
+    "rpl_semi_sync_source_wait_point",
+    "rpl_semi_sync_source_wait_no_replica",
+    "rpl_semi_sync_source_timeout",
+    "rpl_semi_sync_replica_enabled",
 ];
+const MYSQL_VARIABLES: [&str; 2] = ["super_read_only", "server_uuid"];
+/// ER_UNKNOWN_SYSTEM_VARIABLE.
+const UNKNOWN_VARIABLE: u16 = 1193;
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
 pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
@@ -50,7 +53,7 @@ fn busy_receiver(row: &NamedValues) -> Option<BusyReceiver> {
     })
 }
 
-fn source_status(row: &NamedValues) -> SourceStatus {
+pub(super) fn source_status(row: &NamedValues) -> SourceStatus {
     let mut errors = ["last_sql_error", "last_io_error"]
         .map(|name| text(row, name))
         .into_iter();
@@ -75,14 +78,40 @@ fn source_status(row: &NamedValues) -> SourceStatus {
 }
 
 impl InstanceConn {
+    fn executed_column(&self) -> &'static str {
+        if self.mariadb {
+            "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids"
+        } else {
+            "@@global.gtid_executed AS gtids"
+        }
+    }
+
+    /// Reads the probe's variables and then, as `gtids`, the applied transactions.
+    async fn probed_variables(&mut self) -> Result<NamedValues, InstanceError> {
+        let mut names = SELECTED_VARIABLES.to_vec();
+        if !self.mariadb {
+            names.extend(MYSQL_VARIABLES);
+        }
+        let mut list = String::new();
+        for name in names {
+            list += &format!("@@global.{} AS {name}, ", self.in_dialect(name));
+        }
+        let executed = self.executed_column();
+        match self.rows(&format!("SELECT {list}{executed} LIMIT 1")).await {
+            // MySQL may lack a semi-sync plugin.
+            Err(error) if error.code() == Some(UNKNOWN_VARIABLE) => {}
+            rows => return Ok(rows?.pop().unwrap_or_default()),
+        }
+        let mut variables = self.variables(VARIABLES).await?;
+        let rows = self.rows(&format!("SELECT {executed}")).await?;
+        variables.extend(rows.into_iter().flatten());
+        Ok(variables)
+    }
+
     /// Returns the transactions that the server has applied.
     pub async fn executed(&mut self) -> Result<GtidSet, InstanceError> {
-        let sql = if self.mariadb {
-            "SELECT CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids"
-        } else {
-            "SELECT @@global.gtid_executed AS gtids"
-        };
-        let rows = self.rows(sql).await?;
+        let sql = format!("SELECT {}", self.executed_column());
+        let rows = self.rows(&sql).await?;
         gtids(rows.first().map_or("", |row| text(row, "gtids")))
     }
 
@@ -90,15 +119,9 @@ impl InstanceConn {
     pub async fn status(&mut self) -> Result<ServerStatus, InstanceError> {
         // In this order, a stopped receiver means that the positions are final.
         let replication = self.rows("SHOW REPLICA STATUS").await?.into_iter().next();
-        let variables = if self.mariadb {
-            let list = MARIADB_VARIABLES.map(|name| format!("@@global.{name} AS {name}"));
-            let sql = format!("SELECT {} LIMIT 1", list.join(", "));
-            self.rows(&sql).await?.pop().unwrap_or_default()
-        } else {
-            self.variables(VARIABLES).await?
-        };
         let counters = self.variables(COUNTERS).await?;
-        let executed = self.executed().await?;
+        let variables = self.probed_variables().await?;
+        let executed = gtids(text(&variables, "gtids"))?;
         let mut received = executed.clone();
         if let Some(row) = &replication {
             let column = if self.mariadb {
@@ -109,6 +132,7 @@ impl InstanceConn {
             received.extend(&gtids(text(row, column))?);
         }
         let source = replication.as_ref().map(source_status);
+        self.last_source.clone_from(&source);
         let receiver = source.as_ref().map(|s| s.receiver).unwrap_or_default();
         let is_semi_sync = is_on(&counters, "rpl_semi_sync_replica_status");
         let read_only = is_on(&variables, "read_only");

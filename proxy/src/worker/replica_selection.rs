@@ -108,6 +108,7 @@ impl Worker {
     }
 
     fn find_candidates(&self, id: ShardId) -> Option<Candidates> {
+        self.shared.topology.track_positions(id);
         let (catalog, report) = (self.catalog(), self.shared.topology.report(id)?);
         let shard = catalog.shards.get(&id).filter(|s| s.term == report.term)?;
         let is_primary_up = self.pool(id).ok()?.is_up() && shard.replication.change.is_none();

@@ -12,14 +12,20 @@ use sql::ident::quote_string;
 impl ServerConn {
     /// The server's binlog position as GTIDs, in its own notation; empty if it logs no GTIDs.
     pub async fn logged_gtids(&mut self) -> Result<String, ShardError> {
-        if !self.engine.has_binlog() {
-            return Ok(String::new());
+        match self.logged_gtids_expression() {
+            Some(gtids) => self.cell_of(&format!("SELECT {gtids} LIMIT 1"), 0).await,
+            None => Ok(String::new()),
         }
-        if Flavor::from_version(&self.version).mariadb {
-            return self.global_variable("gtid_binlog_pos").await;
-        }
-        let sql = "SELECT IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '') LIMIT 1";
-        self.cell_of(sql, 0).await
+    }
+
+    /// The SQL expression for [`Self::logged_gtids`]; `None` for an engine without a binlog.
+    pub(crate) fn logged_gtids_expression(&self) -> Option<&'static str> {
+        let expression = if Flavor::from_version(&self.version).mariadb {
+            "@@global.gtid_binlog_pos"
+        } else {
+            "IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '')"
+        };
+        self.engine.has_binlog().then_some(expression)
     }
 
     /// The part of another server's [`Self::logged_gtids`] that this one has not applied; empty if none.

@@ -34,7 +34,7 @@ impl ServerConn {
         // A caller that is cancelled here has not processed the response.
         let was_dirty = std::mem::replace(&mut self.dirty, true);
         let limit = Some(self.timeouts.commit());
-        let verdict = term.semi_sync().next_verdict();
+        let verdict = term.semi_sync().next_verdict(self.requested_at);
         let why = match wait_while_live(self.liveness(), limit, verdict).await {
             Ok(Ok(())) => {
                 self.dirty = was_dirty;

@@ -173,6 +173,9 @@ impl ServerConn {
         &mut self,
         text: &[u8],
     ) -> Result<Result<Prepared, ErrPacket>, ShardError> {
+        if let Some(health) = &self.health {
+            health.note_prepare();
+        }
         let mut pauses_ms = EVICTION_PAUSES_MS.into_iter();
         loop {
             self.queue_evicted();

@@ -7,6 +7,7 @@ use catalog::{Instance, Shard};
 
 /// Reports the problems that the replication monitor sees.
 pub(crate) fn inspect_problems(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
+    cluster.topology.request_probes();
     let report = cluster.topology.report(shard.id);
     let finding = |problem: &ha::Problem| {
         let severity = if problem.kind.is_critical() {

@@ -14,8 +14,9 @@ pub(crate) fn list(cluster: &Cluster) -> Vec<InstanceView> {
     views
 }
 
-/// Like [`list`], but asks the metadata service for the progress of provisioning jobs.
+/// Like [`list`], but with fresh probes and the progress of provisioning jobs.
 pub(crate) async fn list_with_progress(cluster: &Cluster) -> Vec<InstanceView> {
+    cluster.topology.refresh().await;
     let mut views = list(cluster);
     if views.iter().all(|view| view.provisioning.is_none()) {
         return views;
