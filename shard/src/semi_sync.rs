@@ -7,7 +7,7 @@
 //! One task per term polls that counter. An OK that was slow, or that arrives while the last check found
 //! something wrong, is held until the next check. Any other OK costs no request.
 //!
-//! Polling pauses when no OK has relied on it for one interval. The next OK is then held too.
+//! Polling pauses when no OK has relied on it for a while. The next OK is then held too.
 
 use crate::commands::xa::BARRIER_WRITE;
 use crate::conn::{ConnClass, ServerConn};
@@ -17,14 +17,18 @@ use crate::login::Login;
 use crate::term::{PrimaryTerm, REPLACED};
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use wire::framer::Expect;
 
-/// A response that takes this long may have been waiting for a replica that is gone.
+/// A response that takes this much longer than a check may have been waiting for a replica that is gone.
 const SLOW_RESPONSE: Duration = Duration::from_millis(50);
+/// The most that is allowed for the way to the server and back.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(50);
+/// How long polling goes on after an OK has relied on it.
+const PAUSE_AFTER: Duration = Duration::from_secs(2);
 /// The interval between checks while no response is held.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval while polling pauses, which keeps the connection open.
@@ -45,6 +49,8 @@ pub(crate) struct SemiSyncState {
     is_suspect: AtomicBool,
     /// True if an OK was trusted since the last check.
     is_relied_on: AtomicBool,
+    /// The duration of the faster of the last two checks, in microseconds.
+    round_trip_us: AtomicU64,
     /// The arrival of the latest response that has asked for a check.
     wanted_after: watch::Sender<Option<Instant>>,
     last_check: watch::Sender<Option<Check>>,
@@ -66,7 +72,7 @@ impl SemiSyncState {
     /// Returns true if the OK for a request sent at `requested_at` needs a check.
     pub(crate) fn doubts(&self, requested_at: Instant) -> bool {
         let has_doubt =
-            self.is_suspect.load(Ordering::Relaxed) || requested_at.elapsed() >= SLOW_RESPONSE;
+            self.is_suspect.load(Ordering::Relaxed) || self.is_slow(requested_at);
         // Reading first keeps the workers from contending for the cache line.
         if !has_doubt && !self.is_relied_on.load(Ordering::Relaxed) {
             self.is_relied_on.store(true, Ordering::Relaxed);
@@ -81,7 +87,7 @@ impl SemiSyncState {
         let is_later = |check: &Option<Check>| check.as_ref().is_some_and(|c| c.began >= now);
         let last_began = checks.borrow().as_ref().map(|check| check.began);
         let due = last_began.map_or(now, |began| began + SLOW_INTERVAL_MIN);
-        if due > now && requested_at.elapsed() >= SLOW_RESPONSE {
+        if due > now && self.is_slow(requested_at) {
             let _ = tokio::time::timeout_at(due.into(), checks.wait_for(is_later)).await;
         }
         self.wanted_after.send_if_modified(|wanted| {
@@ -90,6 +96,16 @@ impl SemiSyncState {
         });
         let check = checks.wait_for(is_later).await.map_err(|_| REPLACED)?;
         check.as_ref().map_or(Ok(()), |c| c.verdict)
+    }
+
+    fn is_slow(&self, requested_at: Instant) -> bool {
+        let round_trip = Duration::from_micros(self.round_trip_us.load(Ordering::Relaxed));
+        requested_at.elapsed() >= SLOW_RESPONSE + round_trip
+    }
+
+    fn set_round_trip(&self, round_trip: Duration) {
+        let micros = round_trip.min(ROUND_TRIP_MAX).as_micros() as u64;
+        self.round_trip_us.store(micros, Ordering::Relaxed);
     }
 
     fn set_suspect(&self, is_suspect: bool) {
@@ -114,6 +130,8 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         conn: None,
         covered: None,
     };
+    let mut last_duration = Duration::ZERO;
+    let mut poll_until = Instant::now();
     while health.strong_count() > 0 && !login.term.has_ended() {
         let began = Instant::now();
         let verdict = checker.check().await.map_err(|error| {
@@ -121,6 +139,9 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
             tracing::debug!(shard = %login.shard, %error, "cannot check semi-sync");
             "the primary is shutting down, being replaced or unreachable"
         });
+        let duration = began.elapsed();
+        state.set_round_trip(duration.min(last_duration));
+        last_duration = duration;
         state
             .last_check
             .send_replace(Some(Check { began, verdict }));
@@ -128,8 +149,11 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         if login.term.is_marked() {
             tokio::time::sleep(INTERVAL_MIN).await;
         }
+        if state.is_relied_on.swap(false, Ordering::Relaxed) {
+ poll_until = began + PAUSE_AFTER;
+}
         // A pause needs a count to compare with, which a kept connection implies.
-        let may_pause = checker.conn.is_some() && !state.is_suspect.load(Ordering::Relaxed);
+        let may_pause = began >= poll_until && checker.conn.is_some() && !state.is_suspect.load(Ordering::Relaxed);
         until_check_is_due(&login.term, began, may_pause).await;
     }
 }
@@ -140,7 +164,7 @@ async fn until_check_is_due(term: &PrimaryTerm, last_began: Instant, may_pause: 
     loop {
         let wanted = wanted_after.wait_for(|after| *after > Some(last_began));
         let is_wanted = tokio::time::timeout(POLL_INTERVAL, wanted).await.is_ok();
-        let is_relied_on = state.is_relied_on.swap(false, Ordering::Relaxed);
+        let is_relied_on = state.is_relied_on.load(Ordering::Relaxed);
         let is_over =
             !term.is_marked() || term.has_ended() || last_began.elapsed() >= PAUSED_INTERVAL;
         if is_wanted || is_relied_on || is_over || !may_pause {
@@ -259,6 +283,7 @@ mod tests {
         until_check_is_due(&term, Instant::now(), true).await;
         assert!(!state.is_suspect.load(Ordering::Relaxed));
 
+        state.is_relied_on.store(false, Ordering::Relaxed);
         let paused = until_check_is_due(&term, Instant::now(), true);
         assert!(
             tokio::time::timeout(POLL_INTERVAL * 2, paused)

@@ -7,7 +7,9 @@ use crate::server::{
 use catalog::Instance;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+
+/// The statements of a probe that finds nothing unusual.
+const PROBE_ROUND_TRIPS: u32 = 3;use tokio::time::timeout;
 
 /// Timeout for connecting and a first probe.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -149,7 +151,7 @@ impl Link {
         if status.is_err() {
             self.close();
         } else if let Some(meter) = shard::budget::Meter::of_task(&self.address.0, self.address.1) {
-            meter.charge(started, 1);
+            meter.charge(started, PROBE_ROUND_TRIPS);
         }
         Some(status)
     }

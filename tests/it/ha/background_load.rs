@@ -42,7 +42,7 @@ pub async fn measure_idle_load(mysql: Option<&Path>) {
         eventually("the lock-check bypass is granted", async || {
             let sessions = processlist(&mut primary).await;
             let mut statements = sessions.into_iter().filter_map(|(_, sql)| sql);
-            statements.any(|sql| sql.contains("DO SLEEP"))
+            statements.any(|sql| sql.contains("SELECT SLEEP"))
         })
         .await;
     }
