@@ -71,8 +71,7 @@ impl SemiSyncState {
 
     /// Returns true if the OK for a request sent at `requested_at` needs a check.
     pub(crate) fn doubts(&self, requested_at: Instant) -> bool {
-        let has_doubt =
-            self.is_suspect.load(Ordering::Relaxed) || self.is_slow(requested_at);
+        let has_doubt = self.is_suspect.load(Ordering::Relaxed) || self.is_slow(requested_at);
         // Reading first keeps the workers from contending for the cache line.
         if !has_doubt && !self.is_relied_on.load(Ordering::Relaxed) {
             self.is_relied_on.store(true, Ordering::Relaxed);
@@ -150,10 +149,12 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
             tokio::time::sleep(INTERVAL_MIN).await;
         }
         if state.is_relied_on.swap(false, Ordering::Relaxed) {
- poll_until = began + PAUSE_AFTER;
-}
+            poll_until = began + PAUSE_AFTER;
+        }
         // A pause needs a count to compare with, which a kept connection implies.
-        let may_pause = began >= poll_until && checker.conn.is_some() && !state.is_suspect.load(Ordering::Relaxed);
+        let may_pause = began >= poll_until
+            && checker.conn.is_some()
+            && !state.is_suspect.load(Ordering::Relaxed);
         until_check_is_due(&login.term, began, may_pause).await;
     }
 }
