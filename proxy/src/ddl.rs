@@ -14,14 +14,13 @@ pub(crate) mod table;
 
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write;
-use crate::idle_connections::IdleConnections;
 use crate::session::branches::Branches;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::Worker;
-use catalog::{Catalog, ShardId, Table, TableName};
+use catalog::{Catalog, Command, ShardId, Table, TableName};
 use errors::{ClientError, NameError};
 use router::plan::ddl::steps;
 use shard::{Login, ServerConn};
@@ -45,8 +44,10 @@ struct DdlExecutor<'s> {
     has_query: bool,
     /// Connections that hold locks on the tables being changed.
     table_locks: Vec<LockedTables>,
-    /// The connections of [`Self::read_metadata`].
-    metadata_readers: IdleConnections,
+    /// The progress of the current job that the next proposal records.
+    queued_progress: Vec<Command>,
+    /// False once the metadata service has refused [`Command::JobSteps`].
+    combines_steps: bool,
     /// If set, the statement waits only briefly for a metadata lock, and is repeated until this time.
     lock_retries_until: Option<tokio::time::Instant>,
     /// The catalog at the start of the statement.
@@ -70,7 +71,8 @@ impl<'s> DdlExecutor<'s> {
             definer_mode: DefinerMode::NoDefiner,
             has_query: false,
             table_locks: Vec::new(),
-            metadata_readers: IdleConnections::default(),
+            queued_progress: Vec::new(),
+            combines_steps: true,
             lock_retries_until: None,
             initial_catalog: s.worker.catalog(),
             planned_keys: None,

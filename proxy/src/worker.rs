@@ -32,6 +32,7 @@ use self::text_caches::{Assigned, TextCaches};
 use self::undo_table_cache::UndoTableCache;
 use crate::cached_plan::CachedPlan;
 use crate::epoch_tracker::EpochTracker;
+use crate::idle_connections::IdleConnections;
 use crate::process_state::Shared;
 use crate::reader_accounts::ReadersByLevel;
 use crate::resharded_tables::ReshardedTables;
@@ -97,6 +98,8 @@ pub(crate) struct Worker {
     /// The catalog epochs in use by running statements.
     pub(crate) in_use: Rc<EpochTracker>,
     undo_tables: UndoTableCache,
+    /// The connections on which schema changes read definitions.
+    pub(crate) metadata_readers: IdleConnections,
     /// Settings of a fresh connection.
     pub fresh: Rc<Settings>,
     /// The traffic rules.
@@ -165,6 +168,7 @@ impl Worker {
             interner: RefCell::new(interner),
             in_use: Rc::default(),
             undo_tables: UndoTableCache::default(),
+            metadata_readers: IdleConnections::default(),
             fresh,
             traffic: RefCell::new(TrafficRules::new(&catalog, &shared.traffic)),
             recorder: Recorder::new(shared.statistics.clone(), index),
@@ -313,6 +317,7 @@ impl Worker {
         self.shared.registry.end_idle(self.index, idle_ms);
         self.close_idle_connections();
         self.undo_tables.connections.close_expired();
+        self.metadata_readers.close_expired();
         self.user_shares.forget_unused();
         self.publish_counts();
     }

@@ -397,7 +397,7 @@ impl ServerConn {
     }
 
     /// Records which session has the connection to itself; 0 for none.
-    pub(crate) fn set_owner(&self, session: u32) {
+    pub fn set_owner(&self, session: u32) {
         self.pooled
             .iter()
             .for_each(|entry| entry.set_owner(session));

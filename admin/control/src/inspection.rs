@@ -6,7 +6,7 @@ use admin_types::report::{Finding, Report, Severity};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use txn::undo::retention::missing_triggers;
 
 /// Maximum lag of a metadata node, in log entries, before it is reported.
@@ -16,6 +16,8 @@ const PROXY_SILENCE_MS_MAX: u64 = 3_000;
 
 /// A proxy reports its epoch at least this often.
 const PROXY_REPORT: Duration = Duration::from_millis(2_500);
+/// How often the proxy list is read within that time.
+const PROXY_REPORT_POLLS: u32 = 25;
 
 fn is_behind(p: &ProxyView, epoch: u64) -> bool {
     p.epoch.is_none_or(|e| e < epoch)
@@ -50,9 +52,10 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     }
     let epoch = cluster.catalog().epoch;
     if let Ok(mut list) = cluster.meta.proxies().await {
-        if list.iter().any(|p| is_behind(p, epoch)) {
+        let until = Instant::now() + PROXY_REPORT;
+        while list.iter().any(|p| is_behind(p, epoch)) && Instant::now() < until {
             // The proxy may have the latest epoch without having reported it yet.
-            tokio::time::sleep(PROXY_REPORT).await;
+            tokio::time::sleep(PROXY_REPORT / PROXY_REPORT_POLLS).await;
             list = cluster.meta.proxies().await.unwrap_or(list);
         }
         proxies(&list, epoch, &mut out);

@@ -65,7 +65,7 @@ impl Monitor {
 
     /// Returns the current catalog, as a majority of the metadata nodes confirms it.
     pub(super) async fn confirmed_catalog(&self) -> Option<Catalog> {
-        let state = tokio::time::timeout(META_TIMEOUT, self.meta.state()).await;
-        Some(state.ok()?.ok()?.catalog)
+        let catalog = tokio::time::timeout(META_TIMEOUT, self.meta.confirmed_catalog()).await;
+        catalog.ok()?.ok().as_deref().cloned()
     }
 }

@@ -152,6 +152,8 @@ pub enum Command {
         /// The command to apply.
         command: Box<Command>,
     },
+    /// Applies steps of one DDL job in order and in one epoch: all of them, or none.
+    JobSteps(Vec<Command>),
     /// Starts or advances an index job.
     Index(IndexCommand),
     /// Starts or advances a partition job, or sets the INTERVAL option of a table.
@@ -326,6 +328,7 @@ impl Command {
             Command::Partition(PartitionCommand::Finish(_)) => true,
             Command::EndBackupJob { completed, .. } => *completed,
             Command::AsJobOwner { command, .. } => command.finishes_job(),
+            Command::JobSteps(steps) => steps.iter().any(Command::finishes_job),
             _ => false,
         }
     }
@@ -365,6 +368,10 @@ impl Command {
             Command::StartJob(new) => new.statement_text(),
             Command::Job { job, transition } => transition.audit_text(*job),
             Command::AsJobOwner { command, .. } => command.audit_text()?,
+            Command::JobSteps(steps) => {
+                let texts = steps.iter().filter_map(Command::audit_text);
+                texts.reduce(|all, text| format!("{all}; {text}"))?
+            }
             Command::FinishProvisioning { job } => format!("finished provisioning job {}", job.0),
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
             Command::CreateUser { .. }

@@ -10,7 +10,7 @@ use crate::{Catalog, Change, Command, NewJobKind};
 /// The format that every version supports.
 pub const FIRST_FORMAT: u32 = 1;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 5;
+pub const LATEST_FORMAT: u32 = 6;
 /// The format of the oldest version that this version can run beside.
 pub const OLDEST_FORMAT: u32 = 1;
 
@@ -44,6 +44,7 @@ impl Command {
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::JobSteps(steps) => steps.iter().map(Command::format).fold(6, u32::max),
             Command::Leader(LeaderCommand::Step { step, .. }) if step.is_optional() => 5,
             Command::Set { name, .. } if name == "auto_rebuild" => 5,
             Command::PutPostgresShard(_) => 4,

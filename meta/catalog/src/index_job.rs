@@ -98,6 +98,7 @@ impl Command {
         use ReshardStep::{Cutover, Remove, StartCleanup};
         match self {
             Command::AsJobOwner { command, .. } => command.may_start_index_jobs(),
+            Command::JobSteps(steps) => steps.iter().any(Command::may_start_index_jobs),
             Command::Reshard { step, .. } => matches!(step, Cutover { .. } | StartCleanup | Remove),
             Command::Index(command) => !matches!(command, IndexCommand::Rebuild(_)),
             Command::FinishJob { .. }

@@ -196,8 +196,9 @@ impl RemoteMeta {
 
     /// Reports the catalog epoch that all workers of this proxy have reached.
     pub fn reached(&self, epoch: u64) {
-        if self.0.reached.swap(epoch, Ordering::AcqRel) != epoch {
-            // Renew at once, because a schema change may be waiting for this epoch.
+        let before = self.0.reached.swap(epoch, Ordering::AcqRel);
+        // The epoch barrier asks a proxy with a peer port directly, so its later epochs can wait.
+        if before != epoch && (before == 0 || self.0.config.peer.is_none()) {
             self.0.renew_now.notify_one();
         }
     }

@@ -186,6 +186,8 @@ impl DdlExecutor<'_> {
             phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await,
         };
         if done.is_err() {
+            // If this fails, a retry compares the definitions.
+            let _ = self.flush_progress().await;
             self.release_after_error(&job);
         } else if let Some(why) = plan.blocks_because {
             let table = entry.name.to_string();
@@ -238,6 +240,11 @@ impl DdlExecutor<'_> {
         Box::pin(self.drop_indexes(job, name, |index| change.outdates(entry, &index.columns)))
             .await?;
         job.is_parallel = plan.method.is_parallel();
+        // Statements that are not buffered go by the recorded progress to detect changed column types.
+        let buffers_to_the_end = timer.is_none() && self.stage_of(job).is_some() && !job.resumed;
+        let has_checksums = job.before.len() == job.shards.len();
+        job.defers_progress =
+            buffers_to_the_end && has_checksums && revert::is_revertible(actions, run);
         self.lock_retries_until = Some(deadline);
         let done = self.run_job(job, sql).await;
         self.lock_retries_until = None;

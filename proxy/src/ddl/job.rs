@@ -6,6 +6,7 @@ pub(crate) mod execution;
 pub(crate) mod ownership;
 pub(crate) mod partitions;
 pub(crate) mod progress;
+mod proposals;
 mod registration;
 pub(crate) mod shard_execution;
 pub(crate) mod undo_capture;

@@ -2,6 +2,7 @@
 //! restart.
 
 use crate::harness::cluster::{Cluster, connect, database, error_of};
+use crate::operation::shardctl::json;
 use mysql_async::prelude::Queryable;
 
 #[tokio::test]
@@ -158,9 +159,16 @@ async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d").await.unwrap();
     c.query_drop("USE d").await.unwrap();
+    let epoch = || json(&cluster, &["version"])["epoch"].as_u64().unwrap();
+    let before = epoch();
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT, KEY i (v)) SHARD BY HASH (id)")
         .await
         .unwrap();
+    assert_eq!(
+        epoch() - before,
+        4,
+        "start, first shard, other shards, finish"
+    );
     // Drop the index on the second shard only. The job then fails there, and cannot be reverted on the first.
     let text = std::fs::read_to_string(cluster.dir.join("shards/s2/port")).unwrap();
     let mut s2 = connect(text.trim().parse().unwrap()).await;

@@ -66,6 +66,7 @@ impl Catalog {
                 self.check_job_owner(*job, *owner)?;
                 self.change(command)?;
             }
+            Command::JobSteps(steps) => steps.iter().try_for_each(|step| self.change(step))?,
             Command::Index(command) => self.apply_index_command(command)?,
             Command::Partition(command) => self.apply_partition_command(command)?,
             Command::StartBackupJob(job) => self.start_backup_job(job)?,

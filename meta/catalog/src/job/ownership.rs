@@ -168,6 +168,7 @@ impl Command {
                 step: ReshardStep::TakeOver { instead_of, .. },
                 ..
             } => Some(*instead_of),
+            Command::JobSteps(steps) => steps.iter().find_map(Command::replaced_owner),
             _ => None,
         }
     }

@@ -18,7 +18,6 @@ use router::plan::ddl::steps::referencing_table_shard;
 use router::statement_flags::is_word;
 use shard::ShardError;
 use sql::Lexed;
-use std::sync::Arc;
 use wire::reply::OkPacket;
 
 /// The maximum number of shards in the same state that an error lists by name.
@@ -39,19 +38,6 @@ fn with_warnings(info: &[u8], count: usize) -> Vec<u8> {
 }
 
 impl DdlExecutor<'_> {
-    /// Proposes a catalog change. This worker uses the new catalog at once; others follow asynchronously.
-    pub(crate) async fn propose(&mut self, command: Command) -> Result<Arc<Catalog>, ExecError> {
-        let catalog = self
-            .worker
-            .shared
-            .meta
-            .propose_as(&self.client.user.name, command, None)
-            .await;
-        let catalog = catalog?;
-        self.worker.set_catalog(catalog.clone());
-        Ok(catalog)
-    }
-
     /// Starts a job, or resumes the one that the same statement started earlier.
     pub(crate) async fn start_job(
         &mut self,
@@ -166,7 +152,7 @@ impl DdlExecutor<'_> {
             {
                 // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
                 for (i, response) in responses {
-                    self.record_response(job, i, (response, sql)).await?;
+                    self.note_response(job, i, (response, sql));
                 }
                 if job.failures.is_empty() {
                     continue;
@@ -179,12 +165,15 @@ impl DdlExecutor<'_> {
             } else {
                 CancelOn::DisconnectOrKill
             };
-            self.record_sent(job, i).await?;
+            self.record_sent(job, &[i]).await?;
             let response = self.run_on(job.shards[i].0, sql, cancel_on).await;
-            self.record_response(job, i, (response, sql)).await?;
+            self.note_response(job, i, (response, sql));
             if !job.failures.is_empty() && (undo.is_some() || !job.has_begun()) {
                 break;
             }
+        }
+        if !job.defers_progress || !job.failures.is_empty() {
+            self.flush_progress().await?;
         }
         let Some(first) = job.failures.first().cloned() else {
             return Ok(());
@@ -207,14 +196,14 @@ impl DdlExecutor<'_> {
     }
 
     /// Runs the statement in parallel on the unfinished shards from index `from` on that have its engine.
-    /// Returns `None` if it has to run on locking or pooled connections instead.
+    /// Returns `None` if it needs a lock handover, or the session's or pooled connections.
     async fn run_on_remaining(
         &mut self,
         job: &ActiveJob,
         from: usize,
         sql: &str,
     ) -> Result<Option<Vec<(usize, ShardResponse)>>, ExecError> {
-        if self.has_table_locks() || self.is_under_locks() {
+        if self.needs_lock_handover() || self.is_under_locks() {
             return Ok(None);
         }
         let rest = job.shards.iter().enumerate().skip(from);
@@ -230,36 +219,39 @@ impl DdlExecutor<'_> {
             };
             logins.push((i, login));
         }
-        for (i, _) in &logins {
-            self.record_sent(job, *i).await?;
-        }
-        let run = logins.iter().map(async |(i, login)| {
-            let response = match login {
-                Ok(login) => self.run_as(login, sql, CancelOn::Kill).await,
-                Err(e) => Err(e.clone()),
-            };
-            (*i, response)
-        });
+        let indexes = Vec::from_iter(logins.iter().map(|(i, _)| *i));
+        self.record_sent(job, &indexes).await?;
+        let locks = Vec::from_iter(
+            indexes
+                .iter()
+                .map(|i| self.take_table_lock(job.shards[*i].0)),
+        );
+        let executor = &*self;
+        let run = logins
+            .into_iter()
+            .zip(locks)
+            .map(|((i, login), lock)| async move {
+                let response = match (lock, login) {
+                    (Some(mut lock), _) => {
+                        executor
+                            .run_on_connection(&mut lock.conn, &lock.login, sql, CancelOn::Kill)
+                            .await
+                    }
+                    (None, Ok(login)) => executor.run_as(&login, sql, CancelOn::Kill).await,
+                    (None, Err(error)) => Err(error),
+                };
+                (i, response)
+            });
         Ok(Some(join_all(run).await))
     }
 
-    /// Records, in the catalog only, that the statement is about to be sent to the shard at index `i`.
-    pub(crate) async fn record_sent(&mut self, job: &ActiveJob, i: usize) -> Result<(), ExecError> {
-        let note = Command::Progress {
-            job: job.id,
-            shard: job.shards[i].0,
-            progress: job.sent(i, "no response yet"),
-        };
-        self.propose(job.as_owner(note)).await.map(drop)
-    }
-
-    /// Records a shard's response.
-    async fn record_response(
+    /// Notes a shard's response in the job, and queues its progress.
+    fn note_response(
         &mut self,
         job: &mut ActiveJob,
         i: usize,
         (mut response, sql): (ShardResponse, &str),
-    ) -> Result<(), ExecError> {
+    ) {
         let shard = job.shards[i].0;
         self.qualify_row_numbers(job, shard, &mut response);
         if let Ok(success) = &mut response {
@@ -276,7 +268,8 @@ impl DdlExecutor<'_> {
             self.client.ddl.was_rejected |= response.as_ref().is_err_and(is_final_rejection);
             job.failures.extend(response.err());
         }
-        self.record_progress(job, i, progress).await
+        job.shards[i].1 = progress.clone();
+        self.queue_progress(job, i, progress);
     }
 
     /// Adds the shard's name to messages like "at row 2", since row numbers of a sharded table are per shard.
@@ -380,22 +373,6 @@ impl DdlExecutor<'_> {
             && unfinished.any(|shard| !shard.replicas().is_empty())
     }
 
-    /// Records the progress of the job's shard at index `i`.
-    pub(crate) async fn record_progress(
-        &mut self,
-        job: &mut ActiveJob,
-        i: usize,
-        progress: ShardProgress,
-    ) -> Result<(), ExecError> {
-        job.shards[i].1 = progress.clone();
-        let note = Command::Progress {
-            job: job.id,
-            shard: job.shards[i].0,
-            progress,
-        };
-        self.propose(job.as_owner(note)).await.map(drop)
-    }
-
     /// Finishes a job that all shards have applied, and applies `effect` to the catalog.
     pub(crate) async fn finish_job(
         &mut self,
@@ -424,6 +401,7 @@ impl DdlExecutor<'_> {
 
     /// Abandons a job. Its changes on the shards must already be undone.
     pub(crate) async fn abandon_job(&mut self, job: &ActiveJob) -> Result<(), ExecError> {
+        self.queued_progress.clear();
         // Tie it to an epoch: if the proposal is delayed, the job may have been resumed by then.
         let precondition = Precondition {
             epoch: self.worker.catalog().epoch,

@@ -34,6 +34,9 @@ pub(crate) struct ActiveJob {
     pub resumed: bool,
     /// The statement is known to be valid, so no shard has to accept it before the others get it.
     pub is_parallel: bool,
+    /// Success on the last shards is recorded with the job's next step. Only for a statement whose outcome a
+    /// retry can find out.
+    pub defers_progress: bool,
     /// The tables or databases that the job changes.
     pub objects: Vec<TableName>,
     /// Keeps other sessions from running DDL on `objects`.
@@ -63,6 +66,7 @@ impl ActiveJob {
             failures: Vec::new(),
             resumed: false,
             is_parallel: false,
+            defers_progress: false,
             objects,
             ddl_lock,
             cancel_watch: None,

@@ -8,7 +8,7 @@ use meta_client::MetaError;
 use std::sync::Arc;
 
 /// Returns true if the metadata service has rejected a command as invalid.
-fn is_invalid(error: &ExecError) -> bool {
+pub(super) fn is_invalid(error: &ExecError) -> bool {
     let is_it =
         |cause: &Cause| matches!(cause, Cause::Metadata(MetadataError::InvalidChange { .. }));
     matches!(error, ExecError::Error(e) if is_it(e.cause()))

@@ -217,7 +217,7 @@ impl DdlExecutor<'_> {
         Ok(conn)
     }
 
-    /// Runs queries on a connection of [`Self::connect_privileged`] that the statement's next step can reuse.
+    /// Runs queries on a connection of [`Self::connect_privileged`] that later schema changes can reuse.
     pub(crate) async fn read_metadata<T>(
         &self,
         shard: ShardId,
@@ -226,14 +226,17 @@ impl DdlExecutor<'_> {
         let login = self.management_login(shard);
         let idle = login
             .as_ref()
-            .and_then(|login| self.metadata_readers.take(login));
+            .and_then(|login| self.worker.metadata_readers.take(login))
+            .filter(|conn| conn.class == self.client.class);
         let mut conn = match idle {
             Some(conn) => conn,
             None => self.connect_privileged(shard).await?,
         };
+        conn.set_owner(self.client.info.id);
         let found = read(&mut conn).await?;
         if let Some(login) = &login {
-            self.metadata_readers.put(login, conn);
+            conn.set_owner(0);
+            self.worker.metadata_readers.put(login, conn);
         }
         Ok(found)
     }

@@ -253,8 +253,8 @@ impl DdlExecutor<'_> {
         }
     }
 
-    pub(crate) fn has_table_locks(&self) -> bool {
-        !self.table_locks.is_empty()
+    pub(crate) fn needs_lock_handover(&self) -> bool {
+        self.table_locks.iter().any(|lock| lock.runs_separately)
     }
 
     pub(crate) fn take_table_lock(&mut self, shard: ShardId) -> Option<LockedTables> {

@@ -133,7 +133,7 @@ impl DdlExecutor<'_> {
         }
         let statement = String::from_utf8_lossy(run.text);
         let job = self.start_job(&statement, known, &[default_shard]).await?;
-        self.record_sent(&job, 0).await?;
+        self.record_sent(&job, &[0]).await?;
         Ok(Some(job))
     }
 

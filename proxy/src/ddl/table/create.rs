@@ -137,6 +137,7 @@ impl DdlExecutor<'_> {
         // Never drop a table that existed before this statement.
         let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
         let undo = is_new.then_some(drop.as_str());
+        job.defers_progress = is_new && !t.or_replace && t.query.is_none();
         if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
             let is_abandoned = !self.worker.catalog().jobs.contains_key(&job.id);
             if t.or_replace && (is_abandoned || !job.may_have_begun()) {
