@@ -7,11 +7,10 @@ use crate::server::{
 use catalog::Instance;
 use std::time::Duration;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 /// The statements of a probe that finds nothing unusual.
 const PROBE_ROUND_TRIPS: u32 = 3;
-use tokio::time::timeout;
-
 /// Timeout for connecting and a first probe.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -6,6 +6,7 @@ use crate::session::ExecError;
 use catalog::job::Effect;
 use catalog::{ShardId, TableName};
 use errors::{ClientError, DdlError, NameError, PrivilegeError};
+use futures_util::future::join_all;
 use router::plan::ddl::steps;
 use shard::account::ManagementConn;
 use sql::splice::Splices;
@@ -67,32 +68,27 @@ impl DdlExecutor<'_> {
 
     /// Grants the shard accounts of all proxies access to a database.
     async fn grant_to_accounts(&self, shards: &[ShardId], database: &str) -> Result<(), ExecError> {
-        for shard in shards {
-            if let Some(login) = self.management_login(*shard) {
-                ManagementConn::connect(&login)
-                    .await?
-                    .grant_all(database)
-                    .await?;
-            }
+        let logins = shards.iter().filter_map(|s| self.management_login(*s));
+        let grants = logins.map(|login| async move {
+            let mut conn = ManagementConn::connect(&login).await?;
+            conn.grant_all(database).await
+        });
+        for granted in join_all(grants).await {
+            granted?;
         }
         Ok(())
     }
 
     /// Revokes the privileges on a dropped database. Failures are only logged: leftover grants are harmless.
     async fn revoke_from_accounts(&self, shards: &[ShardId], database: &str) {
-        for shard in shards {
-            let Some(login) = self.management_login(*shard) else {
-                continue;
-            };
-            let revoked = async {
-                ManagementConn::connect(&login)
-                    .await?
-                    .revoke_all(database)
-                    .await
-            };
-            if let Err(error) = revoked.await {
-                tracing::warn!(%error, database, "cannot revoke privileges on a dropped database");
-            }
+        let logins = shards.iter().filter_map(|s| self.management_login(*s));
+        let revocations = logins.map(|login| async move {
+            let mut conn = ManagementConn::connect(&login).await?;
+            conn.revoke_all(database).await
+        });
+        let results = join_all(revocations).await;
+        for error in results.into_iter().filter_map(Result::err) {
+            tracing::warn!(%error, database, "cannot revoke privileges on a dropped database");
         }
     }
 

@@ -2,13 +2,16 @@
 //! imitate an older version by sending its messages, which have no format.
 
 use crate::harness::binaries::SHARDWRIGHT;
+use crate::harness::cluster::{Cluster, connect};
 use crate::harness::meta_node::MetaNodes;
 use crate::harness::wait::{DEADLINE, eventually};
+use crate::operation::shardctl;
 use catalog::format::LATEST_FORMAT;
 use catalog::{Change, ChangeResult, Fence, State};
-use meta_client::http::HttpError;
+use meta_client::http::{Http, HttpError};
 use meta_client::request::proposal;
 use meta_client::{ClusterView, MemberChange};
+use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -77,6 +80,38 @@ async fn serve_old_node(listener: TcpListener) {
             let _ = socket.read_to_end(&mut Vec::new()).await;
         });
     }
+}
+
+/// Checks that DDL works while the gate refuses combined job steps. The cluster must have one metadata node,
+/// and must not have run DDL yet.
+pub(super) async fn check_ddl_beside_an_old_proxy(cluster: &Cluster) {
+    let read = |file: &str| std::fs::read_to_string(cluster.dir.join(file)).unwrap();
+    let http = Http::new(read("token").trim(), None).unwrap();
+    let at = format!("127.0.0.1:{}", read("meta/n1/port").trim());
+    let apply = async |change: Change| {
+        let proposed = proposal("test", change, None).unwrap();
+        http.submit(&at, &proposed, false, DEADLINE).await.unwrap()
+    };
+    let incarnation = apply(old_registration()).await.incarnation().unwrap();
+    // This epoch passes every barrier.
+    let heartbeat = json!({"incarnation": incarnation, "epoch": 1_000});
+    let renewed = http.post::<_, Value>(&at, "/v1/renew", &heartbeat, DEADLINE);
+    renewed.await.unwrap();
+    let catalog_format = || shardctl::json(cluster, &["version"])["catalog_format"].as_u64();
+    let before = catalog_format();
+
+    let mut c = connect(cluster.port).await;
+    for sql in [
+        "CREATE DATABASE gated",
+        "CREATE TABLE gated.t (id INT PRIMARY KEY) SHARD BY HASH (id)",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    assert_eq!(catalog_format(), before);
+
+    apply(Change::Fence(Fence::new(incarnation, "test"))).await;
+    c.query_drop("DROP TABLE gated.t").await.unwrap();
+    assert!(catalog_format() > before);
 }
 
 #[tokio::test]

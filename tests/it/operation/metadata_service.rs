@@ -115,6 +115,9 @@ async fn killing_and_freezing_metadata_nodes_causes_no_client_errors() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ddl_reaches_all_proxies_before_it_returns() {
     let cluster = Cluster::start("two", 2, &["--meta", "1"]);
+    // Timeouts grow on a busy machine, and a silent proxy must stay registered until they expire.
+    cluster.set("fence_after_ms", "3600000");
+    super::catalog_format::check_ddl_beside_an_old_proxy(&cluster).await;
     let node = std::fs::read_to_string(cluster.dir.join("meta/n1/port")).unwrap();
     let own = TestDir::new("second");
     let more = format!(
@@ -147,8 +150,6 @@ async fn ddl_reaches_all_proxies_before_it_returns() {
         let rows: Vec<u32> = one.query(format!("SELECT id FROM two.t{n}")).await.unwrap();
         assert_eq!(rows.len(), 3);
     }
-    // Timeouts grow on a busy machine, and the frozen proxy must stay registered until they expire.
-    cluster.set("fence_after_ms", "3600000");
     // While a proxy is unresponsive, schema changes fail instead of happening without its knowledge.
     signal("-STOP", second.pid());
     let (code, text) = error_of(&mut c, "ALTER TABLE two.t0 ADD COLUMN v INT").await;
