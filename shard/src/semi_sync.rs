@@ -128,6 +128,7 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         login,
         conn: None,
         covered: None,
+        stall: None,
     };
     let mut last_duration = Duration::ZERO;
     let mut poll_until = Instant::now();
@@ -180,6 +181,27 @@ struct Checker<'a> {
     conn: Option<ServerConn>,
     /// The server's count of unacknowledged commits when none of them was last known to be at risk.
     covered: Option<u64>,
+    stall: Option<Stall>,
+}
+
+/// Checks that have all found waiting commits, and no new acknowledgement.
+#[derive(Clone, Copy)]
+struct Stall {
+    since: Instant,
+    acknowledged: u64,
+}
+
+impl Stall {
+    /// Returns the stall that a check at `now` begins or continues.
+    fn after(last: Option<Self>, status: &SemiSyncStatus, now: Instant) -> Option<Self> {
+        let continued = last.filter(|stall| stall.acknowledged == status.acknowledged);
+        status
+            .has_waiting_commits
+            .then_some(continued.unwrap_or(Self {
+                since: now,
+                acknowledged: status.acknowledged,
+            }))
+    }
 }
 
 impl Checker<'_> {
@@ -218,7 +240,12 @@ impl Checker<'_> {
             if is_covered || !is_enabled(&mut conn).await? {
                 self.covered = Some(status.unacknowledged);
                 self.conn = Some(conn);
-                state.set_suspect(status.is_starved);
+                self.stall = Stall::after(self.stall, &status, Instant::now());
+                // A replica that is cut off silently still counts as connected.
+                let is_stalled = self
+                    .stall
+                    .is_some_and(|stall| stall.since.elapsed() >= POLL_INTERVAL);
+                state.set_suspect(status.is_starved || is_stalled);
                 return Ok(());
             }
             state.set_suspect(true);
@@ -236,6 +263,8 @@ impl Checker<'_> {
 struct SemiSyncStatus {
     /// The number of commits that were completed without an acknowledgement.
     unacknowledged: u64,
+    acknowledged: u64,
+    has_waiting_commits: bool,
     /// True if commits wait while no replica is connected. A shutdown then releases them at once.
     is_starved: bool,
 }
@@ -246,6 +275,8 @@ impl SemiSyncStatus {
         let value = |name: &str| values.get(name).map_or("", String::as_str);
         Ok(Self {
             unacknowledged: value("rpl_semi_sync_source_no_tx").parse().unwrap_or(0),
+            acknowledged: value("rpl_semi_sync_source_yes_tx").parse().unwrap_or(0),
+            has_waiting_commits: !matches!(value("rpl_semi_sync_source_wait_sessions"), "" | "0"),
             is_starved: value("rpl_semi_sync_source_status") == "ON"
                 && value("rpl_semi_sync_source_clients") == "0",
         })
@@ -273,6 +304,24 @@ async fn show(conn: &mut ServerConn, what: &str) -> Result<HashMap<String, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stall_lasts_until_a_commit_is_acknowledged() {
+        let mut status = SemiSyncStatus {
+            unacknowledged: 0,
+            acknowledged: 7,
+            has_waiting_commits: true,
+            is_starved: false,
+        };
+        let began = Instant::now();
+        let later = began + POLL_INTERVAL;
+        let stall = Stall::after(None, &status, began);
+        assert_eq!(Stall::after(stall, &status, later).unwrap().since, began);
+        status.acknowledged += 1;
+        assert_eq!(Stall::after(stall, &status, later).unwrap().since, later);
+        status.has_waiting_commits = false;
+        assert!(Stall::after(stall, &status, later).is_none());
+    }
 
     #[tokio::test]
     async fn no_commit_is_trusted_while_polling_pauses() {
