@@ -12,6 +12,7 @@ mod instances;
 pub mod lost_locks;
 pub mod overload;
 pub mod partitions;
+mod polling_proxy;
 mod provisioning;
 mod replica_reads;
 pub mod replication_tls;

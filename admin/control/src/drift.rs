@@ -7,12 +7,17 @@ use crate::shard_tables::{ShardTables, holders};
 use admin_types::report::{Finding, Severity};
 use catalog::definition::Column;
 use catalog::{Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName};
+use peers::SharedPoll;
+use peers::call::PollTask;
 use schema::difference;
 use shard::{Login, ShardError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// The longest pause of the periodic check after a database.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Advice for a table that is missing on a shard.
 const ABSENT: &str = "create the table on that shard with the same definition as elsewhere, or run DROP \
@@ -25,28 +30,53 @@ const UNEQUAL: &str = "run ALTER TABLE to make the shards identical";
 
 /// Reads a server's table definitions for all databases in the catalog.
 pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<ShardTables, ShardError> {
+    read_paced(login, catalog, Duration::ZERO).await
+}
+
+/// Pauses after each database for as long as it took to read, up to `pause_max`.
+async fn read_paced(
+    login: &Login,
+    catalog: &Catalog,
+    pause_max: Duration,
+) -> Result<ShardTables, ShardError> {
     let mut conn = connect(login).await?;
     let mut out = ShardTables::new();
     for name in catalog.databases.keys() {
+        let began = Instant::now();
         let tables = schema::read::database(&mut conn, name).await?;
         out.insert(name.clone(), tables);
+        tokio::time::sleep(began.elapsed().min(pause_max)).await;
     }
     Ok(out)
 }
 
-/// Runs the drift check periodically. Logs new differences and publishes their number as a metric.
+/// Runs the drift check on one proxy. Logs new differences and publishes their number as a metric.
 pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
     let (mut known, mut suspected) = (Vec::<Finding>::new(), Vec::new());
+    let mut poll = cluster
+        .proxies
+        .0
+        .shared_poll(PollTask::SchemaDrift, every)
+        .skipping_first();
     loop {
         tokio::time::sleep(every).await;
+        if poll.can_skip(SharedPoll::ANY_EPOCH).await {
+            known.clear();
+            suspected.clear();
+            cluster.schema_drift.store(0, Ordering::Relaxed);
+            supervisor::succeeded();
+            continue;
+        }
         let catalog = cluster.catalog();
         let handles = cluster.shards.all();
         let mut shards = BTreeMap::new();
         for s in catalog.shards.values() {
             if let Some(handle) = handles.get(&s.name)
-                && let Ok(tables) = read(handle.privileged_login(), &catalog).await
+                && let Ok(tables) = read_paced(handle.privileged_login(), &catalog, PAUSE_MAX).await
             {
                 shards.insert(s.id, tables);
+                // Progress counts, or a long check would look stalled and start all other proxies.
+                poll.record(SharedPoll::ANY_EPOCH, true);
             }
         }
         let now = cluster.catalog();

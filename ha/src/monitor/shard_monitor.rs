@@ -30,6 +30,8 @@ const CHANGE_PAUSE: Duration = Duration::from_millis(10);
 const ACTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a leader may reach no instance of a shard before it lets another proxy try.
 const RESIGN_AFTER: Duration = Duration::from_secs(10);
+/// The least time that the metadata service gets to confirm a term before statements are buffered.
+const CONFIRMATION_WAIT_MIN: Duration = Duration::from_millis(250);
 
 pub(super) struct ShardMonitor {
     monitor: Arc<Monitor>,
@@ -45,6 +47,8 @@ pub(super) struct ShardMonitor {
     last_round: (u64, u16, u64),
     /// When this proxy last reached an instance, or was not the leader.
     last_contact: Instant,
+    /// The start of the last round or check that ruled out a failover unknown to this proxy.
+    term_verified_at: Instant,
     /// Since when every round has found nothing wrong and nothing to do.
     in_order_since: Option<Instant>,
 }
@@ -63,6 +67,7 @@ impl ShardMonitor {
             saving: saving::Saving::default(),
             last_round: (0, 0, 0),
             last_contact: Instant::now(),
+            term_verified_at: Instant::now(),
             in_order_since: None,
         }
     }
@@ -136,7 +141,11 @@ impl ShardMonitor {
         if has_contact || leader.is_none() {
             self.last_contact = point.at;
         }
-        self.verify_term(shard, is_term_witnessed).await;
+        let is_term_valid = is_term_witnessed || self.confirm_term(shard, &policy).await;
+        self.set_term_in_doubt(shard, !is_term_valid);
+        if is_term_valid {
+            self.term_verified_at = point.at;
+        }
         let change = shard.replication.change;
         let is_buffering = change.is_some_and(|c| c.phase > PrimaryChangePhase::Preparing);
         match (leader, step) {
@@ -223,16 +232,26 @@ impl ShardMonitor {
         }
     }
 
-    /// Stops this proxy from using a primary that may have been replaced without its knowledge.
-    async fn verify_term(&self, shard: &Shard, is_witnessed: bool) {
-        let is_this_term =
-            |c: Catalog| c.shards.get(&self.id).is_some_and(|s| s.term == shard.term);
-        let is_valid = is_witnessed
-            || self
-                .monitor
-                .confirmed_catalog()
-                .await
-                .is_some_and(is_this_term);
+    /// Returns true if the metadata service confirms the shard's term. Once a failover has had the time to
+    /// happen, the term is in doubt while the response is awaited.
+    async fn confirm_term(&self, shard: &Shard, policy: &FailoverPolicy) -> bool {
+        let remaining = policy
+            .failed_after
+            .saturating_sub(self.term_verified_at.elapsed());
+        let mut request = std::pin::pin!(self.monitor.confirmed_catalog());
+        let in_time = timeout(remaining.max(CONFIRMATION_WAIT_MIN), &mut request).await;
+        let confirmed = match in_time {
+            Ok(confirmed) => confirmed,
+            Err(_) => {
+                self.set_term_in_doubt(shard, true);
+                request.await
+            }
+        };
+        confirmed.is_some_and(|c| c.shards.get(&self.id).is_some_and(|s| s.term == shard.term))
+    }
+
+    /// Stops this proxy from using a primary that may have been replaced without its knowledge, or resumes.
+    fn set_term_in_doubt(&self, shard: &Shard, is_in_doubt: bool) {
         if let Some(handle) = self
             .monitor
             .shards
@@ -240,7 +259,7 @@ impl ShardMonitor {
             .get(&shard.name)
             .filter(|h| h.is_current(shard))
         {
-            handle.login.term.set_in_doubt(!is_valid);
+            handle.login.term.set_in_doubt(is_in_doubt);
         }
     }
 

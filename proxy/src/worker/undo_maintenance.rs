@@ -10,6 +10,8 @@ use super::undo_table_cache::{UndoLogState, UndoTable};
 use crate::catalog_diff::changed_tables;
 use catalog::{Catalog, ShardId, Table, TableName};
 use futures_util::future::join_all;
+use peers::SharedPoll;
+use peers::call::PollTask;
 use router::plan::ddl::steps::shards_of;
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
@@ -43,6 +45,12 @@ impl Worker {
         let mut settled = updates.borrow_and_update().clone();
         let mut retry = RETRY_MIN;
         let mut renew_at = Instant::now();
+        let mut poll = self
+            .shared
+            .peers
+            .shared_poll(PollTask::UndoRenewal, interval);
+        // The epoch of the last pass, if that left no table without an undo log.
+        let mut complete_epoch = None;
         loop {
             self.set_catalog(self.shared.catalog());
             let catalog = self.catalog();
@@ -57,7 +65,16 @@ impl Worker {
             } else {
                 Pass::Renew
             };
-            let pause = if self.prepare_undo_logs(&catalog, &tables, pass).await {
+            // A skip caches nothing, so writers rely only on what this proxy has checked itself.
+            let is_skipped = pass == Pass::Renew
+                && complete_epoch == Some(catalog.epoch)
+                && poll.can_skip(SharedPoll::ANY_EPOCH).await;
+            let is_complete = is_skipped || self.prepare_undo_logs(&catalog, &tables, pass).await;
+            complete_epoch = (is_complete && recent.is_empty()).then_some(catalog.epoch);
+            if pass == Pass::Renew && !is_skipped {
+                poll.record(SharedPoll::ANY_EPOCH, is_complete);
+            }
+            let pause = if is_complete {
                 retry = RETRY_MIN;
                 supervisor::succeeded();
                 if pass == Pass::Renew {

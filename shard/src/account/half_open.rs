@@ -12,6 +12,10 @@ use std::time::{Duration, Instant};
 
 /// Maximum interval between scans.
 const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// Heartbeats within the silence after which other proxies kill this one's connections.
+const HEARTBEATS_PER_SILENCE: u32 = 5;
+/// Short enough that no two scans find this proxy silent when `fence_after_ms` drops to its minimum.
+const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// Identifies a server connection. The id alone could be reused after a restart or by another server at the
 /// same address.
@@ -97,6 +101,7 @@ pub struct HalfOpenSearch {
     knows_ids: bool,
     suspects: BTreeSet<ServerThread>,
     empty_scan: Option<EmptyScan>,
+    last_heartbeat: Instant,
 }
 
 impl HalfOpenSearch {
@@ -114,20 +119,31 @@ impl HalfOpenSearch {
             incarnation: own.incarnation,
             suspects: BTreeSet::new(),
             empty_scan: None,
+            last_heartbeat: Instant::now(),
         }))
     }
 
     /// Returns the threads found by both this scan and the previous one. One scan is not enough: after a
-    /// server freeze or a clock change, all proxies briefly appear silent.
-    pub async fn next(&mut self, silence: Duration) -> Result<Vec<ServerThread>, ShardError> {
+    /// server freeze or a clock change, all proxies briefly appear silent. `silence` is the limit for other
+    /// proxies, and `own_silence` the one that they apply to this proxy.
+    pub async fn next(
+        &mut self,
+        silence: Duration,
+        own_silence: Duration,
+    ) -> Result<Vec<ServerThread>, ShardError> {
         // A middlebox may respond to a ping itself.
         let is_current = |scan: &EmptyScan| scan.is_current(silence);
         if self.knows_ids && self.empty_scan.as_ref().is_some_and(is_current) {
-            self.conn.send_ping().await?;
-            self.conn.pong().await?;
+            let interval = HEARTBEAT_INTERVAL_MAX.min(own_silence / HEARTBEATS_PER_SILENCE);
+            if self.last_heartbeat.elapsed() >= interval {
+                self.last_heartbeat = Instant::now();
+                self.conn.send_ping().await?;
+                self.conn.pong().await?;
+            }
             return Ok(Vec::new());
         }
         let began = Instant::now();
+        self.last_heartbeat = began;
         let closed_count = open_threads::closed_count();
         let listed = list(&mut self.conn).await?;
         let is_open =

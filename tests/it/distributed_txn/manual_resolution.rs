@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use std::sync::Arc;
 
 /// The XA formatID of branches that proxies create.
-const FORMAT_ID: u32 = 0x5368_7277;
+pub const FORMAT_ID: u32 = 0x5368_7277;
 
 fn cluster() -> Arc<Cluster> {
     static CLUSTER: ModuleCluster =
@@ -19,7 +19,7 @@ fn cluster() -> Arc<Cluster> {
 }
 
 /// Builds a transaction id whose coordinator is the shard with id `coordinator`.
-fn gid(coordinator: u32, suffix: &str) -> String {
+pub fn gid(coordinator: u32, suffix: &str) -> String {
     format!("0000000000ff{coordinator:08x}{suffix:0>12}")
 }
 

@@ -2,53 +2,67 @@
 
 use super::deployment::Deployment;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
-use crate::harness::wait::{eventually, processlist};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-const WINDOW: Duration = Duration::from_secs(10);
+/// A new proxy sweeps for lock records at growing intervals, for half a minute.
+const START_UP: Duration = Duration::from_secs(45);
+/// Covers every period up to a minute.
+const WINDOW: Duration = Duration::from_secs(62);
+/// Several, so that a task of the first two that falls into only one window hardly counts.
+const FURTHER_PROXIES: u32 = 4;
 
-async fn questions(server: &mut Conn) -> u32 {
-    let row = server.query_first("SHOW GLOBAL STATUS LIKE 'Questions'");
+async fn counter(server: &mut Conn, name: &str) -> u32 {
+    let row = server.query_first(format!("SHOW GLOBAL STATUS LIKE '{name}'"));
     let (_, count): (String, u32) = row.await.unwrap().unwrap();
     count
 }
 
-/// Returns the QPS of the first window that is within `limit`. Earlier ones include start-up work.
-async fn settled_qps(primary: &mut Conn, proxies: usize, limit: f64) -> f64 {
-    let mut qps = 0.0;
-    let what = format!("{proxies} idle proxies cause at most {limit:.1} QPS");
-    eventually(&what, async || {
-        let began = Instant::now();
-        let before = questions(primary).await;
-        tokio::time::sleep(WINDOW).await;
-        let count = questions(primary).await - before - 1;
-        qps = f64::from(count) / began.elapsed().as_secs_f64();
-        println!("{proxies} proxies: {qps:.1} QPS on an idle primary");
-        qps <= limit
-    })
-    .await;
-    qps
+/// Returns the statements and pings per second in one window, and prints what they were.
+async fn request_rate(primary: &mut Conn, proxies: usize) -> f64 {
+    tokio::time::sleep(START_UP).await;
+    let start_log = "SET sql_log_bin = 0; TRUNCATE mysql.general_log; \
+                     SET GLOBAL log_output = 'TABLE'; SET GLOBAL general_log = 1";
+    primary.query_drop(start_log).await.unwrap();
+    let began = Instant::now();
+    let pings_before = counter(primary, "Com_admin_commands").await;
+    let statements_before = counter(primary, "Questions").await;
+    tokio::time::sleep(WINDOW).await;
+    let statements = counter(primary, "Questions").await - statements_before - 1;
+    let pings = counter(primary, "Com_admin_commands").await - pings_before;
+    let seconds = began.elapsed().as_secs_f64();
+    primary
+        .query_drop("SET GLOBAL general_log = 0")
+        .await
+        .unwrap();
+
+    let qps = f64::from(statements) / seconds;
+    let ping_rate = f64::from(pings) / seconds;
+    println!("{proxies} proxies: {qps:.2} QPS and {ping_rate:.2} pings/s on an idle primary");
+    let by_text =
+        "SELECT COUNT(*), LEFT(argument, 70) FROM mysql.general_log GROUP BY 2 ORDER BY 1 DESC";
+    let logged: Vec<(u32, Vec<u8>)> = primary.query(by_text).await.unwrap();
+    for (count, text) in logged {
+        println!("{count:5} {}", String::from_utf8_lossy(&text));
+    }
+    qps + ping_rate
 }
 
-/// Counts the statements on a primary that has a replica, with two proxies and then three.
+/// Counts the requests to a primary that has a replica, with two proxies and then with more.
 pub async fn measure_idle_load(mysql: Option<&Path>) {
     let mut cluster = Deployment::start("idle-load", [&["a", "a"], &["a"]], mysql).await;
     let mut primary = cluster.servers[0].connect().await;
-    if mysql.is_none() {
-        // Otherwise its statements could be attributed to the third proxy.
-        eventually("the lock-check bypass is granted", async || {
-            let sessions = processlist(&mut primary).await;
-            let mut statements = sessions.into_iter().filter_map(|(_, sql)| sql);
-            statements.any(|sql| sql.contains("SELECT SLEEP"))
-        })
-        .await;
+    let with_two = request_rate(&mut primary, cluster.proxies.len()).await;
+    for _ in 0..FURTHER_PROXIES {
+        cluster.add_proxy().await;
     }
-    let with_two = settled_qps(&mut primary, 2, 10.0).await;
-    cluster.add_proxy().await;
-    settled_qps(&mut primary, 3, with_two + 1.0).await;
+    let with_more = request_rate(&mut primary, cluster.proxies.len()).await;
+    let per_proxy = (with_more - with_two) / f64::from(FURTHER_PROXIES);
+    println!("{with_two:.2} requests/s with two proxies, {per_proxy:.2} for each further one");
+    assert!(with_two <= 10.0);
+    assert!(per_proxy <= 1.0);
 }
 
 #[tokio::test]

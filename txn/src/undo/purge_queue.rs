@@ -10,8 +10,8 @@ use catalog::{ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use meta_client::MetaService;
-use peers::Peers;
 use peers::call::PollTask;
+use peers::{Peers, SharedPoll};
 use shard::{Login, ServerConn, ShardDirectory, ShardError};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -164,7 +164,9 @@ impl PurgeQueue {
         peers: &Peers,
         every: Duration,
     ) {
-        let mut poll = peers.shared_poll(PollTask::UndoSweep, every);
+        let mut poll = peers
+            .shared_poll(PollTask::UndoSweep, every)
+            .skipping_first();
         let mut swept = Instant::now();
         let mut pause = SWEEP_INTERVAL_MIN;
         loop {
@@ -173,8 +175,7 @@ impl PurgeQueue {
             let wanted = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
             let is_due = swept.elapsed() >= every;
             let is_routine = is_due && wanted.is_err() && pause == every;
-            let epoch = meta.watch().borrow().epoch;
-            if is_routine && poll.can_skip(epoch).await {
+            if is_routine && poll.can_skip(SharedPoll::ANY_EPOCH).await {
                 swept = Instant::now();
                 supervisor::succeeded();
                 continue;
@@ -203,7 +204,7 @@ impl PurgeQueue {
                 }
             }
             if is_due {
-                poll.record(epoch, all_swept);
+                poll.record(SharedPoll::ANY_EPOCH, all_swept);
                 swept = Instant::now();
             }
             supervisor::succeeded();

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval between heartbeats, some of which are scans. Must be well below the minimum `fence_after_ms`.
+/// The shortest interval between heartbeats or scans. Must be well below the minimum `fence_after_ms`.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1_500);
 
 /// Scans a shard for as long as it keeps this name and this process manages accounts on it. Each shard has
@@ -54,7 +54,8 @@ async fn end_found(
     mut search: HalfOpenSearch,
 ) -> Result<Option<HalfOpenSearch>, ShardError> {
     let silence = own.fence_after.get().unwrap_or(Duration::MAX);
-    let found = search.next(silence).await?;
+    let own_silence = Duration::from_millis(cluster.catalog().integer_setting("fence_after_ms"));
+    let found = search.next(silence, own_silence).await?;
     if found.is_empty() {
         return Ok(Some(search));
     }

@@ -4,17 +4,31 @@
 use super::config::AlertsConfig;
 use crate::{Cluster, inspection};
 use admin_types::report::{Finding, Severity};
+use peers::SharedPoll;
+use peers::call::PollTask;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
 /// Timeout for one inspection.
 const INSPECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// While a critical finding makes all proxies inspect, they together use this fraction (1/n) of the time.
+const BUSY_DIVISOR: u64 = 2;
+
+/// An inspection that has ended.
+struct Inspected {
+    /// `None` after a timeout.
+    findings: Option<Vec<Finding>>,
+    duration_ms: u64,
+}
 
 /// State of the running and the most recent inspections.
 #[derive(Default)]
 pub(super) struct Inspections {
-    running: Option<JoinHandle<Option<Vec<Finding>>>>,
+    running: Option<JoinHandle<Inspected>>,
+    poll: Option<SharedPoll>,
+    /// Duration of the latest inspection.
+    duration_ms: u64,
     /// Start of the latest inspection, in milliseconds since the Unix epoch.
     began_ms: u64,
     /// Critical findings of the latest inspection, one per subject.
@@ -36,23 +50,37 @@ impl Inspections {
             return &[];
         }
         if let Some(ended) = self.running.take_if(|task| task.is_finished())
-            && let Ok(Some(found)) = ended.await
+            && let Ok(inspected) = ended.await
         {
-            self.record(found);
+            self.duration_ms = inspected.duration_ms;
+            if let Some(findings) = inspected.findings {
+                self.record(findings);
+            }
+            // An inspection that has timed out would do so on the other proxies too.
+            if let Some(poll) = &mut self.poll {
+                poll.record(SharedPoll::ANY_EPOCH, self.found.is_empty());
+            }
         }
+        let peers = &cluster.proxies.0;
+        let interval_ms = config.inspect_minutes * 60_000;
         let pause_ms = if self.found.is_empty() {
-            config.inspect_minutes * 60_000
+            interval_ms
         } else {
-            config.pending_period_s.get() * 1_000
+            let paced_ms = self.duration_ms * BUSY_DIVISOR * peers.cached_proxies().len() as u64;
+            let pending_ms = config.pending_period_s.get() * 1_000;
+            pending_ms.max(paced_ms.min(interval_ms))
         };
         if self.running.is_none() && now_ms >= self.began_ms + pause_ms {
             self.began_ms = now_ms;
-            let cluster = cluster.clone();
-            self.running = Some(tokio::task::spawn_local(async move {
-                let inspected =
-                    tokio::time::timeout(INSPECTION_TIMEOUT, inspection::inspect(&cluster));
-                inspected.await.ok().map(|report| report.findings)
-            }));
+            let poll = self.poll.get_or_insert_with(|| {
+                let interval = Duration::from_millis(interval_ms);
+                peers
+                    .shared_poll(PollTask::Inspection, interval)
+                    .skipping_first()
+            });
+            if !poll.can_skip(SharedPoll::ANY_EPOCH).await {
+                self.running = Some(tokio::task::spawn_local(inspect(cluster.clone())));
+            }
         }
         &self.persistent
     }
@@ -70,6 +98,15 @@ impl Inspections {
         let lasts = |f: &&Finding| before.iter().any(|b| b.subject == f.subject);
         self.persistent = found.iter().filter(lasts).cloned().collect();
         self.found = found;
+    }
+}
+
+async fn inspect(cluster: Arc<Cluster>) -> Inspected {
+    let began = Instant::now();
+    let report = tokio::time::timeout(INSPECTION_TIMEOUT, inspection::inspect(&cluster)).await;
+    Inspected {
+        findings: report.ok().map(|report| report.findings),
+        duration_ms: began.elapsed().as_millis() as u64,
     }
 }
 

@@ -8,6 +8,7 @@ use crate::server::Liveness;
 use crate::topology::SyncPoint;
 use catalog::{Catalog, Instance, InstanceId, Shard};
 use futures_util::future::join_all;
+use shard::HealthStatus;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,8 +19,24 @@ use tokio::time::timeout;
 pub(super) const STEADY_AFTER: Duration = Duration::from_secs(1);
 /// The pause between the leader's rounds, which find changed settings and stalled commits.
 const LEADER_PAUSE: Duration = Duration::from_millis(1_250);
-/// The pause between the rounds of other proxies, which only report those.
-const OBSERVER_PAUSE: Duration = Duration::from_secs(30);
+/// The pause between the rounds of the oldest proxy, which sends the alerts about those.
+const ALERTING_PAUSE: Duration = Duration::from_secs(30);
+/// The pause between the rounds of other proxies, which only display those.
+const OBSERVER_PAUSE: Duration = Duration::from_secs(60);
+/// The leader pings the primary once between two rounds. The replicas reveal a crash sooner.
+const PING_AFTER: Duration = Duration::from_millis(700);
+/// How often other proxies check the replicas within `failover_after_ms`, to notice that they are cut off.
+const OBSERVER_CHECKS: u32 = 3;
+/// The longest interval between those checks.
+const OBSERVER_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// What a liveness check asks of the primary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PrimaryCheck {
+    Nothing,
+    Ping,
+    Position,
+}
 
 /// Returns true if all instances work, and no failure timer runs.
 pub(super) fn is_in_order(set: &ReplicaSet<'_>) -> bool {
@@ -48,11 +65,17 @@ impl ShardMonitor {
         let began = Instant::now();
         let policy = FailoverPolicy::of(catalog);
         let is_responsible = catalog.failover_leader == 0 || self.monitor.leader(catalog).is_some();
-        let mut pause = if is_responsible && shard.is_managed() {
+        let is_leading = is_responsible && shard.is_managed();
+        let mut pause = if is_leading {
             LEADER_PAUSE
+        } else if self.monitor.peers.polling_proxy().is_none() {
+            ALERTING_PAUSE
         } else {
             OBSERVER_PAUSE
         };
+        let observer_interval = OBSERVER_INTERVAL_MAX.min(policy.failed_after / OBSERVER_CHECKS);
+        let mut checked = began;
+        let mut pinged = began;
         let has_changed = |now: &Arc<Catalog>| {
             !std::ptr::eq(Arc::as_ptr(now), catalog)
                 && (now.failover_leader != catalog.failover_leader
@@ -69,15 +92,30 @@ impl ShardMonitor {
             {
                 return;
             }
+            if self.fails_health_check(shard) {
+                break;
+            }
+            let check = if self.monitor.topology.are_positions_tracked(self.id) {
+                PrimaryCheck::Position
+            } else if is_leading && pinged.elapsed() >= PING_AFTER {
+                pinged = Instant::now();
+                PrimaryCheck::Ping
+            } else if is_leading || checked.elapsed() >= observer_interval {
+                PrimaryCheck::Nothing
+            } else {
+                continue;
+            };
             let epoch = updates.borrow().epoch;
             let point = SyncPoint {
                 at: Instant::now(),
                 epoch,
             };
-            let Some(found) = self.check_liveness(shard, point.at).await else {
+            let Some(found) = self.check_liveness(shard, check, point.at).await else {
                 break;
             };
+            checked = point.at;
             self.last_contact = point.at;
+            self.term_verified_at = point.at;
             supervisor::succeeded();
             // Lag is measured by rounds.
             if found.values().any(|liveness| liveness.is_lagging) {
@@ -91,15 +129,25 @@ impl ShardMonitor {
         self.in_order_since = None;
     }
 
+    fn fails_health_check(&self, shard: &Shard) -> bool {
+        let handles = self.monitor.shards.all();
+        let handle = handles.get(&shard.name);
+        handle.is_some_and(|handle| handle.health.status() != HealthStatus::Up)
+    }
+
     /// Returns `None` unless all instances pass.
     async fn check_liveness(
         &mut self,
         shard: &Shard,
+        check: PrimaryCheck,
         began: Instant,
     ) -> Option<BTreeMap<InstanceId, Liveness>> {
-        let with_position = self.monitor.topology.are_positions_tracked(self.id);
+        let with_position = check == PrimaryCheck::Position;
         let checks = self.links.iter_mut().map(async |(id, link)| {
             let is_replica = *id != shard.primary().id;
+            if !is_replica && check == PrimaryCheck::Nothing {
+                return (*id, Some(Liveness::default()));
+            }
             (*id, link.check_liveness(is_replica, with_position).await)
         });
         let results = join_all(checks).await;

@@ -12,6 +12,12 @@ pub enum PollTask {
     UndoSweep,
     /// The scan for missing and orphaned accounts.
     Accounts,
+    /// The renewal of all undo logs.
+    UndoRenewal,
+    /// The schema drift check.
+    SchemaDrift,
+    /// The inspection that raises alerts.
+    Inspection,
 }
 
 /// Asks whether a proxy's latest poll makes the caller's unnecessary.

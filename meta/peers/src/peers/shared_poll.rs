@@ -8,10 +8,13 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The longest time for which a frozen proxy delays another's poll.
-const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
-/// Maximum number of polls that a proxy skips in a row.
-const SKIPS_MAX: u32 = 100;
+/// A frozen proxy delays another's poll by this fraction (1/n) of the interval, within the bounds below.
+const REPLY_DIVISOR: u32 = 20;
+const REPLY_TIMEOUT_MIN: Duration = Duration::from_millis(250);
+const REPLY_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// A proxy polls for itself after this many intervals, or after `TRUSTED_MIN` if that is longer.
+const TRUSTED_INTERVALS: u32 = 100;
+const TRUSTED_MIN: Duration = Duration::from_secs(600);
 
 /// A poll that reached every shard and found nothing that concerns other proxies.
 pub(super) struct CleanPoll {
@@ -23,7 +26,7 @@ pub(super) struct CleanPoll {
 impl CleanPoll {
     fn covers(&self, request: PollRequest, now: Instant) -> bool {
         // The next poll gets half an interval to finish.
-        now.duration_since(self.ended) < self.interval * 3 / 2
+        now.duration_since(self.ended) < self.interval.saturating_mul(3) / 2
             && self.interval <= request.interval
             && self.epoch >= request.epoch
     }
@@ -34,25 +37,39 @@ pub struct SharedPoll {
     peers: Peers,
     task: PollTask,
     interval: Duration,
-    skips_left: u32,
+    /// Since when polls may be skipped; `None` if this proxy must run the next one.
+    trusting_since: Option<Instant>,
 }
 
 impl SharedPoll {
+    /// The epoch for a check that may lag the catalog, so that a change does not make all proxies run it.
+    pub const ANY_EPOCH: u64 = 0;
+
+    /// Allows the first poll to be skipped too, for a check that is too expensive for every start.
+    pub fn skipping_first(mut self) -> Self {
+        self.trusting_since = Some(Instant::now());
+        self
+    }
+
     /// Returns true if the poll that is due can be skipped. `epoch` is that of the current catalog.
     pub async fn can_skip(&mut self, epoch: u64) -> bool {
-        let own = self.peers.me().registered().incarnation;
-        let proxies = self.peers.cached_proxies();
-        let oldest = proxies.iter().map(|proxy| proxy.incarnation).min();
-        let Some(oldest) = oldest.filter(|oldest| *oldest < own && self.skips_left > 0) else {
+        let trusted = self
+            .interval
+            .saturating_mul(TRUSTED_INTERVALS)
+            .max(TRUSTED_MIN);
+        let is_trusting = self
+            .trusting_since
+            .is_some_and(|since| since.elapsed() < trusted);
+        let Some(oldest) = self.peers.polling_proxy().filter(|_| is_trusting) else {
             return false;
         };
-        self.skips_left -= 1;
         let request = PollRequest {
             task: self.task,
             interval: self.interval,
             epoch,
         };
-        let reply = tokio::time::timeout(REPLY_TIMEOUT, self.peers.call(oldest, request)).await;
+        let limit = (self.interval / REPLY_DIVISOR).clamp(REPLY_TIMEOUT_MIN, REPLY_TIMEOUT_MAX);
+        let reply = tokio::time::timeout(limit, self.peers.call(oldest, request)).await;
         matches!(reply, Ok(Some(outcome)) if outcome.result == Ok(true))
     }
 
@@ -67,22 +84,30 @@ impl SharedPoll {
                 ended: Instant::now(),
             };
             polls.insert(self.task, poll);
-            self.skips_left = SKIPS_MAX;
+            self.trusting_since = Some(Instant::now());
         } else {
             polls.remove(&self.task);
-            self.skips_left = 0;
+            self.trusting_since = None;
         }
     }
 }
 
 impl Peers {
+    /// Returns the incarnation of the oldest proxy, or `None` if no known proxy is older than this one.
+    pub fn polling_proxy(&self) -> Option<u64> {
+        let own = self.me().registered().incarnation;
+        let proxies = self.cached_proxies();
+        let oldest = proxies.iter().map(|proxy| proxy.incarnation).min();
+        oldest.filter(|oldest| *oldest < own)
+    }
+
     /// Joins a check that this proxy wants to be run once per `interval`.
     pub fn shared_poll(&self, task: PollTask, interval: Duration) -> SharedPoll {
         SharedPoll {
             peers: self.clone(),
             task,
             interval,
-            skips_left: 0,
+            trusting_since: None,
         }
     }
 
