@@ -141,7 +141,7 @@ async fn a_replica_that_lags_is_refused_unless_forced() {
     )
     .await;
     let checks =
-        "SELECT COUNT(*) >= 2 FROM mysql.general_log WHERE argument LIKE 'SELECT @@global.gtid%'";
+        "SELECT COUNT(*) >= 2 FROM mysql.general_log WHERE argument LIKE 'SELECT VERSION()%gtid%'";
     wait_for(primary, checks, 1).await;
     bed.cluster.kill_shard("s1");
     is_refused(&bed);
