@@ -49,7 +49,7 @@ pub(crate) struct SemiSyncState {
     is_suspect: AtomicBool,
     /// True if an OK was trusted since the last check.
     is_relied_on: AtomicBool,
-    /// The duration of the faster of the last two checks, in microseconds.
+    /// The duration of the fastest recent check, in microseconds.
     round_trip_us: AtomicU64,
     /// The arrival of the latest response that has asked for a check.
     wanted_after: watch::Sender<Option<Instant>>,
@@ -130,7 +130,8 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         covered: None,
         stall: None,
     };
-    let mut last_duration = Duration::ZERO;
+    // Several, so that a busy server is not taken for a distant one.
+    let mut durations = [Duration::ZERO; 4];
     let mut poll_until = Instant::now();
     while health.strong_count() > 0 && !login.term.has_ended() {
         let began = Instant::now();
@@ -139,9 +140,9 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
             tracing::debug!(shard = %login.shard, %error, "cannot check semi-sync");
             "the primary is shutting down, being replaced or unreachable"
         });
-        let duration = began.elapsed();
-        state.set_round_trip(duration.min(last_duration));
-        last_duration = duration;
+        durations.rotate_right(1);
+        durations[0] = began.elapsed();
+        state.set_round_trip(durations.into_iter().min().unwrap_or_default());
         state
             .last_check
             .send_replace(Some(Check { began, verdict }));

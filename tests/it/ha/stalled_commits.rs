@@ -1,6 +1,7 @@
 //! Commits that wait for a replica's acknowledgement.
 
 use crate::harness::cluster::{Cluster, connect};
+use crate::harness::replica::position;
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::shardctl::json;
 use mysql_async::Conn;
@@ -39,6 +40,13 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
         assert!(sent.unwrap().success());
     };
     let mut primary = connect(cluster.shard_port).await;
+    // The proxy repeats its grants after CREATE DATABASE. A waiting GRANT blocks all statements.
+    eventually("nothing else writes", async || {
+        let before = position(&mut primary).await;
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        position(&mut primary).await == before
+    })
+    .await;
     let mut number = async |sql: &str| primary.query_first::<u64, _>(sql).await.unwrap().unwrap();
     let signals = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS \
         WHERE VARIABLE_NAME = 'COM_SIGNAL'";
@@ -55,6 +63,8 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
     eventually("the KILL reaches the primary", has_arrived).await;
     let visible = number("SELECT COUNT(*) FROM d.t").await;
 
+    // An OK within 100 ms may be trusted, as docs/decisions/high-availability.md explains.
+    tokio::time::sleep(Duration::from_millis(100)).await;
     // A KILL on the server itself does complete the commit, so the proxy holds back the OK.
     let thread = number(&waiting.replace("COUNT(*)", "IFNULL(MAX(ID), 0)")).await;
     let mut operator = connect(cluster.shard_port).await;
