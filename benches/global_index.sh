@@ -2,11 +2,14 @@
 # Measures the CPU time of the proxy and three shards per INSERT, with and without a global unique index, for
 # single rows and batches of 100. Each ratio is the median of three alternating rounds.
 #
-#   benches/global_index.sh [BINARY [SECONDS]]
+#   [BIN=target/release] benches/global_index.sh [SECONDS]
 #
 # Needs: mariadb-server, sysbench. Everything on loopback.
 set -euo pipefail
-bin=${1:-target/release/shardwright} seconds=${2:-4} lua=$(dirname "$0")/global_index.lua dir=$(mktemp -d)
+bin=${BIN:-target/release}/shardwright
+seconds=${1:-4}
+lua=$(dirname "$0")/global_index.lua
+dir=$(mktemp -d)
 port=25307
 trap '"$bin" quickstart --stop --dir "$dir" >/dev/null || true; rm -rf "$dir"' EXIT
 "$bin" quickstart --shards 3 --dir "$dir" --mysql-port $port --admin-port $((port + 1)) --no-demo --detach >/dev/null

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Compares the insert rate of ordered ids with that of AUTO_INCREMENT PER PROXY. 32 clients are spread over
-# two proxies. The target is 0.85x. SHARDWRIGHT names another binary than the release build.
+# two proxies. The target is 0.85x.
 #
-#   benches/ordered_ids.sh [rounds, default 5] [seconds per run, default 5]
+#   [BIN=target/release] benches/ordered_ids.sh [rounds, default 5] [seconds per run, default 5]
 set -euo pipefail
 rounds=${1:-5} seconds=${2:-5}
 cd "$(dirname "$0")/.."
-bin=${SHARDWRIGHT:-$PWD/target/release/shardwright}
+bin=$(realpath "${BIN:-target/release}")/shardwright
 dir=$(mktemp -d)
 first=23907 second=23908 pid=
 stop() {

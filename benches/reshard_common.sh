@@ -1,4 +1,4 @@
-# Helpers for benches/reshard.sh, grow.sh, scale.sh, proxies.sh and replicas.sh, which set $port and $admin and source this file.
+# Helpers for benches/reshard.sh, grow.sh, proxies.sh and replicas.sh, which set $port and $admin and source this file.
 cd "$(dirname "$0")/.."
 bin=$(realpath "${BIN:-target/release}")
 dir=$(mktemp -d)
