@@ -70,6 +70,7 @@ reshard        resharding under unpaced load and 20 rounds of faults
 failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 self-healing   40 random faults on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
+large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
@@ -97,6 +98,9 @@ soak_part() {
     failover-mysql) THREADS=${THREADS:-1} SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
     self-healing)
       run "$1" "--test it" ha::faults::random_faults --show-output && on_mysql 8.4 mysql::faults --show-output ;;
+    large-cluster)
+      make install-test-tools && cargo build --profile quickstart &&
+        tests/large_cluster.py "$target/quickstart" ;;
     backup)
       make install-backup-tools || return
       [ -x "$target/minio/bin/minio" ] ||
