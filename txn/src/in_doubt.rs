@@ -4,6 +4,7 @@
 use crate::recovery::Decision;
 use crate::{Gid, Xid, recovery_service};
 use catalog::{Catalog, ShardId};
+use futures_util::future::join_all;
 use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardDirectory, ShardHandle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,6 +25,13 @@ impl<'a> ShardConnections<'a> {
             catalog,
             conns: BTreeMap::new(),
         }
+    }
+
+    /// Moves a shard's connection to a set of its own, which can be used concurrently with others.
+    fn split_off(&mut self, shard: ShardId) -> Self {
+        let mut part = Self::new(self.directory, self.catalog);
+        part.conns.extend(self.conns.remove_entry(&shard));
+        part
     }
 
     fn handle(&self, shard: ShardId) -> Result<ShardHandle, String> {
@@ -133,8 +141,15 @@ pub struct InDoubtList {
 /// Lists all in-doubt branches. A branch is in doubt only briefly, unless its proxy or coordinator is gone.
 pub async fn list(servers: &mut ShardConnections<'_>) -> InDoubtList {
     let (mut branches, mut unreachable) = (Vec::new(), Vec::new());
-    for shard in servers.catalog.shard_ids() {
-        match branches_on(servers, shard).await {
+    let shards = servers.catalog.shard_ids();
+    let mut parts = Vec::from_iter(shards.iter().map(|shard| servers.split_off(*shard)));
+    let listings = parts.iter_mut().zip(&shards);
+    let listed = join_all(listings.map(|(part, shard)| branches_on(part, *shard))).await;
+    servers
+        .conns
+        .extend(parts.into_iter().flat_map(|part| part.conns));
+    for (shard, listed) in shards.into_iter().zip(listed) {
+        match listed {
             Ok(found) => branches.extend(found),
             Err(why) => unreachable.push((shard, why)),
         }

@@ -9,6 +9,7 @@ use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
+use futures_util::future::join_all;
 use meta_client::MetaService;
 use peers::Peers;
 use peers::call::PollTask;
@@ -260,13 +261,24 @@ impl RecoveryService {
         began: Instant,
     ) -> BTreeSet<ShardId> {
         let mut unlisted = BTreeSet::new();
-        for shard in catalog.shard_ids() {
-            let listed = match self.conn(catalog, conns, shard).await {
-                Some(conn) => list(conn, shard).await,
-                None => {
-                    unlisted.insert(shard);
-                    continue;
-                }
+        let shards = catalog.shard_ids();
+        let listings = shards.iter().map(|&shard| {
+            let mut own = Conns::default();
+            own.0.extend(conns.0.remove_entry(&shard));
+            async move {
+                let listed = match self.conn(catalog, &mut own, shard).await {
+                    Some(conn) => Some(list(conn, shard).await),
+                    None => None,
+                };
+                (own.0, listed)
+            }
+        });
+        let listings = join_all(listings).await;
+        for (shard, (conn, listed)) in shards.into_iter().zip(listings) {
+            conns.0.extend(conn);
+            let Some(listed) = listed else {
+                unlisted.insert(shard);
+                continue;
             };
             match listed {
                 Ok((mut xids, provisional)) => {

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 /// Timeout for inspecting one server.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many shards start-up and the inspection work on at once.
+pub(crate) const CONCURRENT_SHARDS_MAX: usize = 8;
 
 /// Opens a dedicated connection outside the pools.
 pub(crate) async fn connect(login: &Login) -> Result<ServerConn, ShardError> {

@@ -1,8 +1,11 @@
 //! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
 
-use crate::connection::{PROBE_TIMEOUT, connect};
+use crate::connection::{CONCURRENT_SHARDS_MAX, PROBE_TIMEOUT, connect};
+use crate::shard_tables::ShardTables;
 use crate::{Cluster, certificates, drift, instances, probe};
 use admin_types::report::{Finding, Report, Severity};
+use catalog::{Catalog, Shard};
+use futures_util::{StreamExt, stream};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,36 +70,61 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     Report::new(out)
 }
 
+/// What the inspection has found on one shard.
+#[derive(Default)]
+struct InspectedShard {
+    findings: Vec<Finding>,
+    /// The version of a MariaDB or MySQL server.
+    version: Option<String>,
+    tables: Option<ShardTables>,
+}
+
+async fn inspect_shard(cluster: &Cluster, catalog: &Catalog, shard: &Shard) -> InspectedShard {
+    let mut found = InspectedShard::default();
+    let out = &mut found.findings;
+    let subject = format!("shard {}", shard.name);
+    let handles = cluster.shards.all();
+    let Some(handle) = handles.get(&shard.name) else {
+        let text = "the shard is in the catalog, but this proxy has no account for it";
+        let advice = "add a [[shards]] entry or [new_shards] to the configuration";
+        out.push(Finding::new(Severity::Critical, subject, text, advice));
+        return found;
+    };
+    let login = handle.privileged_login();
+    if let Some(servers) = &shard.postgres {
+        out.extend(crate::postgres::inspect(cluster, shard, servers).await);
+        found.tables = drift::read(login, catalog).await.ok();
+        return found;
+    }
+    out.extend(probe::inspect(&subject, login).await);
+    out.extend(instances::inspect_problems(cluster, shard));
+    found.version = Some(handle.health.detail().version);
+    // An unresponsive server has already been reported above.
+    found.tables = drift::read(login, catalog).await.ok();
+    if found.tables.is_some() {
+        out.extend(instances::inspect_servers(cluster, shard).await);
+        out.extend(undo_triggers(&subject, login).await);
+    }
+    found
+}
+
 async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     let catalog = cluster.catalog();
-    let handles = cluster.shards.all();
-    let (mut tables, mut versions) = (BTreeMap::new(), BTreeMap::new());
-    for s in catalog.shards.values() {
-        let subject = format!("shard {}", s.name);
-        let Some(handle) = handles.get(&s.name) else {
-            let text = "the shard is in the catalog, but this proxy has no account for it";
-            let advice = "add a [[shards]] entry or [new_shards] to the configuration";
-            out.push(Finding::new(Severity::Critical, subject, text, advice));
-            continue;
-        };
-        if let Some(servers) = &s.postgres {
-            out.extend(crate::postgres::inspect(cluster, s, servers).await);
-            let found = drift::read(handle.privileged_login(), &catalog).await;
-            tables.extend(found.ok().map(|found| (s.id, found)));
-            continue;
-        }
-        out.extend(probe::inspect(&subject, handle.privileged_login()).await);
-        out.extend(instances::inspect_problems(cluster, s));
-        let version = handle.health.detail().version;
-        versions
-            .entry(version)
-            .or_insert_with(Vec::new)
-            .push(s.name.clone());
-        // An unresponsive server has already been reported above.
-        if let Ok(found) = drift::read(handle.privileged_login(), &catalog).await {
-            tables.insert(s.id, found);
-            out.extend(instances::inspect_servers(cluster, s).await);
-            out.extend(undo_triggers(&subject, handle.privileged_login()).await);
+    let inspected: Vec<InspectedShard> = stream::iter(catalog.shards.values())
+        .map(|shard| inspect_shard(cluster, &catalog, shard))
+        .buffered(CONCURRENT_SHARDS_MAX)
+        .collect()
+        .await;
+    let mut tables = BTreeMap::new();
+    let mut versions: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (shard, found) in catalog.shards.values().zip(inspected) {
+        out.extend(found.findings);
+        tables.extend(found.tables.map(|definitions| (shard.id, definitions)));
+        if let Some(version) = found.version {
+            versions
+                .entry(version)
+                .or_default()
+                .push(shard.name.clone());
         }
     }
     if versions.len() > 1 {

@@ -2,6 +2,7 @@
 //! catalog changes.
 
 use crate::accounts::OwnAccounts;
+use crate::connection::CONCURRENT_SHARDS_MAX;
 use crate::postgres::Logins;
 use crate::{
     Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, external_servers,
@@ -9,11 +10,13 @@ use crate::{
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
+use futures_util::{StreamExt, stream};
 use meta::Service;
 use meta_client::{MetaError, MetaService};
 use shard::account::ManagementConn;
 use shard::{
-    HealthTiming, InstanceHealth, PrimaryTerm, ServerKind, ShardDirectory, ShardHandle, Timeouts,
+    HealthStatus, HealthTiming, InstanceHealth, PrimaryTerm, ServerKind, ShardDirectory,
+    ShardHandle, Timeouts,
 };
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -244,15 +247,27 @@ pub async fn open(
         if let Some(manager) = &handle.manager {
             check_ownership(manager, &catalog).await?;
         }
-        prepare_account(&handle, own, service).await;
         shards.insert(s.name.clone(), handle);
     }
+    stream::iter(shards.values())
+        .for_each_concurrent(CONCURRENT_SHARDS_MAX, |handle| {
+            prepare_account(handle, own, service)
+        })
+        .await;
     let kind = initial_server_kind(&*meta, &shards).await;
-    for s in configured {
-        if let Some(handle) = shards.get(&s.name) {
-            watch_health(handle, &kind, timing.health).await;
+    let mut handles = configured.iter().filter_map(|s| shards.get(&s.name));
+    // The others are compared with the first server that is admitted, so that one must not depend on timing.
+    for handle in handles.by_ref() {
+        watch_health(handle, &kind, timing.health).await;
+        if handle.health.known().is_some() && handle.health.status() == HealthStatus::Up {
+            break;
         }
     }
+    stream::iter(handles)
+        .for_each_concurrent(CONCURRENT_SHARDS_MAX, |handle| {
+            watch_health(handle, &kind, timing.health)
+        })
+        .await;
     let directory = ShardDirectory::new(shards, kind, own.book.clone());
     Ok((directory, deferred))
 }

@@ -14,7 +14,7 @@ use peers::SharedPoll;
 use peers::call::PollTask;
 use router::plan::ddl::steps::shards_of;
 use shard::{ServerConn, ShardError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use txn::undo::policy::is_set_up_ahead;
 use txn::undo::retention::{renew_all, trust_period};
@@ -113,8 +113,19 @@ impl Worker {
         if !is_set_up_ahead(catalog, self.flavor.get()) {
             return true;
         }
-        let shards = catalog.native_shards().into_iter();
-        let passes = shards.map(|shard| self.prepare_shard(catalog, shard, tables, pass));
+        let mut by_shard: BTreeMap<ShardId, Vec<&TableName>> = BTreeMap::new();
+        for table in tables {
+            if table.is_view() || !is_stable(catalog, &table.name) {
+                continue;
+            }
+            for shard in shards_of(catalog, table) {
+                by_shard.entry(shard).or_default().push(&table.name);
+            }
+        }
+        let passes = catalog.native_shards().into_iter().map(|shard| {
+            let tables = by_shard.remove(&shard).unwrap_or_default();
+            self.prepare_shard(catalog, shard, tables, pass)
+        });
         let mut is_complete = true;
         for done in join_all(passes).await {
             is_complete &= done.unwrap_or_else(|error| {
@@ -129,19 +140,15 @@ impl Worker {
         &self,
         catalog: &Catalog,
         shard: ShardId,
-        tables: &[&Table],
+        mut tables: Vec<&TableName>,
         pass: Pass,
     ) -> Result<bool, ShardError> {
-        let is_wanted = |table: &Table| {
-            let cached = self.cached_undo_log(shard, &table.name);
+        tables.retain(|table| {
+            let cached = self.cached_undo_log(shard, table);
             cached.is_none_or(|found| pass == Pass::Restore && !found.is_complete())
-                && !table.is_view()
-                && shards_of(catalog, table).contains(&shard)
-                && is_stable(catalog, &table.name)
-        };
+        });
         let must_renew = pass == Pass::Renew && !catalog.tables.is_empty();
-        let tables = tables.iter().filter(|table| is_wanted(table));
-        let mut tables = Vec::from_iter(tables.map(|table| table.name.clone()));
+        let mut tables = Vec::from_iter(tables.into_iter().cloned());
         if tables.is_empty() && !must_renew {
             return Ok(true);
         }

@@ -53,6 +53,7 @@ pub(super) type UndoReader = Option<(u64, ServerConn)>;
 /// The undo logs that a worker has checked, and that no catalog change has affected since.
 #[derive(Default)]
 pub(crate) struct UndoTableCache {
+    /// Each list is sorted by shard.
     checked: RefCell<HashMap<TableName, Vec<UndoTable>>>,
     /// The connections that check and set up undo logs.
     pub(super) connections: IdleConnections,
@@ -84,13 +85,16 @@ impl UndoTableCache {
     pub(super) fn find(&self, shard: ShardId, table: &TableName) -> Option<UndoTable> {
         let checked = self.checked.borrow();
         let shards = checked.get(table)?;
-        shards.iter().find(|r| r.shard == shard).copied()
+        let position = shards.binary_search_by_key(&shard, |r| r.shard).ok()?;
+        Some(shards[position])
     }
 
     pub(super) fn put(&self, table: &TableName, found: UndoTable) {
         let mut checked = self.checked.borrow_mut();
         let shards = checked.entry(table.clone()).or_default();
-        shards.retain(|r| r.shard != found.shard);
-        shards.push(found);
+        match shards.binary_search_by_key(&found.shard, |r| r.shard) {
+            Ok(position) => shards[position] = found,
+            Err(position) => shards.insert(position, found),
+        }
     }
 }

@@ -2,12 +2,15 @@
 
 use super::own_accounts::{OwnAccounts, SHARD_TIMEOUT};
 use crate::Cluster;
+use catalog::State;
+use meta_client::ProxyView;
 use peers::SharedPoll;
 use peers::call::PollTask;
 use shard::account::{AccountName, ManagementConn};
 use shard::{HealthStatus, Login, ShardError};
 use std::collections::HashMap;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// Interval between scans.
 pub(super) const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
@@ -46,6 +49,7 @@ impl Cleanup {
         let handles = cluster.shards.all();
         self.shards.retain(|name, _| handles.contains_key(name));
         self.unchanged_rounds = self.unchanged_rounds.saturating_add(1);
+        let registrations = Registrations::default();
         for (name, handle) in handles.iter() {
             let Some(manager) = &handle.manager else {
                 // Another proxy may have a management account for this shard.
@@ -56,7 +60,8 @@ impl Cleanup {
             if handle.health.status() != HealthStatus::Up {
                 scan.conn = None;
             }
-            match tokio::time::timeout(SHARD_TIMEOUT, scan.run(cluster, own, manager)).await {
+            let scanning = scan.run(cluster, own, manager, &registrations);
+            match tokio::time::timeout(SHARD_TIMEOUT, scanning).await {
                 Ok(Ok(true)) => continue,
                 Ok(Ok(false)) => {}
                 Ok(Err(error)) => tracing::debug!(shard = %name, %error, "account check failed"),
@@ -67,6 +72,13 @@ impl Cleanup {
         self.poll
             .record(epoch, self.unchanged_rounds >= ROUNDS_AFTER_CHANGE);
     }
+}
+
+/// What one round reads from the metadata service, once for all shards.
+#[derive(Default)]
+struct Registrations {
+    proxies: OnceCell<Vec<ProxyView>>,
+    state: OnceCell<State>,
 }
 
 /// The last scan of one shard.
@@ -85,6 +97,7 @@ impl ShardScan {
         cluster: &Cluster,
         own: &OwnAccounts,
         manager: &Login,
+        registrations: &Registrations,
     ) -> Result<bool, ShardError> {
         let mut conn = match self.conn.take() {
             Some(conn) if !conn.is_stale() && self.address == manager.address() => conn,
@@ -95,8 +108,6 @@ impl ShardScan {
             // Accounts that look orphaned there belong to the other cluster.
             return Ok(false);
         }
-        // List accounts before reading the state: a proxy registers before it creates accounts, so every live
-        // owner is in the state.
         let accounts = conn.list().await?;
         own.forget_missing(&manager.shard, &accounts);
         let mine = own.incarnation.get();
@@ -106,7 +117,15 @@ impl ShardScan {
         others.retain(|n| *n != mine);
         others.sort_unstable();
         others.dedup();
-        let all_registered = drop_departed(cluster, own, &mut conn, &manager.shard, others).await?;
+        let all_registered = drop_departed(
+            cluster,
+            own,
+            &mut conn,
+            &manager.shard,
+            others,
+            registrations,
+        )
+        .await?;
         // A restarted or newly added server lacks these values.
         conn.sync_globals(&cluster.catalog().globals).await?;
         let is_unchanged = all_registered && unused.is_empty() && accounts == self.accounts;
@@ -131,11 +150,15 @@ async fn drop_departed(
     conn: &mut ManagementConn,
     shard: &str,
     mut others: Vec<u64>,
+    registrations: &Registrations,
 ) -> Result<bool, ShardError> {
     if others.is_empty() {
         return Ok(true);
     }
-    let Ok(proxies) = cluster.meta.proxies().await else {
+    let proxies = registrations
+        .proxies
+        .get_or_try_init(|| cluster.meta.proxies());
+    let Ok(proxies) = proxies.await else {
         return Ok(false);
     };
     note_other_proxies(cluster, own);
@@ -144,10 +167,15 @@ async fn drop_departed(
     if others.is_empty() {
         return Ok(true);
     }
-    let Ok(state) = cluster.meta.state().await else {
+    let Ok(state) = registrations
+        .state
+        .get_or_try_init(|| cluster.meta.state())
+        .await
+    else {
         return Ok(false);
     };
     for n in others {
+        // A proxy that has registered since the state was read has a higher incarnation.
         let is_gone = n <= state.last_incarnation && !state.incarnations.contains_key(&n);
         if is_gone && conn.end(n).await? {
             tracing::info!(
