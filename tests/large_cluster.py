@@ -233,7 +233,8 @@ class Transfers(threading.Thread):
 def create_tables(cluster):
     options = cluster.options
     with cluster.client(database=None) as client:
-        query(client, "CREATE DATABASE bank")
+        # A replica would double the cost of creating the unsharded tables.
+        query(client, f"CREATE DATABASE bank DEFAULT SHARD {cluster.shards[-1]}")
         query(client, "USE bank")
         sharded = "SHARD BY HASH (id)"
         query(client, f"CREATE TABLE accounts (id INT PRIMARY KEY, balance INT, probes INT) {sharded}")
@@ -248,7 +249,7 @@ def create_tables(cluster):
             kind = sharded if len(times[sharded]) * count < (n + 1) * (options.sharded - 2) else single
             sql = f"CREATE TABLE t{n} (id BIGINT PRIMARY KEY, name VARCHAR(40), amount INT) {kind}"
             times[kind].append(milliseconds(query, client, sql))
-            if n % 200 == 199:
+            if n % 100 == 99:
                 latest = "; ".join(f"{kind}: {spread(taken[-9:])}" for kind, taken in times.items())
                 report(f"{n + 1} tables, ms each: {latest}")
     for kind, taken in times.items():
