@@ -19,6 +19,7 @@ use crate::worker::lock_waits::Watch;
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
+use futures_util::future::join_all;
 use shard::{BranchName, Isolation, NextTransaction, Settings, ShardCalls, ShardError, ShardPool};
 use smallvec::SmallVec;
 use std::rc::Rc;
@@ -381,6 +382,23 @@ impl Branches {
                 Ok(branch)
             }
             Err(e) => Err(self.abort(e).await),
+        }
+    }
+
+    /// Runs the prefixes of the open branches on `shards` in parallel. A prepared statement cannot share a
+    /// packet with them, and would wait for them on one shard after another.
+    pub(crate) async fn confirm_prefixes(&mut self, shards: &[ShardId]) -> Result<(), ExecError> {
+        let confirming = self
+            .list
+            .iter_mut()
+            .filter(|branch| branch.open && shards.contains(&branch.shard))
+            .filter_map(|branch| branch.idle_conn().ok())
+            .filter(|conn| conn.has_required_prefixes())
+            .map(|conn| conn.confirm());
+        let results = join_all(confirming).await;
+        match results.into_iter().find_map(Result::err) {
+            Some(error) => Err(self.abort(error).await),
+            None => Ok(()),
         }
     }
 

@@ -8,6 +8,8 @@ use std::rc::Rc;
 
 /// The assignment that stops undo logging.
 const STOP_UNDO_LOGGING: &str = "@shardwright_gid = NULL";
+/// Selects the hexadecimal ids of transactions with a provisional commit.
+pub(super) const LIST_PROVISIONAL: &str = "SELECT LOWER(HEX(gid)) FROM shardwright_sys.provisional";
 
 /// The id of a participant branch, and the mechanism by which it awaits the commit decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,8 +75,7 @@ impl ServerConn {
         if !self.engine.is_native() {
             return Ok(Vec::new());
         }
-        let sql = "SELECT LOWER(HEX(gid)) FROM shardwright_sys.provisional";
-        let rows = self.run(sql).await?.text_rows();
+        let rows = self.run(LIST_PROVISIONAL).await?.text_rows();
         let rows = rows.map_err(|e| self.broken(e))?;
         Ok(rows.into_iter().flatten().collect())
     }

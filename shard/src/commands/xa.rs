@@ -1,8 +1,9 @@
 //! Branches of distributed transactions: XA statements and the coordinator's commit decision.
 
 use super::transaction::TransactionKind;
+use super::undo_log::LIST_PROVISIONAL;
 use crate::commands::transaction::{Begin, NextTransaction};
-use crate::conn::{Effect, Section, ServerConn};
+use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
 use std::rc::Rc;
 use wire::framer::Expect;
@@ -26,6 +27,14 @@ const ROLLED_BACK: u16 = 1402;
 
 /// A row of XA RECOVER: formatID, gtrid length, and the concatenated gtrid and bqual.
 pub type PreparedBranch = [String; 3];
+
+/// The branches on a server that await a commit decision, or their cleanup after it.
+pub struct UnfinishedBranches {
+    /// The prepared XA branches.
+    pub prepared: Vec<PreparedBranch>,
+    /// The hexadecimal ids of transactions with a provisional commit.
+    pub provisional: Vec<String>,
+}
 
 impl ServerConn {
     /// Returns true if the transaction was started as a branch that can be prepared.
@@ -170,8 +179,36 @@ impl ServerConn {
 
     /// Lists all prepared XA branches on the server.
     pub async fn prepared_branches(&mut self) -> Result<Vec<PreparedBranch>, ShardError> {
-        let rows = self.run_internal("XA RECOVER").await?.text_rows();
-        let rows = rows.map_err(|e| self.broken(e))?;
+        let response = self.run_internal("XA RECOVER").await?;
+        self.decode_prepared(&response)
+    }
+
+    /// Lists the prepared and the provisional branches in one round trip. The caller bounds the wait.
+    pub async fn unfinished_branches(&mut self) -> Result<UnfinishedBranches, ShardError> {
+        if !self.engine.has_undo_log() {
+            return Ok(UnfinishedBranches {
+                prepared: self.prepared_branches().await?,
+                provisional: Vec::new(),
+            });
+        }
+        self.put_query(b"XA RECOVER").await?;
+        self.put_query(LIST_PROVISIONAL.as_bytes()).await?;
+        let prepared = self.read_result().await;
+        // The second response is pending, so a failure or cancellation must prevent reuse.
+        self.dirty = true;
+        let prepared = self.decode_prepared(&prepared?)?;
+        let rows = self.read_result().await?.text_rows();
+        Ok(UnfinishedBranches {
+            prepared,
+            provisional: rows.map_err(|e| self.broken(e))?.concat(),
+        })
+    }
+
+    fn decode_prepared(
+        &mut self,
+        response: &ServerResponse,
+    ) -> Result<Vec<PreparedBranch>, ShardError> {
+        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         let read = |row: Vec<String>| {
             let [format, first, _, data] = <[String; 4]>::try_from(row).ok()?;
             Some([format, first, data])

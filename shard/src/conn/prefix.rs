@@ -136,6 +136,11 @@ impl ServerConn {
         self.read_prefix_responses().await
     }
 
+    /// Returns true if a prepared statement would have to wait for the planned prefixes.
+    pub fn has_required_prefixes(&self) -> bool {
+        !self.planned.is_harmless()
+    }
+
     /// Confirms the planned prefixes, unless all are harmless; those are sent together with the request.
     pub(super) async fn confirm_required(&mut self) -> Result<(), ShardError> {
         if self.planned.is_harmless() {

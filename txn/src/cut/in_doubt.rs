@@ -3,13 +3,12 @@
 
 use super::connections::{IdleConns, ShardConns};
 use super::error::CutError;
-use crate::Gid;
-use crate::recovery_service::{check_term, list};
+use crate::recovery_service::check_term;
+use crate::{Gid, Xid};
 use catalog::Catalog;
 use futures_util::future::{join_all, try_join_all};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
-use std::collections::btree_map::Entry;
 
 /// Maximum number of transactions per query for decisions.
 const DECISION_BATCH_SIZE: usize = 1_000;
@@ -25,12 +24,16 @@ pub(super) struct OpenBranches {
 
 /// Lists the open branches on all shards of `conns`, in parallel.
 pub(super) async fn open_branches(conns: &mut ShardConns) -> Result<OpenBranches, CutError> {
-    let listing = conns.iter_mut().map(|(shard, conn)| list(conn, *shard));
+    let listing = conns.values_mut().map(ServerConn::unfinished_branches);
     let mut open = OpenBranches::default();
-    for (prepared, provisional) in try_join_all(listing).await? {
-        open.prepared.extend(prepared.iter().map(|xid| xid.gid));
-        open.provisional
-            .extend(provisional.iter().map(|(xid, _)| xid.gid));
+    for listed in try_join_all(listing).await? {
+        for [format, length, data] in &listed.prepared {
+            let xid = Xid::read(format, length, data);
+            open.prepared.extend(xid.map(|xid| xid.gid));
+        }
+        for gid in &listed.provisional {
+            open.provisional.extend(gid.parse::<Gid>().ok());
+        }
     }
     Ok(open)
 }
@@ -44,13 +47,12 @@ pub(super) async fn remove_confirmed(
     committed: bool,
 ) {
     let coordinators: BTreeSet<_> = gids.iter().map(Gid::coordinator).collect();
-    for shard in coordinators {
-        if let Entry::Vacant(missing) = conns.entry(shard)
-            && let Ok(conn) = idle.take(catalog, shard).await
-        {
-            missing.insert(conn);
-        }
-    }
+    let connecting = coordinators
+        .into_iter()
+        .filter(|shard| !conns.contains_key(shard))
+        .map(|shard| async move { Some((shard, idle.take(catalog, shard).await.ok()?)) });
+    let connected = join_all(connecting).await;
+    conns.extend(connected.into_iter().flatten());
     let queries = conns.iter_mut().map(|(shard, conn)| {
         let is_decided_here =
             |gid: &Gid| gid.coordinator() == *shard && check_term(conn, *gid).is_ok();

@@ -324,6 +324,15 @@ pub(crate) async fn acquire_all(
     cancellable(worker, &s.io, &client.info, acquiring).await?
 }
 
+/// Begins the acquired branches on `shards` in parallel, before a prepared statement is sent to each.
+pub(crate) async fn begin_all(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    if shards.len() < 2 || !s.branches.in_transaction() {
+        return Ok(());
+    }
+    let confirming = Box::pin(s.branches.confirm_prefixes(shards));
+    cancellable(&s.worker, &s.io, &s.client.info, confirming).await?
+}
+
 /// Queues a request on a shard's connection, with NOW() fixed to `time` if given. KILL and a client
 /// disconnect cancel the wait for a connection. The inner error is a failed prepare, meant for the client.
 pub(crate) async fn send(

@@ -49,6 +49,11 @@ pub(crate) struct Execute {
 }
 
 impl Request {
+    /// Returns true for the execution of a prepared statement.
+    pub(crate) fn is_prepared(&self) -> bool {
+        !matches!(self, Request::Query(_))
+    }
+
     /// Queues the request on a connection, after the statements planned there. The inner error is a failed
     /// prepare, meant for the client.
     pub(crate) async fn queue(

@@ -126,6 +126,9 @@ pub(crate) async fn send(
     let request = leased::request(s, run);
     let flags = run.plan.flags;
     leased::acquire_all(s, shards, flags).await?;
+    if request.is_prepared() {
+        leased::begin_all(s, shards).await?;
+    }
     let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {
         let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;

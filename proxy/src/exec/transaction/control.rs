@@ -8,6 +8,7 @@ use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::SameName;
 use errors::TransactionError;
+use futures_util::future::join_all;
 use shard::{Begin, NextTransaction, ServerConn, ShardError};
 use sql::transaction::{Completion, Transaction as Statement};
 use wire::reply::OkPacket;
@@ -115,21 +116,15 @@ fn complete(
     outcome.release = c.release;
 }
 
-/// Runs a command on each open branch. A failure aborts the transaction.
+/// Runs a command on all open branches in parallel. A failure aborts the transaction.
 async fn on_open_branches(
     s: &mut Session,
     run: impl AsyncFn(&mut ServerConn) -> Result<(), ShardError>,
 ) -> Result<(), ExecError> {
-    let mut done = Ok(());
-    for branch in s.branches.iter_mut().filter(|b| b.open) {
-        done = match branch.idle_conn() {
-            Ok(conn) => run(conn).await,
-            Err(e) => Err(e),
-        };
-        if done.is_err() {
-            break;
-        }
-    }
+    let run = &run;
+    let open = s.branches.iter_mut().filter(|b| b.open);
+    let running = open.map(|branch| async move { run(branch.idle_conn()?).await });
+    let done: Result<(), ShardError> = join_all(running).await.into_iter().collect();
     match done {
         Ok(()) => Ok(()),
         Err(e) => Err(s.branches.abort(e).await),

@@ -13,8 +13,8 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
 use router::StatementFlags;
-use shard::ShardError;
 use shard::conn::ServerResponse;
+use shard::{ServerConn, ShardError};
 use smallvec::SmallVec;
 use std::ops::Range;
 use wire::framer::Expect;
@@ -234,8 +234,7 @@ async fn send(
             let acquired = branches.acquire(worker, client, *shard, variables);
             acquired.await?;
         }
-        for (n, (shard, request)) in parts.clone().zip(&write.parts[parts.clone()]) {
-            let conn = branches.held(*shard)?.conn()?;
+        let plan = |conn: &mut ServerConn| {
             if write.flags.last_insert_id {
                 conn.plan_last_insert_id(insert_id::preset(write.flags, client.last.insert_id));
             }
@@ -244,6 +243,22 @@ async fn send(
             }
             if let Some(now) = &write.timestamp {
                 conn.plan_clock(now);
+            }
+        };
+        let requests = &write.parts[parts.clone()];
+        let plans_ahead =
+            requests.len() > 1 && requests.iter().any(|(_, request)| request.is_prepared());
+        if plans_ahead {
+            let shards = Vec::from_iter(requests.iter().map(|(shard, _)| *shard));
+            for shard in &shards {
+                plan(branches.held(*shard)?.conn()?);
+            }
+            Box::pin(branches.confirm_prefixes(&shards)).await?;
+        }
+        for (n, (shard, request)) in parts.clone().zip(requests) {
+            let conn = branches.held(*shard)?.conn()?;
+            if !plans_ahead {
+                plan(conn);
             }
             if let Err(err) = request.queue(conn).await? {
                 return Ok((n, Some(err)));

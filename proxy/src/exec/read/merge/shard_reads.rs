@@ -30,6 +30,13 @@ pub(super) async fn send(
     let flags = run.plan.flags;
     let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
     let mut streams = Streams::default();
+    let mut requests = requests.peekable();
+    if requests
+        .peek()
+        .is_some_and(|(_, request)| request.is_prepared())
+    {
+        leased::begin_all(s, &route.shards).await?;
+    }
     for (n, request) in requests {
         let shard = route.shards[n];
         let queued = leased::send(s, shard, request, (flags, time.as_deref())).await?;

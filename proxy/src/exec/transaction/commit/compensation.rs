@@ -4,6 +4,7 @@
 use crate::session::Session;
 use crate::session::branch::Branch;
 use catalog::ShardId;
+use futures_util::future::join_all;
 use std::time::{Duration, Instant};
 use txn::Gid;
 use txn::commit::BranchResponse;
@@ -21,11 +22,10 @@ pub(super) async fn undo(
     shards: &[ShardId],
 ) -> Vec<(ShardId, BranchResponse)> {
     let deadline = Instant::now() + s.worker.shared.transactions.decision_wait();
-    let mut responses = Vec::new();
-    for &shard in shards {
-        responses.push((shard, undo_with_retries(s, gid, shard, deadline).await));
-    }
-    responses
+    let undoing = shards
+        .iter()
+        .map(|&shard| async move { (shard, undo_with_retries(s, gid, shard, deadline).await) });
+    join_all(undoing).await
 }
 
 async fn undo_with_retries(

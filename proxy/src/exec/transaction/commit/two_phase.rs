@@ -8,7 +8,10 @@ use crate::session::cancellation::{cancellable, cancellable_with_grace};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use shard::{CallStep, ServerConn, ShardError};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict, Preparation};
 use txn::recovery::Decision;
@@ -185,13 +188,12 @@ async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch
         }
         Ok(())
     };
-    let all = async {
-        for branch in prepared {
-            if let Err(error) = commit(branch.shard).await {
-                tracing::debug!(%gid, %error, "failed to commit a prepared branch on a new connection");
-            }
+    let commit = &commit;
+    let all = join_all(prepared.map(|branch| async move {
+        if let Err(error) = commit(branch.shard).await {
+            tracing::debug!(%gid, %error, "failed to commit a prepared branch on a new connection");
         }
-    };
+    }));
     let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
     // However the wait ends, the transaction is committed and recovery completes it.
     let _ = cancellable_with_grace(worker, &s.io, &s.client.info, bounded).await;
@@ -208,8 +210,8 @@ async fn run_round(
     request: CommitRequest,
 ) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
     s.branches.calls.begin_step(request.step());
-    let mut responses = Vec::new();
-    let pending = send_and_collect(branches, list, request, &mut responses);
+    let mut received = BTreeMap::new();
+    let pending = send_and_collect(branches, list, request, &mut received);
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
     let waited = match request {
         CommitRequest::Prepare | CommitRequest::Confirm => {
@@ -218,11 +220,11 @@ async fn run_round(
         // A decision cannot be revoked, so KILL QUERY does not interrupt the wait.
         _ => cancellable_with_grace(worker, io, info, pending).await,
     };
-    let missing = list.iter().skip(responses.len());
-    let missing: Vec<_> = missing
-        .map(|shard| (*shard, BranchResponse::Lost(SESSION_ENDED.to_string())))
+    let lost = || BranchResponse::Lost(SESSION_ENDED.to_string());
+    let mut responses: Vec<_> = list
+        .iter()
+        .map(|shard| (*shard, received.remove(shard).unwrap_or_else(lost)))
         .collect();
-    responses.extend(missing);
     if matches!(request, CommitRequest::Prepare | CommitRequest::Confirm) {
         distrust_replaced_primaries(s, branches, &mut responses);
     }
@@ -251,12 +253,11 @@ async fn send_and_collect(
     branches: &mut [Branch],
     list: &[ShardId],
     request: CommitRequest,
-    responses: &mut Vec<(ShardId, BranchResponse)>,
+    responses: &mut BTreeMap<ShardId, BranchResponse>,
 ) {
-    let mut sent = Vec::new();
     for shard in list {
         let branch = branches.iter_mut().find(|b| b.shard == *shard);
-        sent.push(match branch.map(Branch::idle_conn) {
+        let sent = match branch.map(Branch::idle_conn) {
             // The server has closed the connection, so the request certainly has no effect.
             Some(Ok(conn)) if conn.is_stale() => {
                 Err(BranchResponse::Refused(conn.lost().to_string()))
@@ -267,16 +268,24 @@ async fn send_and_collect(
             }
             Some(Err(e)) => Err(BranchResponse::Refused(e.to_string())),
             None => Err(BranchResponse::Refused(SESSION_ENDED.to_string())),
-        });
-    }
-    for (shard, sent) in list.iter().zip(sent) {
-        let branch = branches.iter_mut().find(|b| b.shard == *shard);
-        let response = match (sent, branch.map(|b| b.lease.conn())) {
-            (Ok(()), Some(Ok(conn))) => read_response(conn, request).await,
-            (Ok(()), _) => BranchResponse::Lost(SESSION_ENDED.to_string()),
-            (Err(response), _) => response,
         };
-        responses.push((*shard, response));
+        if let Err(response) = sent {
+            responses.insert(*shard, response);
+        }
+    }
+    // Reading a response may include a semi-sync check, which takes a round trip of its own.
+    let mut reading = FuturesUnordered::new();
+    for branch in branches {
+        let shard = branch.shard;
+        if list.contains(&shard)
+            && !responses.contains_key(&shard)
+            && let Ok(conn) = branch.lease.conn()
+        {
+            reading.push(async move { (shard, read_response(conn, request).await) });
+        }
+    }
+    while let Some((shard, response)) = reading.next().await {
+        responses.insert(shard, response);
     }
 }
 
