@@ -21,6 +21,7 @@ use crate::net::NetStream;
 use crate::open_threads::OpenThread;
 use crate::pooled_threads::ThreadEntry;
 use crate::prepared::PreparedStatements;
+use crate::priority::Priority;
 use crate::read_buffer::with_scratch;
 use crate::settings::Settings;
 use crate::term::PrimaryTerm;
@@ -78,6 +79,8 @@ pub struct ServerConn {
     response_seq: u8,
     /// When the last request was queued.
     requested_at: Instant,
+    /// The priority of the next confirmation of a commit.
+    confirmation_priority: Priority,
     /// True while the server's multi-statement option is on.
     multi_statements: bool,
     /// True while SET timestamp is in effect.
@@ -244,6 +247,7 @@ impl ServerConn {
             planned: PrefixQueue::default(),
             due: PendingPrefixes::default(),
             response_seq: 1,
+            confirmation_priority: Priority::Normal,
             requested_at: Instant::now(),
             multi_statements: l.capabilities & wire::caps::CLIENT_MULTI_STATEMENTS != 0,
             clock_is_set: false,

@@ -1,6 +1,6 @@
 //! The connection pool of one worker for one shard. A connection is either leased to one session, first come
 //! first served (but see `fairness.rs`), or carries a pipeline. Pipelines have priority because each serves
-//! many sessions.
+//! many sessions, and lock holders because others may be waiting for their rows.
 
 mod fairness;
 mod lease;
@@ -15,6 +15,7 @@ use crate::latency_baseline::LatencyBaseline;
 use crate::login::Login;
 use crate::pipeline::Pipeline;
 use crate::pooled_threads::ThreadEntry;
+use crate::priority::Priority;
 use crate::profile::Profile;
 use crate::settings::Settings;
 use errors::AvailabilityError;
@@ -225,12 +226,24 @@ impl ShardPool {
         settings: &Rc<Settings>,
         database: Option<&Rc<str>>,
     ) -> Result<Lease, ShardError> {
+        self.lease_with_priority(class, settings, database, Priority::Normal)
+            .await
+    }
+
+    /// Like [`Self::lease`]. In a full pool, `priority` decides the place in the queue.
+    pub async fn lease_with_priority(
+        self: &Rc<Self>,
+        class: ConnClass,
+        settings: &Rc<Settings>,
+        database: Option<&Rc<str>>,
+        priority: Priority,
+    ) -> Result<Lease, ShardError> {
         let profile = Profile {
             class,
             settings: settings.clone(),
             database: database.cloned(),
         };
-        self.take(Purpose::Exclusive, &profile).await
+        self.take(Purpose::Exclusive, &profile, priority).await
     }
 
     /// Acquires a connection that can be switched to `profile`.
@@ -238,6 +251,7 @@ impl ShardPool {
         self: &Rc<Self>,
         purpose: Purpose,
         profile: &Profile,
+        priority: Priority,
     ) -> Result<Lease, ShardError> {
         if let Some(down) = self.down() {
             return Err(down);
@@ -245,7 +259,7 @@ impl ShardPool {
         let at_once = self.slots.borrow_mut().take_at_once(purpose, profile);
         let mut lease = match at_once {
             Some(conn) => Lease::new(self.clone(), purpose, conn),
-            None => Box::pin(self.wait(purpose, profile)).await?,
+            None => Box::pin(self.wait(purpose, profile, priority)).await?,
         };
         // The slot is now taken; the lease releases it on error or cancellation.
         if !lease.has_live(profile) {
@@ -301,6 +315,7 @@ impl ShardPool {
         self: &Rc<Self>,
         purpose: Purpose,
         profile: &Profile,
+        priority: Priority,
     ) -> Result<Lease, ShardError> {
         let (started, ended) = (Instant::now(), self.ended.get());
         let receiver = {
@@ -313,7 +328,7 @@ impl ShardPool {
             if purpose == Purpose::Exclusive && slots.has_many_waiters(waiters_max) {
                 return Err(self.exhausted(since, slots.waiting()));
             }
-            slots.enqueue(purpose, profile)
+            slots.enqueue(purpose, profile, priority, started)
         };
         self.poll_waiters();
         self.waits.set(self.waits.get() + 1);

@@ -14,6 +14,7 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
 use crate::login::Login;
+use crate::priority::Priority;
 use crate::term::{PrimaryTerm, REPLACED};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -21,7 +22,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
-use wire::framer::Expect;
 
 /// A response that takes this much longer than a check may have been waiting for a replica that is gone.
 const SLOW_RESPONSE: Duration = Duration::from_millis(50);
@@ -33,7 +33,8 @@ const PAUSE_AFTER: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval while polling pauses, which keeps the connection open.
 const PAUSED_INTERVAL: Duration = Duration::from_secs(30);
-/// The shortest interval between checks for slow responses, of which a saturated server has many.
+/// The shortest interval between checks for slow responses, of which a saturated server has many. It does
+/// not apply to lock holders, whose delays add up on a hot row.
 const SLOW_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// The shortest interval between checks, which bounds their load on the server.
 const INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -80,13 +81,17 @@ impl SemiSyncState {
     }
 
     /// Returns the verdict of a check that begins after this call. The caller bounds the wait.
-    pub(crate) async fn next_verdict(&self, requested_at: Instant) -> Result<(), &'static str> {
+    pub(crate) async fn next_verdict(
+        &self,
+        requested_at: Instant,
+        priority: Priority,
+    ) -> Result<(), &'static str> {
         let now = Instant::now();
         let mut checks = self.last_check.subscribe();
         let is_later = |check: &Option<Check>| check.as_ref().is_some_and(|c| c.began >= now);
         let last_began = checks.borrow().as_ref().map(|check| check.began);
         let due = last_began.map_or(now, |began| began + SLOW_INTERVAL_MIN);
-        if due > now && self.is_slow(requested_at) {
+        if priority == Priority::Normal && due > now && self.is_slow(requested_at) {
             let _ = tokio::time::timeout_at(due.into(), checks.wait_for(is_later)).await;
         }
         self.wanted_after.send_if_modified(|wanted| {
@@ -251,9 +256,7 @@ impl Checker<'_> {
             }
             state.set_suspect(true);
             // This waits like any commit, until the term ends. A timeout would leave server threads behind.
-            conn.query(BARRIER_WRITE.as_bytes()).await?;
-            let response = conn.read_response_within(Expect::Result, None).await?;
-            conn.check_response(response)?;
+            conn.run_unconfirmed(BARRIER_WRITE).await?;
             // If the write was not acknowledged either, the count has changed again.
             self.covered = Some(status.unacknowledged);
         }
@@ -322,6 +325,19 @@ mod tests {
         assert_eq!(Stall::after(stall, &status, later).unwrap().since, later);
         status.has_waiting_commits = false;
         assert!(Stall::after(stall, &status, later).is_none());
+    }
+
+    #[tokio::test]
+    async fn slow_lock_holder_asks_for_a_check_at_once() {
+        let state = SemiSyncState::default();
+        let requested_at = Instant::now() - SLOW_RESPONSE;
+        state.last_check.send_replace(Some(Check {
+            began: Instant::now() - INTERVAL_MIN,
+            verdict: Ok(()),
+        }));
+        let verdict = state.next_verdict(requested_at, Priority::LockHolder);
+        assert!(tokio::time::timeout(Duration::ZERO, verdict).await.is_err());
+        assert!(state.wanted_after.borrow().is_some());
     }
 
     #[tokio::test]

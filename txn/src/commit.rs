@@ -166,6 +166,15 @@ impl Commit {
         }
     }
 
+    /// Returns true if the current step prepares or commits, and rows stay locked until a later step.
+    pub fn keeps_locks(&self) -> bool {
+        match self.state {
+            State::Preparing | State::Deciding => true,
+            State::OnePhase => !self.lock_holders().is_empty(),
+            _ => false,
+        }
+    }
+
     /// Consumes the responses to the previous step and returns the next step.
     pub fn next(&mut self, responses: &[(ShardId, BranchResponse)]) -> CommitStep {
         let failed = responses.iter().find_map(|(_, response)| match response {
@@ -380,6 +389,16 @@ mod tests {
         let done = commit.next(&[(READ, Done), (WROTE, lost())]);
         let late = vec![WROTE];
         assert_eq!(done, CommitStep::Done(CommitVerdict::Committed { late }));
+    }
+
+    #[test]
+    fn locks_are_kept_until_the_decision() {
+        let (mut commit, _) = begin();
+        assert!(commit.keeps_locks());
+        commit.next(&[(WROTE, Done)]);
+        assert!(commit.keeps_locks());
+        commit.next(&[(COORDINATOR, Done)]);
+        assert!(!commit.keeps_locks());
     }
 
     #[test]

@@ -20,11 +20,14 @@ use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
-use shard::{BranchName, Isolation, NextTransaction, Settings, ShardCalls, ShardError, ShardPool};
+use shard::{
+    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool,
+};
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::TransactionMode;
+use txn::commit::BranchWork;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// ER_LOCK_DEADLOCK.
@@ -427,7 +430,18 @@ impl Branches {
             None
         };
         let database = client.database.on_servers();
-        let mut lease = pool.lease(client.class, wanted, database).await?;
+        let holds_locks = self
+            .list
+            .iter()
+            .any(|b| b.open && b.work() != BranchWork::Read);
+        let priority = if holds_locks {
+            Priority::LockHolder
+        } else {
+            Priority::Normal
+        };
+        let mut lease = pool
+            .lease_with_priority(client.class, wanted, database, priority)
+            .await?;
         if !worker.identify_servers().await {
             let shard = pool.login.shard.to_string();
             let why = "no shard has passed a health check yet".to_string();

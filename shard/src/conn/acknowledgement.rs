@@ -3,17 +3,32 @@
 use super::liveness::{WaitAborted, wait_while_live};
 use super::{ServerConn, ServerResponse};
 use crate::error::ShardError;
+use crate::priority::Priority;
 use errors::AvailabilityError;
+use wire::framer::Expect;
 
 impl ServerConn {
+    /// Keeps the next [`Self::confirm_commit`] from waiting for other commits to share its check.
+    pub fn expedite_confirmation(&mut self) {
+        self.confirmation_priority = Priority::LockHolder;
+    }
+
     /// Must follow a successful response that may report a commit, before anyone relies on it. Returns at
     /// once unless there is a reason for doubt. After an error, the outcome is unknown.
     pub async fn confirm_commit(&mut self) -> Result<(), ShardError> {
+        let priority = std::mem::take(&mut self.confirmation_priority);
         if !self.term.is_marked() || !self.term.semi_sync().doubts(self.requested_at) {
             return Ok(());
         }
         // Boxed, because this future is embedded in that of every statement.
-        Box::pin(self.wait_for_check()).await
+        Box::pin(self.wait_for_check(priority)).await
+    }
+
+    /// Like [`Self::run`], but never holds back the OK, which therefore proves no commit.
+    pub async fn run_unconfirmed(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
+        self.put_query(text.as_bytes()).await?;
+        let response = self.read_response_within(Expect::Result, None).await?;
+        self.check_response(response)
     }
 
     /// Like [`Self::run_internal`], for a write. It is confirmed even without a reason for doubt.
@@ -22,11 +37,11 @@ impl ServerConn {
         text: &str,
     ) -> Result<ServerResponse, ShardError> {
         let response = self.run_internal(text).await?;
-        self.wait_for_check().await?;
+        self.wait_for_check(Priority::Normal).await?;
         Ok(response)
     }
 
-    async fn wait_for_check(&mut self) -> Result<(), ShardError> {
+    async fn wait_for_check(&mut self, priority: Priority) -> Result<(), ShardError> {
         let term = self.term.clone();
         if !term.is_marked() || !term.semi_sync().is_checked() {
             return Ok(());
@@ -34,7 +49,7 @@ impl ServerConn {
         // A caller that is cancelled here has not processed the response.
         let was_dirty = std::mem::replace(&mut self.dirty, true);
         let limit = Some(self.timeouts.commit());
-        let verdict = term.semi_sync().next_verdict(self.requested_at);
+        let verdict = term.semi_sync().next_verdict(self.requested_at, priority);
         let why = match wait_while_live(self.liveness(), limit, verdict).await {
             Ok(Ok(())) => {
                 self.dirty = was_dirty;

@@ -5,6 +5,7 @@ use super::{Inner, Pipeline, SlotEnd};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::pool::{Lease, Purpose, ShardPool};
+use crate::priority::Priority;
 use crate::profile::Profile;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -51,7 +52,9 @@ pub(super) async fn run(
 }
 
 async fn connection(pool: &Rc<ShardPool>, profile: &Profile) -> Result<Lease, ShardError> {
-    let mut lease = pool.take(Purpose::Pipeline, profile).await?;
+    let mut lease = pool
+        .take(Purpose::Pipeline, profile, Priority::Normal)
+        .await?;
     let conn = lease.conn()?;
     conn.become_pipeline(&profile.settings, profile.database.as_ref())
         .await?;

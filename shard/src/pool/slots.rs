@@ -11,6 +11,7 @@
 use super::fairness::{Fairness, is_unused};
 use super::{Lease, PoolCounts, PoolLimits, Purpose};
 use crate::conn::ServerConn;
+use crate::priority::Priority;
 use crate::profile::Profile;
 use std::collections::VecDeque;
 use std::task::{Context, Waker};
@@ -26,6 +27,8 @@ const LOOK_AHEAD: usize = 256;
 pub(super) struct Waiter {
     sender: oneshot::Sender<Lease>,
     profile: Profile,
+    /// Until when lock holders may be queued ahead of it.
+    yields_until: Instant,
     /// True if its account had just lost a connection when it was queued.
     is_busy: bool,
     /// When it was first deferred in favour of others.
@@ -40,6 +43,8 @@ pub(super) struct Slots {
     pipelines_reserved: usize,
     pipelines_max: usize,
     waiters_max: usize,
+    /// How long a waiter lets lock holders pass, so that they cannot starve it.
+    yield_max: Duration,
     leased: usize,
     pipelines: usize,
     idle: Vec<Box<ServerConn>>,
@@ -55,6 +60,7 @@ impl Slots {
             pipelines_reserved: limits.pipelines_reserved,
             pipelines_max: limits.pipelines_max,
             waiters_max: limits.waiters_max,
+            yield_max: limits.wait / 4,
             leased: 0,
             pipelines: 0,
             idle: Vec::new(),
@@ -167,15 +173,30 @@ impl Slots {
         &mut self,
         purpose: Purpose,
         profile: &Profile,
+        priority: Priority,
+        now: Instant,
     ) -> oneshot::Receiver<Lease> {
         let (sender, receiver) = oneshot::channel();
         let waiter = Waiter {
             sender,
             profile: profile.clone(),
-            is_busy: self.fairness.is_busy(profile.class, Instant::now()),
+            is_busy: self.fairness.is_busy(profile.class, now),
+            yields_until: match priority {
+                Priority::Normal => now + self.yield_max,
+                Priority::LockHolder => now,
+            },
             deferred: None,
         };
-        self.queue(purpose).push_back(waiter);
+        let queue = self.queue(purpose);
+        let passed = match priority {
+            Priority::Normal => 0,
+            Priority::LockHolder => queue
+                .iter()
+                .rev()
+                .take_while(|w| w.yields_until > now)
+                .count(),
+        };
+        queue.insert(queue.len() - passed, waiter);
         receiver
     }
 

@@ -30,7 +30,7 @@ fn takes(slots: &mut Slots, purpose: Purpose) -> bool {
 }
 
 fn waits(slots: &mut Slots, purpose: Purpose) -> oneshot::Receiver<Lease> {
-    slots.enqueue(purpose, &profile())
+    slots.enqueue(purpose, &profile(), Priority::Normal, Instant::now())
 }
 
 #[test]
@@ -96,6 +96,25 @@ fn waiters_are_fifo_and_cancelled_ones_are_skipped() {
     drop(sender);
     assert!(second.try_recv().is_err());
     assert_eq!((s.counts().leased, s.counts().waiting), (1, 0));
+}
+
+#[test]
+fn lock_holders_pass_only_recent_waiters_without_locks() {
+    let mut s = slots(1, 0, 0);
+    assert!(takes(&mut s, Purpose::Exclusive));
+    let began = Instant::now();
+    let later = began + Duration::from_millis(500);
+    let mut enqueue = |priority, now| s.enqueue(Purpose::Exclusive, &profile(), priority, now);
+    let old = enqueue(Priority::Normal, began);
+    let recent = enqueue(Priority::Normal, later);
+    let first_holder = enqueue(Priority::LockHolder, later);
+    let second_holder = enqueue(Priority::LockHolder, later);
+    for expected in [old, first_holder, second_holder, recent] {
+        s.give_back(Purpose::Exclusive, None);
+        let (sender, ..) = s.next_served().unwrap();
+        drop(expected);
+        assert!(sender.is_closed());
+    }
 }
 
 #[test]

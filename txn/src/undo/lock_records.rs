@@ -43,7 +43,8 @@ pub(super) async fn signal_outcome(
     // With no signals, the statement serves as a keepalive.
     let all: Vec<String> = given.chain(ended).chain(["0".into()]).collect();
     for calls in all.chunks(BATCH_SIZE as usize) {
-        conn.run(&format!("DO {}", calls.join(", "))).await?;
+        conn.run_unconfirmed(&format!("DO {}", calls.join(", ")))
+            .await?;
     }
     Ok(())
 }

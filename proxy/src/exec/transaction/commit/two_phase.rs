@@ -79,6 +79,9 @@ pub(super) async fn run(
                 continue;
             }
         };
+        if commit.keeps_locks() {
+            expedite_confirmations(branches, &list);
+        }
         let (responses, ended_now) = run_round(s, branches, &list, request).await;
         ended = ended.or(ended_now);
         step = commit.next(&responses);
@@ -97,6 +100,14 @@ pub(super) async fn run(
         compensation::release_undo_log(s, gid, branches);
     }
     conclude(s, gid, verdict, ended).map(|()| is_complete)
+}
+
+fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
+    for branch in branches.iter_mut().filter(|b| list.contains(&b.shard)) {
+        if let Ok(conn) = branch.conn() {
+            conn.expedite_confirmation();
+        }
+    }
 }
 
 /// Turns the first step of a two-phase commit into a rollback if consistent snapshots would not wait for it.
