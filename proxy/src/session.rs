@@ -17,6 +17,7 @@ mod exec_error;
 pub(crate) mod global_lock_error;
 pub(crate) mod key_move_watch;
 mod lock_waits;
+pub(crate) mod locked_rows;
 mod log_records;
 pub(crate) mod long_data;
 mod measurement;

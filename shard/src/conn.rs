@@ -182,7 +182,7 @@ impl ServerConn {
     /// Reuses the stream as a fresh connection of `login`'s account (COM_CHANGE_USER). This avoids the TCP
     /// and TLS handshakes and a new server thread.
     pub(crate) async fn for_account(
-        self,
+        mut self,
         login: &Login,
         fresh: Rc<Settings>,
         prepared_max: usize,
@@ -195,6 +195,8 @@ impl ServerConn {
             drop(self);
             return Box::pin(Self::connect(login, class, fresh, prepared_max)).await;
         }
+        // The previous lease may have left a response unread.
+        self.confirm().await?;
         let earlier = LoggedIn {
             stream: self.stream,
             thread_id: self.thread_id,
@@ -305,6 +307,10 @@ impl ServerConn {
     /// Returns true if the server closed the idle connection, sent unsolicited data, or is no longer the
     /// primary.
     pub fn is_stale(&self) -> bool {
+        if !self.dirty && !self.due.is_empty() {
+            // The end of the previous lease's transaction still has a response to come.
+            return self.term.has_ended() || self.is_closed();
+        }
         let mut cx = Context::from_waker(std::task::Waker::noop());
         !self.carry.is_empty()
             || self.term.has_ended()

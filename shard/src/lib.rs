@@ -45,7 +45,7 @@ pub use commands::disk::DiskSpace;
 pub use commands::engine::EngineCommand;
 pub use commands::kill::kill_query;
 pub use commands::temporary_tables::LACKS_PRIMARY_KEY;
-pub use commands::transaction::{Begin, NextTransaction};
+pub use commands::transaction::{Begin, NextTransaction, TransactionEnd};
 pub use commands::undo_log::BranchName;
 pub use commands::warnings::Condition;
 pub use conn::{ConnClass, ServerConn, TextRow};

@@ -262,6 +262,7 @@ impl ShardPool {
             None => Box::pin(self.wait(purpose, profile, priority)).await?,
         };
         // The slot is now taken; the lease releases it on error or cancellation.
+        lease.check_release();
         if !lease.has_live(profile) {
             self.close_unused_pipelines();
             // Boxed, so that the login future does not enlarge that of every statement.

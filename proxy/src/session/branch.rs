@@ -8,7 +8,7 @@ use crate::session::transaction::OpenTransaction;
 use catalog::{Catalog, ShardId, TableName};
 use peers::call::TableBits;
 use shard::commands::status::{Scope, StatusVariables};
-use shard::{Lease, NextTransaction, ServerConn, Settings, ShardError};
+use shard::{Lease, NextTransaction, ServerConn, Settings, ShardError, TransactionEnd};
 use std::rc::Rc;
 use tokio::sync::OwnedSemaphorePermit;
 use txn::commit::BranchWork;
@@ -234,6 +234,22 @@ impl Branch {
         } else {
             BranchWork::Read
         }
+    }
+
+    /// Returns true if nothing depends on when the branch ends: it has no changes, row locks or pins.
+    pub(crate) fn can_release(&mut self) -> bool {
+        self.open
+            && self.work() == BranchWork::Read
+            && self.pins.is_empty()
+            && self.conn().is_ok_and(|conn| conn.can_end_without_waiting())
+    }
+
+    /// Ends a branch that [`Self::can_release`], and returns its connection without waiting for the server.
+    pub(crate) async fn release(mut self, end: TransactionEnd) {
+        if let Ok(conn) = self.conn() {
+            conn.end_without_waiting(end).await;
+        }
+        self.open = false;
     }
 
     /// Returns true if the shard has had another primary since the connection was opened, or was removed.

@@ -21,7 +21,7 @@ use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
 use shard::{
-    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool,
+    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool, TransactionEnd,
 };
 use smallvec::SmallVec;
 use std::rc::Rc;
@@ -271,6 +271,9 @@ impl Branches {
                 .await?;
             branch.has_locked = true;
             return Ok(branch);
+        }
+        if let Some(open) = self.transaction.open_mut() {
+            open.locked_rows.forget(self.write_set.bits);
         }
         let admitted = if worker.may_fail_over() {
             Box::pin(self.admit(worker, client, shard)).await?
@@ -572,6 +575,16 @@ impl Branches {
     pub(crate) async fn rollback_all(&mut self) {
         // Boxed to keep the future of every statement small; few get here.
         Box::pin(self.roll_back()).await;
+    }
+
+    /// Ends the branches that only hold a snapshot, without waiting. The end of the transaction must follow.
+    /// Not for use after a failed statement, whose KILL may still be on its way.
+    pub(crate) async fn release_readers(&mut self, end: TransactionEnd) {
+        self.steps.forget_branches();
+        while let Some(at) = self.list.iter_mut().position(Branch::can_release) {
+            let branch = self.list.remove(at);
+            Box::pin(branch.release(end)).await;
+        }
     }
 
     async fn roll_back(&mut self) {

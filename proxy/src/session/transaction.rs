@@ -1,5 +1,6 @@
 //! The state of a session's transaction.
 
+use super::locked_rows::LockedRows;
 use peers::call::TableBits;
 use shard::Begin;
 use txn::{Gid, TransactionMode};
@@ -19,6 +20,7 @@ pub(crate) struct OpenTransaction {
     pub is_hidden: bool,
     /// Tables in which the transaction has moved rows to other shards.
     pub moved: TableBits,
+    pub locked_rows: LockedRows,
 }
 
 impl OpenTransaction {
@@ -31,6 +33,7 @@ impl OpenTransaction {
             mode: None,
             is_hidden: false,
             moved: TableBits::default(),
+            locked_rows: LockedRows::default(),
         }
     }
 }

@@ -34,6 +34,15 @@ impl TransactionKind {
     }
 }
 
+/// How a transaction ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransactionEnd {
+    /// COMMIT.
+    Commit,
+    /// ROLLBACK.
+    Rollback,
+}
+
 /// Options of START TRANSACTION.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Begin {
@@ -185,6 +194,44 @@ impl ServerConn {
             self.dirty = true;
         }
         Ok(done)
+    }
+
+    /// Returns true if the connection's state allows [`Self::end_without_waiting`].
+    pub fn can_end_without_waiting(&self) -> bool {
+        self.engine.is_native()
+            && self.in_transaction
+            && matches!(self.begun, TransactionKind::Local | TransactionKind::Xa(_))
+            && !self.dirty
+            && !self.state_is_unknown()
+            && !self.is_stale()
+    }
+
+    /// Ends a transaction that has neither changed nor locked rows. The connection can return to its pool at
+    /// once: the response is consumed like that of a prefix, ahead of the next request's. If sending fails,
+    /// the connection stays dirty, and closing it ends the transaction.
+    pub async fn end_without_waiting(&mut self, end: TransactionEnd) {
+        self.unplan_all();
+        let begun = std::mem::take(&mut self.begun);
+        if let TransactionKind::Xa(xid) = &begun {
+            self.plan(
+                Section::Transaction,
+                &format!("XA END {xid}"),
+                Effect::Released,
+            );
+        }
+        let statement = match (begun, end) {
+            (TransactionKind::Xa(xid), TransactionEnd::Commit) => {
+                format!("XA COMMIT {xid} ONE PHASE")
+            }
+            (TransactionKind::Xa(xid), TransactionEnd::Rollback) => format!("XA ROLLBACK {xid}"),
+            (_, TransactionEnd::Commit) => "COMMIT".to_string(),
+            (_, TransactionEnd::Rollback) => "ROLLBACK".to_string(),
+        };
+        self.plan(Section::Transaction, &statement, Effect::Released);
+        if self.send_planned().await.is_ok() {
+            self.dirty = false;
+            self.in_transaction = false;
+        }
     }
 
     /// Rolls the transaction back.

@@ -16,8 +16,8 @@ use crate::settings::Settings;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Context, Poll};
-use wire::caps::SERVER_MORE_RESULTS_EXISTS;
+use std::task::{Context, Poll, Waker};
+use wire::caps::{SERVER_MORE_RESULTS_EXISTS, SERVER_STATUS_IN_TRANS};
 use wire::command::{query, set_option};
 use wire::packet::{HEADER_LEN, Header};
 use wire::reply::{ErrPacket, OkPacket, decode_eof};
@@ -188,6 +188,15 @@ impl ServerConn {
         Ok(())
     }
 
+    /// Consumes the responses to [`Self::end_without_waiting`] that have arrived. False if one is a failure.
+    pub(crate) fn poll_release(&mut self) -> bool {
+        if self.due.is_empty() {
+            return true;
+        }
+        let mut cx = Context::from_waker(Waker::noop());
+        !matches!(self.poll_due(&mut cx), Poll::Ready(Err(_)))
+    }
+
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ShardError>> {
         let mut buf = [0; 1024];
         while !self.due.is_empty() {
@@ -206,6 +215,7 @@ impl ServerConn {
         let mut at = 0;
         while let Some(expected) = self.due.0.front() {
             let more = expected.more;
+            let is_release = matches!(expected.effect, Effect::Released);
             let rest = &self.carry[at..];
             let Some(end) = Header::parse(rest).map(|h| HEADER_LEN + h.len) else {
                 break;
@@ -214,6 +224,11 @@ impl ServerConn {
                 break;
             };
             let status = match status_of(payload) {
+                // The request that follows has its own packet, so its outcome is unknown.
+                Ok(Err(_)) if is_release => return Err(self.lost()),
+                Ok(Ok(status)) if is_release && !more && status & SERVER_STATUS_IN_TRANS != 0 => {
+                    return Err(self.lost());
+                }
                 Ok(Ok(status)) => status,
                 Ok(Err(err)) => {
                     self.carry.drain(..at + end);
@@ -236,6 +251,17 @@ impl ServerConn {
     }
 
     fn take_effect(&mut self, effect: Effect, status: u16) {
+        // Responses up to the end of a released transaction say nothing about the current lease.
+        let is_release = |effect: &Effect| matches!(effect, Effect::Released);
+        if is_release(&effect)
+            || self
+                .due
+                .0
+                .front()
+                .is_some_and(|next| is_release(&next.effect))
+        {
+            return;
+        }
         self.note_transaction_status(status);
         match effect {
             Effect::Settings(settings) => self.settings = settings,
@@ -246,7 +272,7 @@ impl ServerConn {
             Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),
             Effect::UndoLogged(gid) => self.begun = TransactionKind::UndoLogged(gid),
             Effect::RelativeUpdates(relative_updates) => self.relative_updates = relative_updates,
-            Effect::Harmless | Effect::Done => {}
+            Effect::Released | Effect::Harmless | Effect::Done => {}
         }
     }
 

@@ -27,6 +27,8 @@ pub(crate) enum Effect {
     UndoLogged(Rc<str>),
     /// Turns undo logging of changes as relative updates on or off.
     RelativeUpdates(bool),
+    /// Ends the transaction of the previous lease; see [`ServerConn::end_without_waiting`].
+    Released,
     /// No effect that the request depends on.
     Harmless,
     /// No tracked state changes, but the request requires the prefix to succeed.

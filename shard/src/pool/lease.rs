@@ -60,6 +60,11 @@ impl Lease {
         self.pool.login.with_account(id)
     }
 
+    /// Closes the connection if the previous lease's transaction has failed to end.
+    pub(super) fn check_release(&mut self) {
+        self.conn.take_if(|conn| !conn.poll_release());
+    }
+
     /// Returns true if the lease has a connection that is not stale and can be switched to `profile`.
     pub(super) fn has_live(&self, profile: &Profile) -> bool {
         let usable = |c: &ServerConn| profile.can_have(c) && !c.is_stale();

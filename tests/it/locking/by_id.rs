@@ -127,6 +127,73 @@ async fn lookup_takes_no_snapshot_and_a_deadlock_rolls_back_the_transaction() {
 }
 
 #[tokio::test]
+async fn locked_row_is_followed_through_the_changes_of_its_transaction() {
+    let [site, _] = sites().await;
+    let (mut c, _) = fill(&site).await;
+    for key in 2..=6 {
+        let moves = format!("UPDATE o SET u = {key} WHERE id = 1");
+        let insert = format!("INSERT INTO o VALUES (1, {key}, 10)");
+        let steps: [(&[&str], (u32, u32)); 4] = [
+            (&["BEGIN", "UPDATE o SET v = 0 WHERE id = 1"], (1, 1)),
+            (&["SAVEPOINT a", &moves], (key, 2)),
+            (&["ROLLBACK TO a"], (1, 2)),
+            (&["DELETE FROM o WHERE id = 1", &insert], (key, 11)),
+        ];
+        for (statements, expected) in steps {
+            run(&mut c, statements).await;
+            run(&mut c, &["UPDATE o SET v = v + 1 WHERE id = 1"]).await;
+            let row = c.query_first("SELECT u, v FROM o WHERE id = 1").await;
+            assert_eq!(row.unwrap(), Some(expected), "{statements:?}");
+        }
+        run(&mut c, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn locked_row_is_reread_on_its_shard_unless_a_snapshot_may_have_it_elsewhere() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    let lock = "SELECT u FROM o WHERE id = 1 FOR UPDATE";
+    let read = "SELECT u FROM o WHERE id = 1";
+    for key in 2..=6 {
+        run(&mut c, &["BEGIN", read]).await;
+        run(
+            &mut other,
+            &[&format!("UPDATE o SET u = {key} WHERE id = 1")],
+        )
+        .await;
+        assert_eq!(c.query_first(lock).await.unwrap(), Some(key));
+        assert_eq!(c.query_first(read).await.unwrap(), Some(key - 1));
+        run(&mut c, &["COMMIT"]).await;
+    }
+    // This mode refuses a second shard.
+    let single = "SET shardwright_transaction_mode = single";
+    let update = "UPDATE o SET v = 1 WHERE id = 1";
+    run(&mut c, &[single, "BEGIN", lock, update, read, "COMMIT"]).await;
+}
+
+#[tokio::test]
+async fn released_readers_leave_no_snapshot_or_metadata_lock() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = fill(&site).await;
+    for (value, end) in [(1, "COMMIT"), (2, "ROLLBACK")] {
+        let update = format!("UPDATE o SET v = {value} WHERE id = 1");
+        run(&mut c, &["BEGIN", "SELECT * FROM o", end, &update]).await;
+        let sum = other.query_first("SELECT SUM(v) FROM o").await;
+        assert_eq!(sum.unwrap(), Some(value));
+    }
+    run(
+        &mut c,
+        &[
+            "SET lock_wait_timeout = 20",
+            "LOCK TABLES o WRITE",
+            "UNLOCK TABLES",
+        ],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn rows_beyond_the_limit_stay_unlocked() {
     let [site, _] = sites().await;
     let (mut c, mut other) = fill(&site).await;

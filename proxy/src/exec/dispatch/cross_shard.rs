@@ -20,6 +20,7 @@ use errors::{AvailabilityError, Cause, ReadError};
 use router::plan::explain::kind_and_shards;
 use router::plan::select::strategy::{PlanChoice, Strategy};
 use router::{Access, Operator, QueryPlan};
+use shard::TransactionEnd;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -63,6 +64,9 @@ pub(crate) async fn run(
     s.branches.merged = merged + busy;
     if has_snapshot {
         // The transaction changed nothing, and a COMMIT error could not follow the rows anyway.
+        if done.as_ref().is_ok_and(|outcome| outcome.error.is_none()) {
+            s.branches.release_readers(TransactionEnd::Rollback).await;
+        }
         s.branches.rollback_all().await;
     }
     if done
@@ -246,6 +250,12 @@ async fn run_composed(
         _ => Err(unexpected("an operator has no inputs")),
     };
     if is_hidden {
+        if attempt
+            .as_ref()
+            .is_ok_and(|outcome| outcome.error.is_none())
+        {
+            s.branches.release_readers(TransactionEnd::Rollback).await;
+        }
         s.branches.rollback_all().await;
     }
     attempt

@@ -40,7 +40,14 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         let bound = Some(&bound.without_cursor());
         return Box::pin(run_query_plan(s, f, Run { bound, ..run })).await;
     }
-    let routed = routed?;
+    let mut routed = routed?;
+    if matches!(
+        routed,
+        Operator::Scatter(_) | Operator::Merge(_) | Operator::Lookup(_)
+    ) && let Some(shard) = lookup::shard_of_reread(s, f, run)
+    {
+        routed = Operator::One(shard);
+    }
     if internal_role::has_internal_steps(&routed, run)
         && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
     {

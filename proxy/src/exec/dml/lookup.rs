@@ -3,6 +3,7 @@
 //! statement. The other shards would take gap locks for the values that they do not have.
 
 use super::global_keys::update_delete;
+use crate::cached_plan::table_bits;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::ServerConns;
@@ -10,10 +11,11 @@ use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED, may_starve}
 use crate::exec::lock::row_locks;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write;
-use crate::exec::transaction::cross_shard_write::Write;
+use crate::exec::transaction::cross_shard_write::{Write, WriteResult, info_number};
 use crate::session::cancellation::cancellable;
+use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use catalog::{KeyValue, ShardId};
+use catalog::{KeyValue, ShardId, Table};
 use router::QueryPlan;
 use router::global_keys::OwnerHint;
 use router::plan::routing::lookup::LookupRoute;
@@ -36,7 +38,11 @@ pub(crate) async fn run(
     }
     let done = async {
         s.branches.check_aborted().await?;
-        let Some(shard) = find_shard(s, route).await? else {
+        let shard = match locked_row(s, &route.select, run).map(|row| row.shard) {
+            Some(shard) => Some(shard),
+            None => find_shard(s, route).await?,
+        };
+        let Some(shard) = shard else {
             return Ok(None);
         };
         if route.locking.is_none() {
@@ -49,14 +55,80 @@ pub(crate) async fn run(
         if is_implicit {
             return write_and_commit(s, f, (route, shard), run).await;
         }
-        s.branches.transaction.open_explicitly();
-        if lock_rows(s, route, shard).await? {
-            leased::run(s, shard, f.pin, run).await.map(Some)
-        } else {
-            Ok(None)
-        }
+        run_in_transaction(s, f, (route, shard), run).await
     };
     done.await.transpose()
+}
+
+fn locked_row<'s>(s: &'s Session, select: &str, run: Run<'_>) -> Option<&'s LockedRow> {
+    s.branches
+        .transaction
+        .open()?
+        .locked_rows
+        .get(select, run.catalog.epoch)
+}
+
+/// Returns the only shard on which a plain read can find a row that the transaction has locked.
+pub(crate) fn shard_of_reread(s: &Session, f: &QueryPlan, run: Run<'_>) -> Option<ShardId> {
+    if s.branches.transaction.open()?.locked_rows.is_empty() {
+        return None;
+    }
+    let select = f.unique_read(&run.route_context(s).args)?;
+    let shard = locked_row(s, &select, run)?.shard;
+    // The snapshot of another branch may be from a time when the row was there.
+    (!s.branches.others_open(shard)).then_some(shard)
+}
+
+/// Locks the rows unless the transaction has done so before, and runs the statement.
+async fn run_in_transaction(
+    s: &mut Session,
+    f: &QueryPlan,
+    (route, shard): (&LookupRoute, ShardId),
+    run: Run<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    s.branches.transaction.open_explicitly();
+    let table = &route.table;
+    let is_locked = locked_row(s, &route.select, run).is_some_and(|row| route.keeps(&row.key));
+    // Set the table's rows aside, because any write makes the transaction forget them.
+    let open = s.branches.transaction.open_mut();
+    let mut rows = open
+        .map(|open| open.locked_rows.take(&table.name))
+        .unwrap_or_default();
+    if !is_locked {
+        let Some(keys) = lock_keys(s, route, shard).await? else {
+            return Ok(None);
+        };
+        if let [key] = &keys[..]
+            && !table.definition.non_transactional
+        {
+            let has_cascades = |t: &Table| {
+                t.definition
+                    .foreign_keys
+                    .iter()
+                    .any(|key| key.changes_rows())
+            };
+            rows.push(LockedRow {
+                table: table.name.clone(),
+                select: route.select.clone(),
+                epoch: run.catalog.epoch,
+                shard,
+                key: key.clone(),
+                depends_on: table_bits(
+                    run.catalog,
+                    std::slice::from_ref(&table.name),
+                    has_cascades,
+                ),
+            });
+        }
+    }
+    let outcome = leased::run(s, shard, f.pin, run).await?;
+    if route.keeps_unique_keys
+        && outcome.error.is_none()
+        && let Some(open) = s.branches.transaction.open_mut()
+    {
+        open.locked_rows.extend(rows);
+    }
+    Ok(Some(outcome))
 }
 
 /// Runs a plain read on `shard` if the session sees the row there. Its snapshot may be older than the entry.
@@ -83,6 +155,17 @@ async fn write_and_commit(
     (route, shard): (&LookupRoute, ShardId),
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
+    if can_write_unlocked(s, f, route) {
+        let write = Write::same(&[shard], leased::request(s, run), false, f.flags);
+        let result = cross_shard_write::execute_autocommit(s, write).await?;
+        if result.ok.affected_rows > 0
+            || info_number(&result.ok.info, 0).is_some_and(|matched| matched > 0)
+        {
+            return Ok(Some(respond(s, shard, result, run)));
+        }
+        // Only a lock tells whether the row has moved or fails another condition.
+        s.branches.release_idle();
+    }
     let written = run_atomically(s, SAVEPOINT, async |s| {
         if !lock_rows(s, route, shard).await? {
             return Ok(None);
@@ -90,11 +173,25 @@ async fn write_and_commit(
         let write = Write::same(&[shard], leased::request(s, run), false, f.flags);
         cross_shard_write::execute(s, write).await.map(Some)
     });
-    Ok(written.await?.map(|result| Outcome {
+    Ok(written.await?.map(|result| respond(s, shard, result, run)))
+}
+
+/// Returns true if a write is complete when it matches a row, and can be repeated when it matches none.
+fn can_write_unlocked(s: &Session, f: &QueryPlan, route: &LookupRoute) -> bool {
+    let flags = f.flags;
+    route.rows == 1
+        && !route.assigns_sharding_key()
+        && route.table.definition.triggers.is_empty()
+        && !(flags.non_deterministic || flags.named_locks || flags.sequences)
+        && s.branches.are_unused()
+}
+
+fn respond(s: &mut Session, shard: ShardId, result: WriteResult, run: Run<'_>) -> Outcome {
+    Outcome {
         // A shard's local insert id is not the statement's.
         insert_id: None,
         ..cross_shard_write::respond(s, [shard][..].into(), result, run.more).0
-    }))
+    }
 }
 
 /// Returns the shard that has all the rows. Reads uncommitted changes, including the session's own.
@@ -150,13 +247,17 @@ async fn lock_rows(
     route: &LookupRoute,
     shard: ShardId,
 ) -> Result<bool, ExecError> {
-    let stays = |key: Option<&[KeyValue]>| route.keeps(key.unwrap_or_default());
-    let staying = row_locks::lock(
-        s,
-        (&route.table, shard),
-        (route.locking.as_deref().unwrap_or_default(), route.writes),
-        stays,
-    )
-    .await?;
-    Ok(staying == route.rows)
+    Ok(lock_keys(s, route, shard).await?.is_some())
+}
+
+/// Like [`lock_rows`], but returns the rows' sharding keys in place of true.
+async fn lock_keys(
+    s: &mut Session,
+    route: &LookupRoute,
+    shard: ShardId,
+) -> Result<Option<Vec<Vec<KeyValue>>>, ExecError> {
+    let locking = route.locking.as_deref().unwrap_or_default();
+    let keys = row_locks::lock(s, (&route.table, shard), (locking, route.writes)).await?;
+    let all_stay = keys.len() == route.rows && keys.iter().all(|key| route.keeps(key));
+    Ok(all_stay.then_some(keys))
 }

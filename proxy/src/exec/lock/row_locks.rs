@@ -1,24 +1,22 @@
 //! Locks rows by id in the session's transaction, before a statement that relies on them being on a given
 //! shard with given sharding keys.
 
-use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::Sources;
 use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
 use router::row_key::key_of;
-use shard::StreamEnd;
+use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
-/// Runs a locking read whose leading columns are the sharding key, and counts the rows that `wanted` accepts.
-/// `wanted` receives the key, if it is known exactly.
+/// Runs a locking read whose leading columns are the sharding key, and returns the key of each row. A key
+/// that is not known exactly is empty.
 pub(crate) async fn lock(
     s: &mut Session,
     (table, shard): (&Table, ShardId),
     (locking, writes): (&[u8], bool),
-    wanted: impl Fn(Option<&[KeyValue]>) -> bool,
-) -> Result<usize, ExecError> {
+) -> Result<Vec<Vec<KeyValue>>, ExecError> {
     let steps = s.branches.steps.clone();
     let mut sources =
         Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
@@ -28,28 +26,29 @@ pub(crate) async fn lock(
     }
     let work = async {
         let conn = sources.conn(shard).await?;
-        let (mut rows, mut count) = (start(conn, locking, (&[], None)).await?, 0);
+        // The text protocol saves the round trip of a prepare.
+        conn.query(locking).await?;
+        conn.flush().await?;
+        let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
+        let mut keys = Vec::new();
         while rows.next(conn).await? {
-            let (columns, format) = (rows.columns(), RowFormat::Binary);
-            let value = |n: usize| match (
-                columns.get(n),
-                RowShape { columns, format }.cell(rows.row(), n),
-            ) {
-                (Some(column), Ok(cell)) => match ParamRef::of_cell(column, cell) {
-                    // Strings arrive as UTF-8 bytes.
-                    ParamRef::Binary(bytes) => ParamRef::Bytes(bytes),
-                    other => other,
-                },
-                _ => ParamRef::Opaque,
+            let shape = RowShape {
+                columns: rows.columns(),
+                format: RowFormat::Text,
+            };
+            let value = |n: usize| match shape.cell(rows.row(), n) {
+                Ok(Some(bytes)) => ParamRef::Bytes(bytes),
+                Ok(None) => ParamRef::Null,
+                Err(_) => ParamRef::Opaque,
             };
             let key = table
                 .sharding()
                 .and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
-            count += usize::from(wanted(key.as_deref()));
+            keys.push(key.unwrap_or_default().into_vec());
         }
         match rows.end() {
             Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-            _ => Ok(count),
+            _ => Ok(keys),
         }
     };
     let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;

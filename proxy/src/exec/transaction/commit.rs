@@ -6,11 +6,13 @@ mod key_move_announcement;
 mod lock_holders;
 mod two_phase;
 
+use crate::metrics::count;
 use crate::session::branch::Branch;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
+use shard::TransactionEnd;
 use smallvec::SmallVec;
 
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
@@ -44,7 +46,8 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
         let first = s.branches.iter().find(|b| is_compensating && b.open)?;
         txn::recovery_service::new_gid(&s.worker.catalog(), first.shard)
     });
-    if gid.is_none() {
+    let has_only_readers = s.branches.iter_mut().all(Branch::can_release);
+    if gid.is_none() && !has_only_readers {
         best_effort::check_branches_live(s).await?;
     }
     check_shards_in_cluster(s).await?;
@@ -54,6 +57,14 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
         Some(tables) => Some(Box::pin(key_move_announcement::announce(s, tables)).await?),
         None => None,
     };
+    if has_only_readers && s.branches.iter().nth(1).is_some() {
+        count(&s.worker.shared.metrics.commits);
+    }
+    // In the other cases, readers end in a round that the commit needs anyway.
+    let writers = s.branches.iter().filter(|b| b.open && b.wrote).count();
+    if has_only_readers || is_compensating && writers > 1 {
+        s.branches.release_readers(TransactionEnd::Commit).await;
+    }
     s.branches.transaction = Transaction::Committing;
     let mut branches = s.branches.take_open();
     if branches.is_empty() {
@@ -64,7 +75,7 @@ pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
     }
     let has_participants =
         is_compensating && branches.len() > 1 || branches.iter().any(Branch::can_prepare);
-    let done = match gid.filter(|_| has_participants) {
+    let done = match gid.filter(|_| has_participants && !has_only_readers) {
         Some(gid) => {
             let _own = s.worker.shared.recovery.local.begin(gid);
             Box::pin(two_phase::run(s, gid, &mut branches)).await

@@ -9,7 +9,7 @@ use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::SameName;
 use errors::TransactionError;
 use futures_util::future::join_all;
-use shard::{Begin, NextTransaction, ServerConn, ShardError};
+use shard::{Begin, NextTransaction, ServerConn, ShardError, TransactionEnd};
 use sql::transaction::{Completion, Transaction as Statement};
 use wire::reply::OkPacket;
 
@@ -37,6 +37,7 @@ pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> ExecRes
                 s.branches.transaction.open().cloned(),
                 s.branches.next.clone(),
             );
+            s.branches.release_readers(TransactionEnd::Rollback).await;
             s.branches.rollback_all().await;
             s.branches.next = None;
             complete(s, *c, open, &mut outcome);
@@ -44,7 +45,7 @@ pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> ExecRes
         Statement::Savepoint(name) => savepoint(s, name).await?,
         Statement::RollbackTo(name) => {
             let index = find_savepoint(s, name).await?;
-            on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
+            rollback_branches_to(s, name).await?;
             truncate_savepoints(s, index + 1);
         }
         Statement::Release(name) => {
@@ -131,10 +132,18 @@ async fn on_open_branches(
     }
 }
 
+async fn rollback_branches_to(s: &mut Session, name: &str) -> Result<(), ExecError> {
+    if let Some(open) = s.branches.transaction.open_mut() {
+        // Rows may return to other shards, and servers may release locks.
+        open.locked_rows = Default::default();
+    }
+    on_open_branches(s, async |conn| conn.rollback_to(name).await).await
+}
+
 /// Rolls back to an internal savepoint and forgets it.
 pub(crate) async fn rollback_to_savepoint(s: &mut Session, name: &str) -> Result<(), ExecError> {
     let index = find_savepoint(s, name).await?;
-    on_open_branches(s, async |conn| conn.rollback_to(name).await).await?;
+    rollback_branches_to(s, name).await?;
     truncate_savepoints(s, index);
     Ok(())
 }

@@ -4,6 +4,7 @@ use super::{control, key_moves};
 use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::request::Request;
 use crate::exec::backend::{insert_id, row_numbers};
+use crate::registry::Kill;
 use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -11,7 +12,7 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Outcome, Session, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
-use errors::{TransactionError, WriteError};
+use errors::{AvailabilityError, TransactionError, WriteError};
 use router::StatementFlags;
 use shard::conn::ServerResponse;
 use shard::{ServerConn, ShardError};
@@ -217,6 +218,27 @@ pub(crate) async fn execute_step(
 ) -> Result<WriteResult, ExecError> {
     write.timestamp = common_time(s);
     run_parts(s, &write, true).await
+}
+
+/// Runs a write with one part outside a transaction, so that its server commits it. The session must have
+/// no pinned connection.
+pub(crate) async fn execute_autocommit(
+    s: &mut Session,
+    mut write: Write,
+) -> Result<WriteResult, ExecError> {
+    write.timestamp = None;
+    let done = run_parts(s, &write, true).await;
+    if s.client.info.kill_state() != Kill::No {
+        if s.branches.iter().any(|b| b.lease.awaits_response())
+            && matches!(done, Err(ExecError::Error(_)))
+        {
+            // The server may have committed, which "interrupted" would deny.
+            return Err(AvailabilityError::Disconnected.into());
+        }
+        // A KILL that is still in flight must not hit the next session's statement.
+        s.branches.iter_mut().for_each(|b| b.lease.discard());
+    }
+    done
 }
 
 /// Sends the given parts, stopping at one that its shard fails to prepare. Returns the end index of the parts

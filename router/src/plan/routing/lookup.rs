@@ -1,6 +1,7 @@
 //! Lookup by a unique key that lacks the sharding key. Writes and locking reads as ORMs issue them select
 //! rows by such an id, and assign every column, including the sharding key
-//! (docs/decisions/cross-shard-writes.md). Plain reads are looked up only in a global index.
+//! (docs/decisions/cross-shard-writes.md). Plain reads are looked up only in a global index, or among the
+//! rows that their transaction has locked.
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Block, BlockKind};
@@ -37,13 +38,14 @@ pub(crate) struct RowLookup {
     assigned: Vec<(usize, ValueSource)>,
     /// The ids to which the statement is restricted; empty if there is no such condition.
     ids: Vec<ValueSource>,
-    /// Without `ids`, the value of another unique key to which the statement is restricted.
+    /// Without `ids` or for a read, the value of another unique key to which the statement is restricted.
     unique: Option<UniqueValue>,
     /// The LIMIT row count.
     limit: Option<ValueSource>,
     /// The locking clause of a locking read.
     lock: Option<TableLock>,
     access: Access,
+    keeps_unique_keys: bool,
 }
 
 /// The value that conditions require of a unique key.
@@ -78,10 +80,25 @@ pub struct LookupRoute {
     pub locking: Option<Vec<u8>>,
     /// True if the statement modifies the rows.
     pub writes: bool,
+    /// True if the rows still exist after the statement, with the same values in all unique keys.
+    pub keeps_unique_keys: bool,
     assigned: Vec<(usize, KeyValue)>,
 }
 
+impl QueryPlan {
+    /// The [`LookupRoute::select`] of the rows to which a unique key restricts a plain read.
+    pub fn unique_read(&self, args: &Args<'_>) -> Option<String> {
+        let lookup = self.lookup.as_ref().filter(|l| l.access == Access::Read)?;
+        Some(lookup.wanted(args)?.select)
+    }
+}
+
 impl LookupRoute {
+    /// True if the statement assigns a sharding key column.
+    pub fn assigns_sharding_key(&self) -> bool {
+        !self.assigned.is_empty()
+    }
+
     /// True if the statement leaves the sharding key `key` unchanged.
     pub fn keeps(&self, key: &[KeyValue]) -> bool {
         self.assigned
@@ -94,7 +111,7 @@ impl Planner<'_> {
     /// Adds a row lookup to a query, UPDATE or DELETE, where that may avoid other shards or a gather.
     pub(crate) fn with_lookup(self, plan: Plan, analysis: Option<&Analysis<'_>>) -> Plan {
         match (plan, analysis) {
-            (Plan::Query(f), Some(a)) if f.access != Access::Read || may_use_index(&f, a) => {
+            (Plan::Query(f), Some(a)) if f.access != Access::Read || may_look_up(&f, a) => {
                 let lookup = self.lookup(a, f.access).map(Box::new);
                 Plan::Query(QueryPlan { lookup, ..f })
             }
@@ -128,15 +145,16 @@ impl Planner<'_> {
             || flags.stored_code;
         // FETCH FIRST ROW ONLY is a LIMIT without a number.
         let can_look_up = !needs_more_than_ok && !self.has_word(b"FETCH");
-        let id = unique_id(&keyed.table).filter(|_| can_look_up && access != Access::Read);
+        let id = unique_id(&keyed.table).filter(|_| can_look_up);
         let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
         let ids = ids.unwrap_or_default();
-        let unique =
-            (can_look_up && ids.is_empty()).then(|| self.unique_value(a, block, &keyed.table));
+        let unique = (can_look_up && (ids.is_empty() || access == Access::Read))
+            .then(|| self.unique_value(a, block, &keyed.table));
         let unique = unique
             .flatten()
             .filter(|u| access != Access::Read || u.key.has_all_entries());
         (!assigned.is_empty() || !ids.is_empty() || unique.is_some()).then_some(RowLookup {
+            keeps_unique_keys: keeps_unique_keys(block, &keyed.table),
             keyed,
             assigned,
             ids,
@@ -178,11 +196,12 @@ impl Planner<'_> {
     }
 }
 
-/// True if a query reads one table, which has a global index, and any shard that has its row can run it.
-fn may_use_index(f: &QueryPlan, a: &Analysis<'_>) -> bool {
+/// True if a query reads one table with a global index or an id, and any shard with its row can run it.
+fn may_look_up(f: &QueryPlan, a: &Analysis<'_>) -> bool {
+    let has_key = |t: &Table| !t.options.global_indexes.is_empty() || unique_id(t).is_some();
     matches!(f.target, Target::Keyed { .. })
         && !(f.flags.named_locks || f.flags.sequences)
-        && matches!(&a.instances[..], [i] if i.table().is_some_and(|t| !t.options.global_indexes.is_empty()))
+        && matches!(&a.instances[..], [i] if matches!(i.table(), Some(table) if has_key(table)))
 }
 
 /// The integer column that is unique across all shards although it is not the sharding key.
@@ -218,6 +237,23 @@ fn select_sharding_keys(table: &Table, condition: &str, count: usize) -> String 
         table.name.quoted(),
     );
     format!("SELECT {key} FROM {table} WHERE {condition} LIMIT {count}")
+}
+
+/// See [`LookupRoute::keeps_unique_keys`].
+fn keeps_unique_keys(block: &Block<'_>, table: &Table) -> bool {
+    let BlockKind::Update(update) = block.kind else {
+        return matches!(block.kind, BlockKind::Select(_));
+    };
+    let definition = &table.definition;
+    let changed = changed_columns(update);
+    let mut columns = definition.unique_keys.iter().flat_map(|key| &key.columns);
+    definition.triggers.is_empty()
+        && columns.all(|name| {
+            !changed.iter().any(|column| column.is_name(name))
+                && definition
+                    .column(name)
+                    .is_some_and(|column| column.generated.is_none() && column.on_update.is_none())
+        })
 }
 
 /// The assignments to sharding key columns; `None` if one is not a literal or parameter.
@@ -305,6 +341,7 @@ impl RowLookup {
             .is_some_and(|u| u.key.has_all_entries());
         let is_useful = (takes_needless_locks || has_index || !self.assigned.is_empty())
             && (self.access != Access::LockingRead || session.keeps_locks)
+            && (self.access != Access::Read || has_index)
             && !session.locked_tables
             && !matches!(otherwise, Operator::One(_));
         match is_useful.then(|| self.lookup_route(cx)).flatten() {
@@ -320,10 +357,7 @@ impl RowLookup {
         if shards.len() < if is_read { INDEXED_READ_SHARDS_MIN } else { 2 } {
             return None;
         }
-        let wanted = match &self.unique {
-            Some(unique) => unique.rows(args)?,
-            None => self.rows_by_id(args)?,
-        };
+        let wanted = self.wanted(args)?;
         let limit = match self.limit {
             Some(limit) => Some(args.count(limit)?),
             None => self.lock.and(cx.session.select_limit),
@@ -343,8 +377,16 @@ impl RowLookup {
             select: wanted.select,
             entry: wanted.entry,
             writes: self.access == Access::Write,
+            keeps_unique_keys: self.keeps_unique_keys,
             assigned: self.assigned(args)?,
         })
+    }
+
+    fn wanted(&self, args: &Args<'_>) -> Option<WantedRows> {
+        match &self.unique {
+            Some(unique) => unique.rows(args),
+            None => self.rows_by_id(args),
+        }
     }
 
     fn rows_by_id(&self, args: &Args<'_>) -> Option<WantedRows> {
