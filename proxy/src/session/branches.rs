@@ -21,7 +21,8 @@ use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
 use shard::{
-    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool, TransactionEnd,
+    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool,
+    TransactionEnd,
 };
 use smallvec::SmallVec;
 use std::rc::Rc;
