@@ -8,8 +8,12 @@ use std::time::Duration;
 
 /// Left for DBAs, replicas, schema changes and resharding: a tenth of `max_connections`, at least this many.
 const RESERVED_PER_SERVER_MIN: usize = 16;
-/// Left for each proxy's transaction recovery, health checks, deadlock detection and KILL.
+/// Left for each proxy's transaction recovery, health checks, deadlock detection and undo log purges.
 const RESERVED_PER_PROXY: usize = 8;
+/// Left for the connections that each worker keeps for consistent snapshots.
+const RESERVED_PER_WORKER: usize = 2;
+/// The workers' reserve never shrinks a worker's pool below this, or transactions would starve.
+const WORKER_POOL_MIN: usize = 4;
 /// Bounds of a derived pool size. More concurrent statements than the upper bound only slow a server down.
 const DERIVED_MIN: usize = 8;
 const DERIVED_MAX: usize = 1_000;
@@ -18,11 +22,13 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 const SILENT_MS_MAX: u64 = 5_000;
 
 /// Returns the number of connections from one proxy to one server.
-fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize) -> usize {
+fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize, workers: usize) -> usize {
     let reserved = (max_connections / 10).max(RESERVED_PER_SERVER_MIN);
     let share = |proxies: usize| {
         let share = max_connections.saturating_sub(reserved) / proxies.max(1);
-        share.saturating_sub(RESERVED_PER_PROXY).max(DERIVED_MIN)
+        let available = share.saturating_sub(RESERVED_PER_PROXY);
+        let spare = available.saturating_sub(WORKER_POOL_MIN * workers);
+        (available - spare.min(RESERVED_PER_WORKER * workers)).max(DERIVED_MIN)
     };
     match config.connections_per_shard.size() {
         0 => share(proxies).min(DERIVED_MAX),
@@ -73,6 +79,7 @@ impl Shared {
             &self.pool,
             max_connections,
             self.proxies.load(Ordering::Relaxed),
+            self.workers,
         );
         limits(&self.pool, size, (worker, self.workers))
     }
@@ -102,17 +109,21 @@ mod tests {
     fn pools_leave_the_reserved_connections() {
         let config = PoolConfig::default();
         assert_eq!(
-            [1, 2, 3, 4].map(|n| pool_size(&config, 151, n)),
-            [127, 59, 37, 25]
+            [1, 2, 3, 4].map(|n| pool_size(&config, 151, n, 2)),
+            [123, 55, 33, 21]
         );
         assert_eq!(
-            [10, 1_000, 100_000].map(|max| pool_size(&config, max, 2)),
-            [8, 442, 1_000]
+            [1, 4, 5, 64].map(|workers| pool_size(&config, 151, 4, workers)),
+            [23, 17, 20, 25]
+        );
+        assert_eq!(
+            [10, 1_000, 100_000].map(|max| pool_size(&config, max, 2, 2)),
+            [8, 438, 1_000]
         );
         config.connections_per_shard.replace(200);
         assert_eq!(
-            [151, 1_000].map(|max| pool_size(&config, max, 9)),
-            [127, 200]
+            [151, 1_000].map(|max| pool_size(&config, max, 9, 2)),
+            [123, 200]
         );
     }
 

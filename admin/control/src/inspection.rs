@@ -149,6 +149,17 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         let text = "a schema change is in progress: tables were not compared";
         let advice = "run the inspection again";
         out.push(Finding::new(Severity::Unknown, "schema", text, advice));
+    } else if let Some(unread) = catalog
+        .shards
+        .values()
+        .find(|s| !tables.contains_key(&s.id))
+    {
+        let text = format!(
+            "cannot read the tables of shard {}: they were not compared",
+            unread.name
+        );
+        let advice = "check the shard, and run the inspection again";
+        out.push(Finding::new(Severity::Unknown, "schema", text, advice));
     } else if drifted.is_empty() {
         let text = format!("{} tables match the catalog", catalog.tables.len());
         out.push(Finding::ok("schema", text));

@@ -13,7 +13,7 @@ use super::setup_lock::{Patience, locked};
 use super::table::UndoTable;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The table of expiry times.
@@ -111,6 +111,27 @@ async fn base_table(
     Ok(comment.and_then(|comment| UndoTable::from_comment(&comment)))
 }
 
+/// Returns the undo tables whose base table has all its logging triggers, in one query.
+async fn fully_logged(conn: &mut ServerConn) -> Result<BTreeSet<String>, ShardError> {
+    let sql = format!(
+        "SELECT EVENT_OBJECT_SCHEMA, EVENT_OBJECT_TABLE, TRIGGER_NAME FROM information_schema.TRIGGERS \
+         WHERE EVENT_OBJECT_SCHEMA <> '{}' AND ACTION_TIMING = 'AFTER'",
+        name::SCHEMA
+    );
+    let mut triggers: BTreeMap<TableName, Vec<String>> = BTreeMap::new();
+    for row in texts(conn, &sql).await? {
+        let [database, table, trigger] = <[String; 3]>::try_from(row).unwrap_or_default();
+        let table = TableName::new(database.as_str(), table.as_str());
+        triggers.entry(table).or_default().push(trigger);
+    }
+    triggers.retain(|table, names| {
+        name::EVENTS
+            .iter()
+            .all(|event| names.contains(&name::trigger(table, event)))
+    });
+    Ok(triggers.keys().map(undo_table).collect())
+}
+
 /// Logging triggers that proxies may rely on but the shard lacks, as (table, trigger name).
 pub async fn missing_triggers(
     conn: &mut ServerConn,
@@ -119,7 +140,12 @@ pub async fn missing_triggers(
     if !has_undo_tables(conn).await? {
         return Ok(missing);
     }
-    for log_table in retained(conn, "TRUE").await? {
+    let mut suspects = retained(conn, "TRUE").await?;
+    if !suspects.is_empty() {
+        let complete = fully_logged(conn).await?;
+        suspects.retain(|log_table| !complete.contains(log_table));
+    }
+    for log_table in suspects {
         let Some(table) = base_table(conn, &log_table).await? else {
             continue;
         };
