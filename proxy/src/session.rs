@@ -177,9 +177,9 @@ impl Session {
     /// Checks after a failed cross-shard statement whether any shard has ended its branch of the transaction.
     pub(crate) async fn check_after_error(&mut self, shards: &[ShardId]) {
         let autocommit = self.client.settings.autocommit;
-        for shard in shards {
-            self.branches.check_after_error(*shard, autocommit).await;
-        }
+        self.branches
+            .check_each_after_error(shards, autocommit)
+            .await;
     }
 
     /// Returns the status flags for a response that the proxy generates.

@@ -21,10 +21,11 @@ use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
 use shard::{
-    BranchName, Isolation, NextTransaction, Priority, Settings, ShardCalls, ShardError, ShardPool,
-    TransactionEnd,
+    BranchName, Isolation, NextTransaction, Priority, ServerConn, Settings, ShardCalls, ShardError,
+    ShardPool, TransactionEnd,
 };
 use smallvec::SmallVec;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::TransactionMode;
@@ -407,6 +408,25 @@ impl Branches {
             Some(error) => Err(self.abort(error).await),
             None => Ok(()),
         }
+    }
+
+    /// Runs a command in parallel on those of `shards` that have a branch. Waits for all of them even if one
+    /// fails, so that no response stays pending.
+    pub(crate) async fn run_on_each<T>(
+        &mut self,
+        shards: &[ShardId],
+        command: impl AsyncFn(&mut ServerConn) -> Result<T, ShardError>,
+    ) -> BTreeMap<ShardId, Result<T, ShardError>> {
+        let command = &command;
+        let chosen = self.list.iter_mut().filter(|b| shards.contains(&b.shard));
+        let running = chosen.map(|branch| async move {
+            let result = match branch.idle_conn() {
+                Ok(conn) => command(conn).await,
+                Err(error) => Err(error),
+            };
+            (branch.shard, result)
+        });
+        join_all(running).await.into_iter().collect()
     }
 
     async fn lease_failed(&mut self, error: ShardError) -> ExecError {

@@ -15,11 +15,13 @@ use crate::exec::backend::row_streams::ServerConns;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
+use futures_util::future::join_all;
 use router::Operator;
 use router::plan::explain::kind_and_shards;
 use router::plan::select::broadcast::BroadcastRoute;
 use router::plan::select::gather::GatherTable;
 use shard::{Batch, RowStream, ShardError, StreamEnd};
+use std::cell::RefCell;
 use wire::command::execute::ParamList;
 
 /// Copies the small tables to the shards, and runs the statement there.
@@ -65,10 +67,15 @@ async fn create_tables(
         Sources::new(&s.worker, &s.client, &mut s.branches, (1, false))
             .conn(shard)
             .await?;
-        let branch = s.branches.held(shard)?;
-        branch.pins.broadcast = true;
+        s.branches.held(shard)?.pins.broadcast = true;
+    }
+    let worker = &s.worker;
+    let created = &RefCell::new(created);
+    let pinned = s.branches.iter_mut().filter(|b| b.pins.broadcast);
+    let creating = pinned.map(|branch| async move {
+        let shard = branch.shard;
         let conn = branch.conn()?;
-        check_binlog_format(conn, &s.worker, shard)
+        check_binlog_format(conn, worker, shard)
             .await
             .map_err(|_| REFUSED)?;
         // A prepared statement would keep reading the real tables.
@@ -81,10 +88,11 @@ async fn create_tables(
                 done => done?,
             }
             conn.mark_state_known();
-            created.push((shard, name));
+            created.borrow_mut().push((shard, name));
         }
-    }
-    Ok(())
+        Ok::<(), NoResult>(())
+    });
+    join_all(creating).await.into_iter().collect()
 }
 
 async fn copy_tables(
@@ -192,14 +200,16 @@ async fn run_statement(
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.
 async fn drop_tables(s: &mut Session, created: &[(ShardId, String)]) {
-    for branch in s.branches.iter_mut().filter(|b| b.pins.broadcast) {
+    let pinned = s.branches.iter_mut().filter(|b| b.pins.broadcast);
+    let dropping = pinned.map(|branch| async move {
         let own = created.iter().filter(|(shard, _)| *shard == branch.shard);
         let names = Vec::from_iter(own.map(|(_, name)| name.clone()));
         let Ok(conn) = branch.idle_conn() else {
-            continue;
+            return;
         };
         // Statements prepared on the temporary tables are invalid on the real tables.
         conn.forget_prepared();
         branch.pins.broadcast = conn.drop_temporary_tables(&names).await.is_err();
-    }
+    });
+    join_all(dropping).await;
 }

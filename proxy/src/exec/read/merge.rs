@@ -306,7 +306,7 @@ async fn build_outcome(
         ..Default::default()
     };
     let mut all = RowsEnd::default();
-    let mut diagnostics = Diagnostics::default();
+    let mut warned = Vec::new();
     for n in 0..streams.len() {
         let (shard, stream) = streams.get(n);
         outcome.shards.push(shard);
@@ -316,10 +316,15 @@ async fn build_outcome(
         };
         let branch = s.branches.held(shard)?;
         branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
-        if end.warnings == 0 {
-            continue;
+        if end.warnings > 0 {
+            warned.push((shard, end.warnings));
         }
-        let (mut own, mut count) = (diagnostics::fetch(branch.conn()?).await?, end.warnings);
+    }
+    let shards = Vec::from_iter(warned.iter().map(|(shard, _)| *shard));
+    let mut fetched = s.branches.run_on_each(&shards, diagnostics::fetch).await;
+    let mut diagnostics = Diagnostics::default();
+    for (shard, mut count) in warned {
+        let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
         if truncations.is_some() && own.conditions.iter().any(|c| c.1 == TRUNCATION_CODE) {
             // The shard truncated the value of a single row, and its row numbers differ from the result's.
             own.conditions.retain(|c| c.1 != TRUNCATION_CODE);

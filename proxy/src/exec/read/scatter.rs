@@ -104,9 +104,9 @@ async fn relay_rows(
     outcome.found_rows = Some(rows);
     let mut diagnostics = Diagnostics::default();
     if warnings > 0 {
-        for &shard in shards {
-            let more = diagnostics::fetch(s.branches.held(shard)?.conn()?).await?;
-            diagnostics.add(more);
+        let fetched = s.branches.run_on_each(shards, diagnostics::fetch).await;
+        for more in fetched.into_values() {
+            diagnostics.add(more?);
         }
     }
     outcome.conditions = diagnostics.into();

@@ -377,9 +377,21 @@ async fn run_parts(
     }
     key_moves::check(s)?;
     if insert_id::may_be_lost(write.flags) {
+        let without_id = write
+            .shards()
+            .zip(&responses)
+            .filter_map(|(shard, response)| {
+                (response.ok.as_ref()?.last_insert_id == 0).then_some(shard)
+            });
+        let without_id = Vec::from_iter(without_id);
+        let mut ids = s
+            .branches
+            .run_on_each(&without_id, async |conn| conn.last_insert_id().await)
+            .await;
         for (shard, response) in write.shards().zip(&mut responses) {
-            if let Some(ok) = response.ok.as_mut().filter(|ok| ok.last_insert_id == 0) {
-                let read = s.branches.held(shard)?.conn()?.last_insert_id().await?;
+            if let Some(ok) = &mut response.ok
+                && let Some(read) = ids.remove(&shard).transpose()?
+            {
                 ok.last_insert_id = insert_id::evaluated(read).unwrap_or(0);
             }
         }
@@ -398,10 +410,15 @@ async fn collect_warnings(
     responses: &[ServerResponse],
 ) -> Result<Diagnostics, ShardError> {
     let mut out = Diagnostics::default();
-    for (n, (shard, response)) in write.shards().zip(responses).enumerate() {
-        let warned = response.warnings > 0;
-        if let (true, Some(branch)) = (warned, s.branches.get(shard)) {
-            let mut shard_warnings = diagnostics::fetch(branch.conn()?).await?;
+    let counted = if write.replicated { 1 } else { responses.len() };
+    let warned = write
+        .shards()
+        .zip(responses)
+        .filter(|(_, response)| response.warnings > 0);
+    let warned = Vec::from_iter(warned.map(|(shard, _)| shard).take(counted));
+    let mut fetched = s.branches.run_on_each(&warned, diagnostics::fetch).await;
+    for (n, shard) in write.shards().enumerate() {
+        if let Some(mut shard_warnings) = fetched.remove(&shard).transpose()? {
             for (_, _, text) in &mut shard_warnings.conditions {
                 write.renumber(n, text);
             }
@@ -412,9 +429,6 @@ async fn collect_warnings(
                 );
             }
             out.add(shard_warnings);
-            if write.replicated {
-                break;
-            }
         }
     }
     if !write.rows.is_empty() {
@@ -434,38 +448,38 @@ async fn rollback_statement(
     if implicit {
         return ExecError::Server(err);
     }
-    let open: Vec<ShardId> = s
+    // On a shard that the statement did not reach, a savepoint may still be unsent.
+    let reached = s
         .branches
         .iter()
-        .filter(|b| b.open)
-        .map(|b| b.shard)
-        .collect();
-    for shard in open {
-        if !sent.contains(&shard) {
-            // The statement did not reach this shard, where a savepoint may still be unsent.
-            continue;
+        .filter(|b| b.open && sent.contains(&b.shard));
+    let reached = Vec::from_iter(reached.map(|b| b.shard));
+    let mut final_timeouts = reached.clone();
+    final_timeouts.retain(|shard| s.branches.is_final_timeout(*shard, &err));
+    let autocommit = s.client.settings.autocommit;
+    let ended = s
+        .branches
+        .check_each_after_error(&reached, autocommit)
+        .await;
+    if let Some(shard) = ended {
+        // The whole transaction was rolled back, and the error must tell the client so.
+        s.branches.rollback_all().await;
+        if err.code == 1213 || final_timeouts.contains(&shard) {
+            return ExecError::Server(err);
         }
-        let is_final = s.branches.is_final_timeout(shard, &err);
-        let autocommit = s.client.settings.autocommit;
-        s.branches.check_after_error(shard, autocommit).await;
-        let Some(branch) = s.branches.get(shard).filter(|b| b.open) else {
-            // The whole transaction was rolled back, and the error must tell the client so.
-            s.branches.rollback_all().await;
-            if err.code == 1213 || is_final {
-                return ExecError::Server(err);
-            }
-            let cause = err.message;
-            return TransactionError::RolledBack { cause }.into();
-        };
-        let back = match branch.conn() {
-            Ok(conn) => conn.rollback_to(STATEMENT_SAVEPOINT).await,
-            Err(e) => Err(e),
-        };
-        if let Err(e) = back {
-            return s.branches.abort(e).await;
-        }
+        let cause = err.message;
+        return TransactionError::RolledBack { cause }.into();
     }
-    ExecError::Server(err)
+    let results = s
+        .branches
+        .run_on_each(&reached, async |conn| {
+            conn.rollback_to(STATEMENT_SAVEPOINT).await
+        })
+        .await;
+    match results.into_values().find_map(Result::err) {
+        Some(error) => s.branches.abort(error).await,
+        None => ExecError::Server(err),
+    }
 }
 
 /// Combines the OK packets of all parts.

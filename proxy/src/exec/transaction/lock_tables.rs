@@ -7,6 +7,7 @@ use crate::exec::{Run, default_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::NameError;
+use futures_util::future::join_all;
 use router::Refusal;
 use router::statement_flags::is_word;
 use shard::account::AccountId;
@@ -126,17 +127,17 @@ pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 /// Releases the locks of LOCK TABLES on all shards.
 pub(crate) async fn unlock_all(s: &mut Session) -> Result<(), ExecError> {
-    let mut failed = None;
-    for branch in s.branches.iter_mut().filter(|b| b.pins.locked_tables) {
-        match async { branch.conn()?.unlock_tables().await }.await {
+    let locked = s.branches.iter_mut().filter(|b| b.pins.locked_tables);
+    let unlocking = locked.map(|branch| async move {
+        let unlocked = async { branch.conn()?.unlock_tables().await }.await;
+        match &unlocked {
             Ok(()) => branch.pins.locked_tables = false,
             // Closing the connection releases the locks too.
-            Err(e) => {
-                branch.lease.discard();
-                failed = Some(e);
-            }
+            Err(_) => branch.lease.discard(),
         }
-    }
+        unlocked
+    });
+    let failed = join_all(unlocking).await.into_iter().find_map(Result::err);
     match failed {
         None => Ok(()),
         Some(e) => Err(s.branches.abort_unless_server(e).await),

@@ -15,26 +15,41 @@ impl Branches {
     /// deadlock, for example), rolls back all others. Under autocommit=0 the failed statement may also have
     /// opened a transaction.
     pub(crate) async fn check_after_error(&mut self, shard: ShardId, autocommit: bool) {
-        let Some(branch) = self.get(shard) else {
-            return;
-        };
-        let was_open = branch.open;
-        if !was_open && autocommit {
-            return;
-        }
-        let open = match branch.idle_conn() {
-            Ok(conn) => conn.is_transaction_open().await,
-            Err(e) => Err(e),
-        };
-        let is_lost = open.is_err();
-        branch.open = open.unwrap_or(false) || branch.conn().is_ok_and(|c| c.begun_under_locks());
-        if !branch.open && was_open {
-            self.rollback_all().await;
-            if is_lost {
-                // The server did not roll back, so the current error does not tell the client.
-                self.transaction = Transaction::Aborted;
+        self.check_each_after_error(&[shard], autocommit).await;
+    }
+
+    /// Like [`Self::check_after_error`], in parallel. Returns the first shard whose branch has ended.
+    pub(crate) async fn check_each_after_error(
+        &mut self,
+        shards: &[ShardId],
+        autocommit: bool,
+    ) -> Option<ShardId> {
+        let may_be_open = self
+            .iter()
+            .filter(|b| b.open || !autocommit)
+            .map(|b| b.shard);
+        let asked = Vec::from_iter(may_be_open.filter(|shard| shards.contains(shard)));
+        let answers = self
+            .run_on_each(&asked, async |conn| conn.is_transaction_open().await)
+            .await;
+        for (shard, open) in answers {
+            let Some(branch) = self.get(shard) else {
+                continue;
+            };
+            let was_open = branch.open;
+            let is_lost = open.is_err();
+            branch.open =
+                open.unwrap_or(false) || branch.conn().is_ok_and(|c| c.begun_under_locks());
+            if !branch.open && was_open {
+                self.rollback_all().await;
+                if is_lost {
+                    // The server did not roll back, so the current error does not tell the client.
+                    self.transaction = Transaction::Aborted;
+                }
+                return Some(shard);
             }
         }
+        None
     }
 
     /// Checks all branches after a statement has failed with `failure`. A deadlock rolls back one shard's

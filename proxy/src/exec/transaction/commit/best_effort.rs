@@ -9,10 +9,9 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
+use futures_util::future::join_all;
 use shard::ShardError;
-use std::future::poll_fn;
 use std::pin::pin;
-use std::task::Poll;
 use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
 use txn::commit::BranchWork;
 use txn::commit_gate::CommitPermit;
@@ -55,10 +54,10 @@ async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(),
         }
         _ => None,
     };
-    let mut results = Vec::new();
+    let mut responses = Vec::new();
     let ended = {
         // Pin the future once here; passing it by value would copy it through each wrapper.
-        let round = pin!(commit_round(branches, &mut results));
+        let round = pin!(commit_round(branches, &mut responses));
         match ending {
             Some(ending) => {
                 cancellable_with_grace(worker, io, info, ending.wait(io, info, round)).await
@@ -76,9 +75,16 @@ async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(),
             }
         }
     }
-    for branch in branches.iter_mut().skip(results.len()) {
-        results.push((branch.shard, poll_commit_result(branch).await));
-    }
+    let late = || {
+        BranchResult::Unknown("the session was terminated before the shard responded".to_string())
+    };
+    let mut responses = responses.into_iter();
+    let results = Vec::from_iter(branches.iter().map(|branch| {
+        (
+            branch.shard,
+            responses.next().flatten().unwrap_or_else(late),
+        )
+    }));
     if let Err(ExecError::Gone) = ended {
         return Err(ExecError::Gone);
     }
@@ -161,53 +167,29 @@ pub(super) async fn check_branches_live(s: &mut Session) -> Result<(), ExecError
     s.branches.check_aborted().await
 }
 
-/// Sends COMMIT to all branches before reading any response into `results`, so that they run in parallel.
-async fn commit_round(branches: &mut [Branch], results: &mut Vec<(ShardId, BranchResult)>) {
-    let mut early: Vec<Option<BranchResult>> = Vec::new();
-    for branch in branches.iter_mut() {
-        let sent = match branch.idle_conn() {
-            Ok(conn) => conn.send_commit().await,
-            Err(e) => Err(e),
-        };
-        early.push(sent.err().map(unknown));
-    }
-    for (branch, early) in branches.iter_mut().zip(early) {
-        let result = match early {
-            Some(result) => result,
-            None => commit_result(branch).await,
-        };
-        results.push((branch.shard, result));
-    }
+/// Commits and confirms all branches in parallel. Each result is stored in the branch's position as it
+/// arrives, so that it survives a cancellation.
+async fn commit_round(branches: &mut [Branch], results: &mut Vec<Option<BranchResult>>) {
+    results.resize_with(branches.len(), || None);
+    let committing =
+        branches
+            .iter_mut()
+            .zip(results.iter_mut())
+            .map(|(branch, result)| async move {
+                *result = Some(commit_branch(branch).await.unwrap_or_else(unknown));
+            });
+    join_all(committing).await;
 }
 
 fn unknown(e: ShardError) -> BranchResult {
     BranchResult::Unknown(e.to_string())
 }
 
-/// Reads a branch's response to COMMIT.
-async fn commit_result(branch: &mut Branch) -> BranchResult {
-    match branch.lease.conn() {
-        Err(e) => unknown(e),
-        Ok(conn) => match conn.committed().await {
-            Err(e) => unknown(e),
-            Ok(Err(err)) => BranchResult::Refused(err.message),
-            Ok(Ok(())) => BranchResult::Committed,
-        },
-    }
-}
-
-/// Reads a branch's response without waiting, after the client has disconnected or been killed. The outcome
-/// of a branch that has not responded yet is unknown.
-async fn poll_commit_result(branch: &mut Branch) -> BranchResult {
-    let mut response = pin!(commit_result(branch));
-    let now = poll_fn(|cx| {
-        Poll::Ready(match response.as_mut().poll(cx) {
-            Poll::Ready(result) => Some(result),
-            Poll::Pending => None,
-        })
-    });
-    let late = || {
-        BranchResult::Unknown("the session was terminated before the shard responded".to_string())
-    };
-    now.await.unwrap_or_else(late)
+async fn commit_branch(branch: &mut Branch) -> Result<BranchResult, ShardError> {
+    let conn = branch.idle_conn()?;
+    conn.send_commit().await?;
+    Ok(match conn.committed().await? {
+        Ok(()) => BranchResult::Committed,
+        Err(err) => BranchResult::Refused(err.message),
+    })
 }
