@@ -194,7 +194,8 @@ impl ServerConn {
             return true;
         }
         let mut cx = Context::from_waker(Waker::noop());
-        !matches!(self.poll_due(&mut cx), Poll::Ready(Err(_)))
+        // Readers would take a partial packet for the start of the next request's response.
+        !matches!(self.poll_due(&mut cx), Poll::Ready(Err(_))) && self.carry.is_empty()
     }
 
     fn poll_due(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ShardError>> {

@@ -364,7 +364,11 @@ async fn run_parts(
         }
         failed = failed.or(rest?);
     }
-    let warnings = collect_warnings(s, write, &responses).await?;
+    let warnings = match collect_warnings(s, write, &responses).await {
+        // The server has committed. An error, such as that of a late KILL, would deny it.
+        Err(_) if !s.branches.in_transaction() => Diagnostics::default(),
+        collected => collected?,
+    };
     let counts = responses.iter().filter_map(|a| a.ok.as_ref());
     let mut counts = counts.map(|ok| ok.affected_rows);
     let first = counts.next();
