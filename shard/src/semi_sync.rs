@@ -23,10 +23,10 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// A response that takes this much longer than a check may have been waiting for a replica that is gone.
+/// A response that takes this much beyond its time on the network may have waited for a replica in vain.
 const SLOW_RESPONSE: Duration = Duration::from_millis(50);
-/// The most that is allowed for the way to the server and back.
-const ROUND_TRIP_MAX: Duration = Duration::from_millis(50);
+/// The most that is allowed for a commit's time on the network.
+const NETWORK_TIME_MAX: Duration = Duration::from_millis(50);
 /// How long polling goes on after an OK has relied on it.
 const PAUSE_AFTER: Duration = Duration::from_secs(2);
 /// The interval between checks while no response is held.
@@ -104,11 +104,12 @@ impl SemiSyncState {
 
     fn is_slow(&self, requested_at: Instant) -> bool {
         let round_trip = Duration::from_micros(self.round_trip_us.load(Ordering::Relaxed));
-        requested_at.elapsed() >= SLOW_RESPONSE + round_trip
+        // A commit travels to the primary, and on to a replica.
+        requested_at.elapsed() >= SLOW_RESPONSE + NETWORK_TIME_MAX.min(2 * round_trip)
     }
 
     fn set_round_trip(&self, round_trip: Duration) {
-        let micros = round_trip.min(ROUND_TRIP_MAX).as_micros() as u64;
+        let micros = round_trip.as_micros() as u64;
         self.round_trip_us.store(micros, Ordering::Relaxed);
     }
 
@@ -137,6 +138,7 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
     };
     // Several, so that a busy server is not taken for a distant one.
     let mut durations = [Duration::ZERO; 4];
+    let mut last_began: Option<Instant> = None;
     let mut poll_until = Instant::now();
     while health.strong_count() > 0 && !login.term.has_ended() {
         let began = Instant::now();
@@ -155,7 +157,12 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         if login.term.is_marked() {
             tokio::time::sleep(INTERVAL_MIN).await;
         }
-        if state.is_relied_on.swap(false, Ordering::Relaxed) {
+        // Otherwise commits that are just over one interval apart would each find the polling paused.
+        let is_repeated = last_began
+            .is_some_and(|last| (POLL_INTERVAL..PAUSE_AFTER).contains(&(began - last)))
+            && *state.wanted_after.borrow() > last_began;
+        last_began = Some(began);
+        if state.is_relied_on.swap(false, Ordering::Relaxed) || is_repeated {
             poll_until = began + PAUSE_AFTER;
         }
         // A pause needs a count to compare with, which a kept connection implies.
