@@ -90,7 +90,7 @@ for n in $(seq 0 "$shards"); do
   sql "$(primary_of "$n")" "CREATE USER replica@localhost; GRANT REPLICATION SLAVE ON *.* TO replica@localhost"
   "replicate_$flavor" "$(primary_of "$n")"
 done
-sql $plain "ALTER USER CURRENT_USER() IDENTIFIED BY '$PASSWORD'"
+sql $plain "DROP USER IF EXISTS root@'127.0.0.1'; ALTER USER root@localhost IDENTIFIED BY '$PASSWORD'"
 (umask 077 && od -An -N16 -tx1 /dev/urandom | tr -d ' ' >"$dir/token")
 in_background meta "$bin/shardwright" meta --init --id 1 --dir "$dir/meta" --listen "127.0.0.1:$((port + 4))" \
   --token-file "$dir/token"
