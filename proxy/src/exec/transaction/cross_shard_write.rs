@@ -12,7 +12,7 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Outcome, Session, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
-use errors::{AvailabilityError, TransactionError, WriteError};
+use errors::{TransactionError, WriteError};
 use router::StatementFlags;
 use shard::conn::ServerResponse;
 use shard::{ServerConn, ShardError};
@@ -229,11 +229,13 @@ pub(crate) async fn execute_autocommit(
     write.timestamp = None;
     let done = run_parts(s, &write, true).await;
     if s.client.info.kill_state() != Kill::No {
-        if s.branches.iter().any(|b| b.lease.awaits_response())
+        if let Some(branch) = s.branches.iter().find(|b| b.lease.awaits_response())
             && matches!(done, Err(ExecError::Error(_)))
         {
             // The server may have committed, which "interrupted" would deny.
-            return Err(AvailabilityError::Disconnected.into());
+            let shard = s.worker.catalog().shard_name(branch.shard).to_string();
+            let cause = "the statement was killed, and the shard has not responded".to_string();
+            return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
         }
         // A KILL that is still in flight must not hit the next session's statement.
         s.branches.iter_mut().for_each(|b| b.lease.discard());
