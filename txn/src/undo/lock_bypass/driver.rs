@@ -11,9 +11,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// The pause between two rounds. It runs on the server, so that the proxy notices a kill at once.
-const PAUSE: &str = "SELECT SLEEP(1)";
+const PAUSE: &str = "DO SLEEP(1)";
 /// The pause while every class has the bypass.
-const IDLE_PAUSE: &str = "SELECT SLEEP(3)";
+const IDLE_PAUSE: &str = "DO SLEEP(3)";
 /// The pause before a new connection grants, which bounds the rate of kills.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// A frozen server never finishes a round, and the shard may get a new primary.
@@ -141,7 +141,7 @@ impl Granter {
         } else {
             PAUSE
         };
-        self.conn.run(pause).await.map(drop)
+        self.conn.run_unconfirmed(pause).await.map(drop)
     }
 
     async fn grant(&mut self, used: &mut UsedClasses) -> Result<(), ShardError> {
