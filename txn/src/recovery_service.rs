@@ -252,6 +252,35 @@ impl RecoveryService {
         conns.0.get_mut(&shard)
     }
 
+    /// Runs `work` on all shards concurrently. The result is `None` for a shard without a connection.
+    async fn on_all_shards<T>(
+        &self,
+        catalog: &Catalog,
+        conns: &mut Conns,
+        work: impl AsyncFn(&mut ServerConn, ShardId) -> T,
+    ) -> BTreeMap<ShardId, Option<T>> {
+        let work = &work;
+        let shards = catalog.shard_ids();
+        let visits = shards.iter().map(|&shard| {
+            let mut own = Conns::default();
+            own.0.extend(conns.0.remove_entry(&shard));
+            async move {
+                let result = match self.conn(catalog, &mut own, shard).await {
+                    Some(conn) => Some(work(conn, shard).await),
+                    None => None,
+                };
+                (own.0, result)
+            }
+        });
+        let visits = join_all(visits).await;
+        let mut results = BTreeMap::new();
+        for (shard, (conn, result)) in shards.into_iter().zip(visits) {
+            conns.0.extend(conn);
+            results.insert(shard, result);
+        }
+        results
+    }
+
     /// Lists the in-doubt branches of every shard. Returns the shards that could not be queried.
     async fn scan(
         &self,
@@ -261,21 +290,7 @@ impl RecoveryService {
         began: Instant,
     ) -> BTreeSet<ShardId> {
         let mut unlisted = BTreeSet::new();
-        let shards = catalog.shard_ids();
-        let listings = shards.iter().map(|&shard| {
-            let mut own = Conns::default();
-            own.0.extend(conns.0.remove_entry(&shard));
-            async move {
-                let listed = match self.conn(catalog, &mut own, shard).await {
-                    Some(conn) => Some(list(conn, shard).await),
-                    None => None,
-                };
-                (own.0, listed)
-            }
-        });
-        let listings = join_all(listings).await;
-        for (shard, (conn, listed)) in shards.into_iter().zip(listings) {
-            conns.0.extend(conn);
+        for (shard, listed) in self.on_all_shards(catalog, conns, list).await {
             let Some(listed) = listed else {
                 unlisted.insert(shard);
                 continue;
@@ -426,11 +441,13 @@ impl RecoveryService {
     /// its connection is closing.
     async fn may_hide_branches(&self, catalog: &Catalog, conns: &mut Conns) -> bool {
         let age_s = self.config.decision_trust_period().as_secs();
-        for shard in catalog.shard_ids() {
-            let Some(conn) = self.conn(catalog, conns, shard).await else {
+        let check =
+            async |conn: &mut ServerConn, _: ShardId| conn.has_detached_transaction(age_s).await;
+        for (shard, found) in self.on_all_shards(catalog, conns, check).await {
+            let Some(found) = found else {
                 return true;
             };
-            match conn.has_detached_transaction(age_s).await {
+            match found {
                 Ok(false) => continue,
                 Ok(true) => tracing::error!(
                     shard = catalog.shard_name(shard),
@@ -445,11 +462,11 @@ impl RecoveryService {
     }
 
     /// Returns each shard's clock in Unix seconds, or `None` if a shard cannot be queried.
-    async fn clocks(&self, catalog: &Catalog, conns: &mut Conns) -> Option<Vec<(ShardId, u64)>> {
-        let mut clocks = Vec::new();
-        for shard in catalog.shard_ids() {
-            let conn = self.conn(catalog, conns, shard).await?;
-            clocks.push((shard, conn.clock_s().await.ok()?));
+    async fn clocks(&self, catalog: &Catalog, conns: &mut Conns) -> Option<BTreeMap<ShardId, u64>> {
+        let read = async |conn: &mut ServerConn, _: ShardId| conn.clock_s().await;
+        let mut clocks = BTreeMap::new();
+        for (shard, clock_s) in self.on_all_shards(catalog, conns, read).await {
+            clocks.insert(shard, clock_s?.ok()?);
         }
         Some(clocks)
     }
@@ -463,7 +480,7 @@ impl RecoveryService {
         catalog: &Catalog,
         conns: &mut Conns,
         recovery: &Recovery,
-        clocks: Vec<(ShardId, u64)>,
+        clocks: BTreeMap<ShardId, u64>,
     ) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default();
@@ -472,14 +489,14 @@ impl RecoveryService {
         if let Some(gid) = recovery.due(Duration::MAX, Duration::ZERO).keys().next() {
             committed = committed.min(*gid);
         }
-        for (shard, clock_s) in clocks {
+        let purge = async |conn: &mut ServerConn, shard: ShardId| {
+            let Some(clock_s) = clocks.get(&shard) else {
+                return;
+            };
             for (before, is_commit, retention) in [
                 (committed, true, self.config.decision_retention()),
                 (before(ABORT_RETENTION), false, ABORT_RETENTION),
             ] {
-                let Some(conn) = self.conn(catalog, conns, shard).await else {
-                    continue;
-                };
                 let (before, decided_s) = (
                     before.to_string(),
                     clock_s.saturating_sub(retention.as_secs()),
@@ -492,9 +509,11 @@ impl RecoveryService {
                 }
                 if let Err(error) = purged {
                     tracing::debug!(%error, "cannot purge old decision records");
+                    return;
                 }
             }
-        }
+        };
+        self.on_all_shards(catalog, conns, purge).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Timeout for inspecting one server.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many shards start-up and the inspection work on at once.
+/// How many shards start-up, the inspection and the account scan work on at once.
 pub(crate) const CONCURRENT_SHARDS_MAX: usize = 8;
 
 /// Opens a dedicated connection outside the pools.

@@ -70,6 +70,7 @@ pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
         let catalog = cluster.catalog();
         let handles = cluster.shards.all();
         let mut shards = BTreeMap::new();
+        // Nothing waits for this check, so it loads only one shard at a time.
         for s in catalog.shards.values() {
             if let Some(handle) = handles.get(&s.name)
                 && let Ok(tables) = read_paced(handle.privileged_login(), &catalog, PAUSE_MAX).await

@@ -10,7 +10,7 @@ use crate::{
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::Catalog;
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use meta::Service;
 use meta_client::{MetaError, MetaService};
 use shard::account::ManagementConn;
@@ -146,6 +146,18 @@ async fn check_ownership(manager: &shard::Login, catalog: &Catalog) -> Result<()
     checked.map_err(OpenShardsError::Ownership)
 }
 
+/// Checks the ownership of these servers concurrently, and empties the list.
+async fn check_all_owned(
+    managers: &mut Vec<shard::Login>,
+    catalog: &Catalog,
+) -> Result<(), OpenShardsError> {
+    stream::iter(std::mem::take(managers))
+        .map(|manager| async move { check_ownership(&manager, catalog).await })
+        .buffered(CONCURRENT_SHARDS_MAX)
+        .try_collect()
+        .await
+}
+
 /// Gives an empty metadata service the catalog of a restore, or else a new cluster name.
 async fn identify_cluster(
     meta: &dyn MetaService,
@@ -200,14 +212,19 @@ pub async fn open(
     let (meta, mut deferred) = (service.handle(), Vec::new());
     identify_cluster(&*meta, configured, timing.timeouts).await?;
     let mut shards = HashMap::new();
+    let mut unchecked = Vec::new();
     for s in configured {
         let current = meta.watch().borrow().clone();
         if is_ignored_entry(&current, &s.name) {
             continue;
         }
-        if !s.manager_user.is_empty() && current.shard_named(&s.name).is_none() {
-            // Check before anything is created on the server or published in the catalog.
-            check_ownership(&s.privileged_login(timing.timeouts)?, &current).await?;
+        if current.shard_named(&s.name).is_none() {
+            // A new shard copies its schema from the earlier ones.
+            check_all_owned(&mut unchecked, &current).await?;
+            if !s.manager_user.is_empty() {
+                // Check before anything is created on the server or published in the catalog.
+                check_ownership(&s.privileged_login(timing.timeouts)?, &current).await?;
+            }
         }
         if waits_to_join(&current, &s.name) {
             deferred.push(s.clone());
@@ -244,11 +261,11 @@ pub async fn open(
             continue;
         };
         let handle = handle(s, shard, timing.timeouts, own)?;
-        if let Some(manager) = &handle.manager {
-            check_ownership(manager, &catalog).await?;
-        }
+        unchecked.extend(handle.manager.clone());
         shards.insert(s.name.clone(), handle);
     }
+    let catalog = meta.watch().borrow().clone();
+    check_all_owned(&mut unchecked, &catalog).await?;
     stream::iter(shards.values())
         .for_each_concurrent(CONCURRENT_SHARDS_MAX, |handle| {
             prepare_account(handle, own, service)

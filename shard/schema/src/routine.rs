@@ -9,6 +9,7 @@ use catalog::routine::{
 };
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
+use futures_util::future::join_all;
 use router::routine::{calls, changes, has_dynamic_sql};
 use router::stored_locks::may_lock;
 use shard::account::{Definer, ManagementConn, lock_name};
@@ -280,28 +281,38 @@ impl<'a> RoutineSync<'a> {
 
     /// Creates the routines found on every shard, including those that are joining.
     pub async fn install(&mut self) -> Result<(), ShardError> {
-        let (catalog, found) = (self.catalog, self.found.clone());
-        for shard in all_shards(catalog).filter(|_| !found.is_empty()) {
-            if let Some(manager) = handle(self.shards, catalog, shard)?.manager {
-                let definitions = found.values().filter_map(|(r, _)| r.definition.as_ref());
-                let definers = definitions.filter_map(|d| Definer::read(&d.definer));
-                create_definers(&manager, (catalog, shard), definers.collect()).await?;
-            }
-            for (routine, _) in found.values().filter(|(_, source)| *source != shard) {
-                create(self.conn(shard).await?, routine).await?;
-            }
-        }
-        // Creating a routine changes the session's settings.
         self.conns.clear();
+        let shards = all_shards(self.catalog).filter(|_| !self.found.is_empty());
+        let installs = shards.map(|shard| self.install_on(shard));
+        join_all(installs).await.into_iter().collect()
+    }
+
+    async fn install_on(&self, shard: ShardId) -> Result<(), ShardError> {
+        let handle = handle(self.shards, self.catalog, shard)?;
+        if let Some(manager) = &handle.manager {
+            let definitions = self
+                .found
+                .values()
+                .filter_map(|(r, _)| r.definition.as_ref());
+            let definers = definitions.filter_map(|d| Definer::read(&d.definer));
+            create_definers(manager, (self.catalog, shard), definers.collect()).await?;
+        }
+        // Creating a routine changes the session's settings, so the connection is not shared.
+        let mut conn = connect(handle.privileged_login()).await?;
+        for (routine, _) in self.found.values().filter(|(_, source)| *source != shard) {
+            create(&mut conn, routine).await?;
+        }
         Ok(())
     }
 
     /// Drops a routine from every shard.
-    pub async fn uninstall(&mut self, id: &RoutineId) -> Result<(), ShardError> {
-        for shard in all_shards(self.catalog) {
-            self.conn(shard).await?.run(&drop_sql(id)).await?;
-        }
-        Ok(())
+    pub async fn uninstall(&self, id: &RoutineId) -> Result<(), ShardError> {
+        let drops = all_shards(self.catalog).map(|shard| async move {
+            let handle = handle(self.shards, self.catalog, shard)?;
+            let mut conn = connect(handle.privileged_login()).await?;
+            conn.run(&drop_sql(id)).await.map(drop)
+        });
+        join_all(drops).await.into_iter().collect()
     }
 }
 

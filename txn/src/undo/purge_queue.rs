@@ -8,7 +8,7 @@ use super::{lock_bypass, lock_records, retention};
 use crate::Gid;
 use catalog::{ShardId, TableName};
 use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{self, FuturesUnordered};
 use meta_client::MetaService;
 use peers::call::PollTask;
 use peers::{Peers, SharedPoll};
@@ -33,6 +33,8 @@ const FAILING_MAX: Duration = Duration::from_secs(5);
 /// transaction wrote only one shard, and its proxy died before purging them), and undo tables that are no
 /// longer needed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// How many shards are swept at once, each on a new connection.
+const CONCURRENT_SWEEPS_MAX: usize = 8;
 /// Minimum number of sweeps per undo log retention period.
 const SWEEPS_PER_RETENTION: u32 = 4;
 /// Minimum interval between sweeps for lock records. The interval doubles while they find none.
@@ -180,18 +182,19 @@ impl PurgeQueue {
                 supervisor::succeeded();
                 continue;
             }
-            let mut all_swept = shards.all().values().all(|handle| !handle.health.is_down());
+            let handles = shards.all();
+            let mut all_swept = handles.values().all(|handle| !handle.health.is_down());
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
-            for (name, handle) in shards
-                .all()
+            let sweeps = handles
                 .iter()
                 .filter(|(_, h)| h.login.engine().has_undo_log() && !h.health.is_down())
-            {
+                .map(|(name, h)| async move {
+                    (name, sweep(h.privileged_login(), is_due, flushes).await)
+                });
+            let mut sweeps = stream::iter(sweeps).buffer_unordered(CONCURRENT_SWEEPS_MAX);
+            while let Some((name, found)) = sweeps.next().await {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
-                match (
-                    sweep(handle.privileged_login(), is_due, flushes).await,
-                    shard,
-                ) {
+                match (found, shard) {
                     (Ok(Swept::AbandonedLocks), _) => pause = Duration::ZERO,
                     // The proxy that created the undo tables may be gone.
                     (Ok(Swept::Clean), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),

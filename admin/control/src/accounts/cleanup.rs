@@ -2,7 +2,9 @@
 
 use super::own_accounts::{OwnAccounts, SHARD_TIMEOUT};
 use crate::Cluster;
+use crate::connection::CONCURRENT_SHARDS_MAX;
 use catalog::State;
+use futures_util::{StreamExt, stream};
 use meta_client::ProxyView;
 use peers::SharedPoll;
 use peers::call::PollTask;
@@ -47,21 +49,30 @@ impl Cleanup {
             return;
         }
         let handles = cluster.shards.all();
-        self.shards.retain(|name, _| handles.contains_key(name));
+        let mut previous = std::mem::take(&mut self.shards);
         self.unchanged_rounds = self.unchanged_rounds.saturating_add(1);
-        let registrations = Registrations::default();
+        let registrations = &Registrations::default();
+        let mut scans = Vec::new();
         for (name, handle) in handles.iter() {
             let Some(manager) = &handle.manager else {
                 // Another proxy may have a management account for this shard.
                 self.unchanged_rounds = 0;
                 continue;
             };
-            let scan = self.shards.entry(name.clone()).or_default();
+            let mut scan = previous.remove(name).unwrap_or_default();
             if handle.health.status() != HealthStatus::Up {
                 scan.conn = None;
             }
-            let scanning = scan.run(cluster, own, manager, &registrations);
-            match tokio::time::timeout(SHARD_TIMEOUT, scanning).await {
+            scans.push(async move {
+                let scanning = scan.run(cluster, own, manager, registrations);
+                let result = tokio::time::timeout(SHARD_TIMEOUT, scanning).await;
+                (name, scan, result)
+            });
+        }
+        let mut scans = stream::iter(scans).buffer_unordered(CONCURRENT_SHARDS_MAX);
+        while let Some((name, scan, result)) = scans.next().await {
+            self.shards.insert(name.clone(), scan);
+            match result {
                 Ok(Ok(true)) => continue,
                 Ok(Ok(false)) => {}
                 Ok(Err(error)) => tracing::debug!(shard = %name, %error, "account check failed"),

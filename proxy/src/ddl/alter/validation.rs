@@ -10,6 +10,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::settings::is_on;
 use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
+use futures_util::future::join_all;
 use router::plan::ddl::validation::for_validation_table;
 use router::statement_flags::is_word;
 use shard::commands::ddl_validation::is_data_error;
@@ -68,14 +69,14 @@ impl DdlExecutor<'_> {
         if shards.len() < 2 || known.is_none_or(|c| c.auto_increment) {
             return Ok(());
         }
-        for shard in shards {
-            let query = async {
-                let mut conn = self.connect_privileged(shard).await?;
-                let zero_is_value = self.client.settings.zero_is_value;
-                conn.has_rows_without_id((&table.name, column), zero_is_value)
-                    .await
-            };
-            if cancellable(&self.worker, self.io, &self.client.info, query).await?? {
+        let queries = join_all(shards.into_iter().map(|shard| async move {
+            let mut conn = self.connect_privileged(shard).await?;
+            let zero_is_value = self.client.settings.zero_is_value;
+            conn.has_rows_without_id((&table.name, column), zero_is_value)
+                .await
+        }));
+        for found in cancellable(&self.worker, self.io, &self.client.info, queries).await? {
+            if found? {
                 let table = table.name.to_string();
                 return Err(DdlError::AddAutoIncrement { table }.into());
             }
@@ -152,21 +153,24 @@ impl DdlExecutor<'_> {
                 _ => None,
             })
             .collect();
-        for shard in shards {
-            let validation = self.fails_validation(shard, table, (&keys, actions), run);
-            match cancellable(&self.worker, self.io, &self.client.info, validation).await {
-                Ok(Ok(true)) => {
+        let validate =
+            |shard: &ShardId| self.fails_validation(*shard, table, (&keys, actions), run);
+        // All are awaited, because an abandoned copy would keep its metadata lock on the table.
+        let validations = join_all(shards.iter().map(validate));
+        let results = cancellable(&self.worker, self.io, &self.client.info, validations).await;
+        if results.is_err() {
+            self.abandon_job(job).await?;
+        }
+        for (shard, result) in shards.into_iter().zip(results?) {
+            match result {
+                Ok(true) => {
                     job.put_first(shard);
                     return Ok(());
                 }
-                Ok(Ok(false)) => {}
+                Ok(false) => {}
                 // The real statement will report the problem.
-                Ok(Err(error)) => {
+                Err(error) => {
                     tracing::debug!(%error, table = %table.name, "cannot validate ALTER TABLE");
-                }
-                Err(ended) => {
-                    self.abandon_job(job).await?;
-                    return Err(ended);
                 }
             }
         }
@@ -198,10 +202,7 @@ impl DdlExecutor<'_> {
             return Ok(false);
         }
         // SQL from the client runs only with the user's own privileges.
-        let login = match self.statement_login(shard) {
-            Some(login) => login?,
-            None => self.worker.pool(shard)?.login.clone(),
-        };
+        let login = self.dedicated_login(shard)?;
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
         if !conn.shadow_with_copy(table, COPY_BYTES_MAX).await? {

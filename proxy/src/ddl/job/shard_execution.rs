@@ -202,6 +202,14 @@ impl DdlExecutor<'_> {
         })
     }
 
+    /// The login that runs this statement on a connection outside the pools.
+    pub(crate) fn dedicated_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+        match self.statement_login(shard) {
+            Some(login) => login,
+            None => Ok(self.worker.pool(shard)?.login.clone()),
+        }
+    }
+
     /// Connects with the management account, or with the shard's only account.
     pub(crate) async fn connect_privileged(
         &self,

@@ -7,6 +7,7 @@ use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::ShardId;
 use catalog::routine::RoutineKind;
+use futures_util::future::join_all;
 use router::plan::ddl::text::SchemaObject;
 use router::routine::kind_of;
 use router::statement_flags::is_word;
@@ -64,10 +65,7 @@ impl DdlExecutor<'_> {
         let mut shards = self.worker.catalog().native_shards();
         shards.retain(|s| *s != default_shard);
         if uses_tables && verb != RoutineOperation::AlterOrDrop {
-            for shard in shards {
-                self.run_on(shard, &drop, CancelOn::Kill).await?;
-            }
-            return Ok(());
+            return Ok(self.drop_routine_on(&shards, &drop).await?);
         }
         let defined = match self.management_login(default_shard) {
             Some(_) => self.with_definer(run)?,
@@ -79,53 +77,56 @@ impl DdlExecutor<'_> {
         };
         let sql = defined.as_ref().map_or(run.text, |(_, text)| text);
         let sql = String::from_utf8_lossy(sql).into_owned();
-        let mut done = vec![default_shard];
-        for shard in shards {
-            let ready = match &defined {
-                Some((definer, _)) => self.ensure_definer(definer, shard).await,
-                None => Ok(()),
-            };
-            let applied = match ready {
-                Ok(()) => self
-                    .routine_on(shard, verb, &sql, &drop)
-                    .await
-                    .map_err(ExecError::from),
-                Err(e) => Err(e),
-            };
-            if let Err(e) = applied {
-                // If only some shards had the function, results would depend on where the rows are.
-                for shard in done
-                    .into_iter()
-                    .filter(|_| verb == RoutineOperation::Create)
-                {
-                    if let Err(error) = self.run_on(shard, &drop, CancelOn::Kill).await {
-                        tracing::warn!(%error, drop, "cannot drop a routine that exists on some shards only");
-                    }
-                }
-                return Err(e);
+        let apply = async |shard: ShardId| -> Result<ShardId, ExecError> {
+            if let Some((definer, _)) = &defined {
+                self.ensure_definer(definer, shard).await?;
             }
-            done.push(shard);
+            self.routine_on(shard, verb, &sql, &drop).await?;
+            Ok(shard)
+        };
+        let results = join_all(shards.iter().map(|shard| apply(*shard))).await;
+        if verb == RoutineOperation::Create && results.iter().any(Result::is_err) {
+            // If only some shards had the function, results would depend on where the rows are.
+            let done = Vec::from_iter(results.iter().flatten().copied().chain([default_shard]));
+            if let Err(error) = self.drop_routine_on(&done, &drop).await {
+                tracing::warn!(%error, drop, "cannot drop a routine that exists on some shards only");
+            }
         }
-        Ok(())
+        results
+            .into_iter()
+            .find_map(Result::err)
+            .map_or(Ok(()), Err)
+    }
+
+    async fn drop_routine_on(&self, shards: &[ShardId], drop: &str) -> Result<(), ShardError> {
+        let drops = shards
+            .iter()
+            .map(|shard| self.run_routine_sql(*shard, drop));
+        join_all(drops).await.into_iter().collect()
+    }
+
+    async fn run_routine_sql(&self, shard: ShardId, sql: &str) -> Result<(), ShardError> {
+        let login = self.dedicated_login(shard)?;
+        self.run_as(&login, sql, CancelOn::Kill).await.map(drop)
     }
 
     async fn routine_on(
-        &mut self,
+        &self,
         shard: ShardId,
         verb: RoutineOperation,
         sql: &str,
         drop: &str,
     ) -> Result<(), ShardError> {
         if verb == RoutineOperation::Create {
-            self.run_on(shard, drop, CancelOn::Kill).await?;
+            self.run_routine_sql(shard, drop).await?;
         }
-        match self.run_on(shard, sql, CancelOn::Kill).await {
+        match self.run_routine_sql(shard, sql).await {
             Err(ShardError::Server { err, .. })
                 if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST =>
             {
                 Ok(())
             }
-            other => other.map(|_| ()),
+            other => other,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::exec::transaction::control;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
+use futures_util::future::join_all;
 use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
 use schema::{global_index, side_effects, trigger};
@@ -157,15 +158,14 @@ impl DdlExecutor<'_> {
         }
         let name = self.full_name(name)?;
         let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
-        for shard in run
-            .catalog
-            .native_shards()
-            .into_iter()
-            .filter(|s| *s != default_shard)
-        {
-            if let Some(manager) = self.management_login(shard) {
-                self.run_as(&manager, &drop, CancelOn::Kill).await?;
-            }
+        let mut shards = run.catalog.native_shards();
+        shards.retain(|s| *s != default_shard);
+        let managers = Vec::from_iter(shards.iter().filter_map(|s| self.management_login(*s)));
+        let drops = managers
+            .iter()
+            .map(|manager| self.run_as(manager, &drop, CancelOn::Kill));
+        for dropped in join_all(drops).await {
+            dropped?;
         }
         Ok(())
     }
@@ -185,8 +185,9 @@ impl DdlExecutor<'_> {
             None
         };
         if let Some((definer, _)) = &defined {
-            for shard in shards {
-                self.ensure_definer(definer, shard).await?;
+            let definers = shards.iter().map(|s| self.ensure_definer(definer, *s));
+            for ensured in join_all(definers).await {
+                ensured?;
             }
         }
         let text = defined.map_or_else(|| run.text.to_vec(), |(_, text)| text);

@@ -8,6 +8,7 @@ use crate::session::ExecError;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
 use errors::{DdlError, ErrorClass, NameError};
+use futures_util::future::join_all;
 use meta_client::MetaError;
 use router::plan::ddl::steps;
 use router::plan::ddl::text::SchemaObject;
@@ -63,8 +64,9 @@ impl DdlExecutor<'_> {
         let mut text = sql.clone();
         if let Some((definer, with_definer)) = defined {
             self.check_view_privileges(query, first, run).await?;
-            for shard in &shards {
-                self.ensure_definer(&definer, *shard).await?;
+            let definers = shards.iter().map(|s| self.ensure_definer(&definer, *s));
+            for ensured in join_all(definers).await {
+                ensured?;
             }
             text = String::from_utf8_lossy(&with_definer).into_owned();
             self.definer_mode = DefinerMode::Evaluated;

@@ -183,7 +183,7 @@ impl Rig {
         let at_step = rule(fault, step.moment, step.text, step.after);
         let (setup, count) = match (step.setup, fault) {
             (Setup::Lost(moment, text), _) => (Some(rule(Fault::Message, moment, text, 0)), 1),
-            // Decisions are purged only every two seconds, one shard after another.
+            // Decisions are purged only every two seconds, on all shards at once.
             (Setup::Age, Fault::Message) => (None, SHARDS),
             _ => (None, 1),
         };
