@@ -5,6 +5,7 @@ mod failover;
 mod replica_use;
 mod replicas;
 mod statement_failure;
+mod warm_up;
 
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
@@ -33,7 +34,7 @@ use txn::commit::BranchWork;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// ER_LOCK_DEADLOCK.
-const DEADLOCK: u16 = 1213;
+pub(crate) const DEADLOCK: u16 = 1213;
 
 /// The shard connections of a session.
 #[derive(Default)]

@@ -94,7 +94,7 @@ impl Worker {
     }
 
     /// Returns true if a write can rely on the undo log without any query.
-    fn knows_undo_log(&self, shard: ShardId, table: &TableName) -> bool {
+    pub(crate) fn knows_undo_log(&self, shard: ShardId, table: &TableName) -> bool {
         let found = self.cached_undo_log(shard, table);
         found.is_some_and(|found| matches!(found.state, UndoLogState::Ready { .. }))
     }

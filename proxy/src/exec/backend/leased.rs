@@ -5,7 +5,7 @@ use super::bound_statement::statement_key;
 use super::cursor::{close_cursor, note_cursor};
 use super::insert_id;
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
-use super::request::Request;
+use super::request::{Request, prepare_each};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, state_changes, user_variables};
 use crate::metrics::count;
@@ -301,12 +301,22 @@ pub(crate) async fn acquire_all(
     shards: &[ShardId],
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
+    let warming = s.branches.warm_pools(&s.worker, &s.client, shards);
+    cancellable(&s.worker, &s.io, &s.client.info, warming).await?;
     s.branches.begin_cross_shard_read(&s.client);
     // An unavailable shard must not cost the session its state on other shards.
     let has_more = s.branches.in_transaction() || s.branches.iter().any(|b| !b.pins.is_empty());
     if !has_more {
         return Ok(());
     }
+    acquire_in_order(s, shards, flags).await
+}
+
+async fn acquire_in_order(
+    s: &mut Session,
+    shards: &[ShardId],
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let variables = flags.reads_user_variables;
     let acquiring = async {
@@ -324,13 +334,30 @@ pub(crate) async fn acquire_all(
     cancellable(worker, &s.io, &client.info, acquiring).await?
 }
 
-/// Begins the acquired branches on `shards` in parallel, before a prepared statement is sent to each.
-pub(crate) async fn begin_all(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
-    if shards.len() < 2 || !s.branches.in_transaction() {
+/// Begins the branches on `shards` and prepares the requests, in parallel. Must follow [`acquire_all`].
+pub(crate) async fn prepare_all(
+    s: &mut Session,
+    shards: &[ShardId],
+    requests: &[(ShardId, Request)],
+    flags: StatementFlags,
+) -> Result<(), ExecError> {
+    let in_transaction = s.branches.in_transaction();
+    // Outside a transaction, `send` would repeat a pending SET TRANSACTION.
+    if shards.len() < 2 || !in_transaction && s.branches.next.is_some() {
         return Ok(());
     }
-    let confirming = Box::pin(s.branches.confirm_prefixes(shards));
-    cancellable(&s.worker, &s.io, &s.client.info, confirming).await?
+    if !in_transaction {
+        acquire_in_order(s, shards, flags).await?;
+    }
+    let branches = &mut s.branches;
+    let preparing = async {
+        branches.confirm_prefixes(shards).await?;
+        prepare_each(branches, requests).await
+    };
+    let failed = cancellable(&s.worker, &s.io, &s.client.info, preparing).await??;
+    let Some(err) = failed else { return Ok(()) };
+    s.check_after_error(shards).await;
+    Err(ExecError::Server(err))
 }
 
 /// Queues a request on a shard's connection, with NOW() fixed to `time` if given. KILL and a client

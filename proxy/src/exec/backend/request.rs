@@ -1,6 +1,11 @@
 //! Requests to a shard: a text query, or a prepared statement with its parameters.
 
+use crate::session::ExecError;
+use crate::session::branches::{Branches, DEADLOCK};
 use crate::session::long_data::LongData;
+use catalog::ShardId;
+use futures_util::future::join_all;
+use shard::prepared::ONCE;
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 use wire::command::execute::Execution;
@@ -86,4 +91,39 @@ impl Request {
         }
         Ok(Ok(()))
     }
+}
+
+/// Prepares the requests in parallel on the acquired branches that have not cached them. Returns the error of
+/// a failed prepare, meant for the client.
+pub(crate) async fn prepare_each(
+    branches: &mut Branches,
+    requests: &[(ShardId, Request)],
+) -> Result<Option<ErrPacket>, ExecError> {
+    let preparing = branches.iter_mut().filter_map(|branch| {
+        let (_, request) = requests.iter().find(|(shard, _)| *shard == branch.shard)?;
+        let conn = branch.idle_conn().ok()?;
+        let (key, text) = match request {
+            Request::Query(_) => return None,
+            Request::Execute(execute) => (execute.key, &execute.text),
+            Request::Bulk(bulk) => (bulk.key, &bulk.text),
+        };
+        if key == ONCE {
+            return None;
+        }
+        Some(conn.statement(key, text))
+    });
+    let results = join_all(preparing).await;
+    let mut failed = None;
+    for result in results {
+        match result {
+            // Another error must not hide that the transaction was rolled back.
+            Ok(Err(err)) if err.code == DEADLOCK => {
+                branches.rollback_all().await;
+                return Err(ExecError::Server(err));
+            }
+            Ok(prepared) => failed = failed.or(prepared.err()),
+            Err(error) => return Err(branches.abort(error).await),
+        }
+    }
+    Ok(failed)
 }

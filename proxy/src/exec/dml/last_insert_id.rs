@@ -9,7 +9,8 @@ use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::Session;
 use crate::session::diagnostics::Diagnostics;
 use catalog::{ShardId, Table};
-use shard::{Settings, ShardError};
+use futures_util::future::join_all;
+use shard::{ServerConn, Settings, ShardError};
 use wire::reply::OkPacket;
 
 /// Maximum number of ids per query.
@@ -61,26 +62,27 @@ async fn look_up(
     settings.set(isolation_variable(s), "'READ-UNCOMMITTED'");
     // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
     settings.set("lock_wait_timeout", "1");
-    let settings = s.worker.intern(settings);
+    let settings = &s.worker.intern(settings);
+    let (locked, unlocked): (Vec<ShardId>, Vec<ShardId>) = shards
+        .iter()
+        .copied()
+        .partition(|shard| s.branches.locked().any(|locked| locked == *shard));
+    let worker = &s.worker;
+    let class = s.client.class;
     for ids in generated.chunks(IDS_MAX) {
-        let mut found = Vec::new();
-        for &shard in shards {
-            let mut lease;
-            let conn = match s.branches.get(shard).filter(|b| b.pins.locked_tables) {
-                Some(branch) => branch.conn()?,
-                None => {
-                    lease = s
-                        .worker
-                        .pool(shard)?
-                        .lease(s.client.class, &settings, None)
-                        .await?;
-                    lease.conn()?.plan_session(&settings, None);
-                    lease.conn()?
-                }
-            };
-            found.extend(conn.smallest_stored(&table.name, &id.column, ids).await?);
-        }
-        if let Some(first) = found.into_iter().min() {
+        let read =
+            async |conn: &mut ServerConn| conn.smallest_stored(&table.name, &id.column, ids).await;
+        // No lease waits for another, so the pools need no order.
+        let reading = unlocked.iter().map(|shard| async move {
+            let mut lease = worker.pool(*shard)?.lease(class, settings, None).await?;
+            let conn = lease.conn()?;
+            conn.plan_session(settings, None);
+            conn.smallest_stored(&table.name, &id.column, ids).await
+        });
+        let mut found = join_all(reading).await;
+        found.extend(s.branches.run_on_each(&locked, read).await.into_values());
+        let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
+        if let Some(first) = found.into_iter().flatten().min() {
             return Ok(Some(first));
         }
     }

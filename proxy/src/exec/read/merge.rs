@@ -211,7 +211,10 @@ async fn attempt(
     let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
     merge.buffer_limits = plan.map(|p| &p.limits[..]);
     merge.described = described.as_deref();
-    let merged = merge.run(route, run.format()).await;
+    let mut merged = merge.run(route, run.format()).await;
+    if counts_all && merged.is_ok() {
+        merged = merge.count_on_shards().await.and(merged);
+    }
     let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
     let (found_rows, taken, truncations) =
         (merge.found_rows(), merge.taken, merge.folds.truncations);

@@ -127,7 +127,8 @@ pub(crate) async fn send(
     let flags = run.plan.flags;
     leased::acquire_all(s, shards, flags).await?;
     if request.is_prepared() {
-        leased::begin_all(s, shards).await?;
+        let requests = Vec::from_iter(shards.iter().map(|shard| (*shard, request.clone())));
+        Box::pin(leased::prepare_all(s, shards, &requests, flags)).await?;
     }
     let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {

@@ -2,7 +2,7 @@
 
 use super::{control, key_moves};
 use crate::exec::backend::leased::ResponseInfo;
-use crate::exec::backend::request::Request;
+use crate::exec::backend::request::{Request, prepare_each};
 use crate::exec::backend::{insert_id, row_numbers};
 use crate::registry::Kill;
 use crate::session::cancellation::{StatementCanceller, cancellable};
@@ -253,10 +253,16 @@ async fn send(
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let sending = async {
         // Acquire all connections first: a write that one shard refuses must not have started on another.
-        for (shard, _) in write.parts.iter().filter(|_| parts.start == 0) {
-            let variables = write.flags.reads_user_variables;
-            let acquired = branches.acquire(worker, client, *shard, variables);
-            acquired.await?;
+        if parts.start == 0 {
+            let shards: SmallVec<[ShardId; 8]> = write.shards().collect();
+            branches.warm_pools(worker, client, &shards).await;
+            for (n, shard) in shards.iter().enumerate() {
+                let variables = write.flags.reads_user_variables;
+                branches.acquire(worker, client, *shard, variables).await?;
+                if n == 0 && shards.len() > 2 {
+                    Box::pin(branches.warm_undo_logs(worker, client, &shards[1..])).await?;
+                }
+            }
         }
         let plan = |conn: &mut ServerConn| {
             if write.flags.last_insert_id {
@@ -278,6 +284,9 @@ async fn send(
                 plan(branches.held(*shard)?.conn()?);
             }
             Box::pin(branches.confirm_prefixes(&shards)).await?;
+            if let Some(err) = Box::pin(prepare_each(branches, requests)).await? {
+                return Ok((parts.start, Some(err)));
+            }
         }
         for (n, (shard, request)) in parts.clone().zip(requests) {
             let conn = branches.held(*shard)?.conn()?;

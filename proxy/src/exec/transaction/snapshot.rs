@@ -280,6 +280,7 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     let locks_reads = std::mem::take(&mut s.branches.write_set.locks_reads);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let acquiring = async {
+        branches.warm_pools(worker, client, shards).await;
         for shard in shards {
             branches
                 .acquire_to_read(worker, client, *shard, false)

@@ -9,6 +9,7 @@ use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::Retry::AfterCheck;
 use errors::{SessionError, TransactionError};
+use futures_util::future::join_all;
 
 impl Branches {
     /// After an error, asks the server whether a transaction is open. If the branch was rolled back (by a
@@ -60,50 +61,51 @@ impl Branches {
         failure: &ExecError,
     ) -> Result<(), ExecError> {
         let open: Vec<ShardId> = self.iter().filter(|b| b.open).map(|b| b.shard).collect();
-        for shard in open {
-            // Flush a queued savepoint first, because the check below would discard it.
-            let confirmed = match self.held(shard)?.idle_conn() {
-                Ok(conn) => conn.confirm().await,
-                // The check below detects this too.
-                Err(_) => Ok(()),
-            };
-            if let Err(e) = confirmed {
-                return Err(self.abort(e).await);
-            }
-            let is_final =
-                matches!(failure, ExecError::Server(err) if self.is_final_timeout(shard, err));
-            let autocommit = client.settings.autocommit;
-            self.check_after_error(shard, autocommit).await;
-            if self.get(shard).is_none_or(|b| !b.open) {
-                // The error returned below reports the rollback and its cause.
-                self.rollback_all().await;
-                let (code, cause) = match failure {
-                    ExecError::Server(err) if is_final => {
-                        return Err(ExecError::Server(err.clone()));
-                    }
-                    ExecError::Server(err) => (err.code, err.message.clone()),
-                    ExecError::Error(error) => (error.code().number, error.to_string()),
-                    ExecError::Gone => (0, String::new()),
-                };
-                return Err(match code {
-                    DEADLOCK => TransactionError::Deadlock.into(),
-                    _ => TransactionError::RolledBack { cause }.into(),
-                });
-            }
+        // Flush queued savepoints first, because the check would discard them. It detects lost connections.
+        let mut usable = open.clone();
+        usable.retain(|shard| self.get(*shard).is_some_and(|b| !b.lease.is_dirty()));
+        let confirmed = self
+            .run_on_each(&usable, async |conn| conn.confirm().await)
+            .await;
+        if let Some(error) = confirmed.into_values().find_map(Result::err) {
+            return Err(self.abort(error).await);
         }
-        Ok(())
+        let mut final_timeouts = open.clone();
+        final_timeouts.retain(
+            |shard| matches!(failure, ExecError::Server(err) if self.is_final_timeout(*shard, err)),
+        );
+        let autocommit = client.settings.autocommit;
+        let Some(ended) = self.check_each_after_error(&open, autocommit).await else {
+            return Ok(());
+        };
+        // The error returned below reports the rollback and its cause.
+        self.rollback_all().await;
+        let (code, cause) = match failure {
+            ExecError::Server(err) if final_timeouts.contains(&ended) => {
+                return Err(ExecError::Server(err.clone()));
+            }
+            ExecError::Server(err) => (err.code, err.message.clone()),
+            ExecError::Error(error) => (error.code().number, error.to_string()),
+            ExecError::Gone => (0, String::new()),
+        };
+        Err(match code {
+            DEADLOCK => TransactionError::Deadlock.into(),
+            _ => TransactionError::RolledBack { cause }.into(),
+        })
     }
 
     /// Releases the metadata locks that a statement has left outside the transaction's branches, which the
     /// session's COMMIT would not reach.
     async fn release_stray_locks(&mut self) {
-        for branch in self.iter_mut().filter(|b| b.may_hold_stray_locks()) {
+        let holders = self.iter_mut().filter(|b| b.may_hold_stray_locks());
+        let releasing = holders.map(|branch| async move {
             if let Ok(conn) = branch.idle_conn()
                 && conn.release_stray_locks().await.is_err()
             {
                 branch.lease.discard();
             }
-        }
+        });
+        join_all(releasing).await;
     }
 
     /// Releases idle connections after a statement. If it failed and a branch was lost, reports the loss.

@@ -30,16 +30,12 @@ pub(super) async fn send(
     let flags = run.plan.flags;
     let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
     let mut streams = Streams::default();
-    let mut requests = requests.peekable();
-    if requests
-        .peek()
-        .is_some_and(|(_, request)| request.is_prepared())
-    {
-        leased::begin_all(s, &route.shards).await?;
+    let requests = Vec::from_iter(requests.map(|(n, request)| (route.shards[n], request.clone())));
+    if requests.iter().any(|(_, request)| request.is_prepared()) {
+        Box::pin(leased::prepare_all(s, &route.shards, &requests, flags)).await?;
     }
-    for (n, request) in requests {
-        let shard = route.shards[n];
-        let queued = leased::send(s, shard, request, (flags, time.as_deref())).await?;
+    for (shard, request) in requests {
+        let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;
         if let Err(err) = queued {
             // The earlier shards accepted the statement and are sending results.
             drain_all(s, &mut streams).await?;

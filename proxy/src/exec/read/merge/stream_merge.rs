@@ -10,6 +10,7 @@ use super::value::Value;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::registry::SessionInfo;
 use crate::session::ExecError;
+use crate::session::branches::Branches;
 use crate::session::cancellation::cancellable;
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use crate::worker::Worker;
@@ -50,6 +51,8 @@ pub(super) struct Merge<'s, C> {
     row: Vec<u8>,
     /// SQL_CALC_FOUND_ROWS: rows beyond the limit are counted.
     counts_all: bool,
+    /// The shards whose FOUND_ROWS() has yet to be added to `seen`.
+    uncounted: Vec<ShardId>,
     /// The number of groups that have satisfied HAVING so far.
     groups: u64,
     pub folds: Folds,
@@ -72,6 +75,20 @@ pub(super) struct MergedRows {
     /// The sort keys of each stream's next row, once the merge has ended.
     pub next: Vec<Option<Vec<Value>>>,
     bytes: usize,
+}
+
+impl Merge<'_, Branches> {
+    /// Completes the count of SQL_CALC_FOUND_ROWS after a successful [`Self::run`].
+    pub(super) async fn count_on_shards(&mut self) -> Result<(), Abort> {
+        let counting = self.conns.run_on_each(&self.uncounted, async |conn| {
+            let found = conn.found_rows().await?;
+            found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))
+        });
+        for found in counting.await.into_values() {
+            self.seen += found?;
+        }
+        Ok(())
+    }
 }
 
 impl<'s, C: ServerConns> Merge<'s, C> {
@@ -109,6 +126,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             limit: None,
             row: Vec::new(),
             counts_all,
+            uncounted: Vec::new(),
             groups: 0,
             folds: Folds::default(),
             described: None,
@@ -175,7 +193,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         self.writer.take().ok_or(Abort::Unsupported)
     }
 
-    /// Counts the rows that the result would have without LIMIT.
+    /// Counts the rows that the result would have without LIMIT, or leaves that to `count_on_shards`.
     async fn count_all(&mut self, layout: &RowLayout) -> Result<(), Abort> {
         if layout.groups.is_some() {
             self.seen = self.groups;
@@ -187,10 +205,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                 let next = self.streams.next_of(n, self.conns);
                 cancellable(self.worker, self.io, self.info, next).await??;
             }
-            let conn = self.conns.server_conn(self.streams.get(n).0)?;
-            let found = conn.found_rows().await?;
-            self.seen +=
-                found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))?;
+            self.uncounted.push(self.streams.get(n).0);
         }
         Ok(())
     }

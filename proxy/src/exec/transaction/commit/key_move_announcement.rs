@@ -5,6 +5,7 @@ use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
+use futures_util::future::join_all;
 use peers::call::{KeyMove, KeyMoveEnded, TableBits};
 use shard::ShardError;
 use txn::key_moves::{LocalMove, MARKER_GID};
@@ -30,13 +31,15 @@ impl Announcement {
 /// Writes the key-move marker to the shards. Must run before the proxy list is read, so that a proxy not yet
 /// listed finds the markers.
 async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardError> {
-    let (moves, catalog) = (&worker.shared.key_moves, worker.catalog());
-    for &shard in shards.iter().filter(|s| !moves.is_marked(**s)) {
-        let mut conn = worker.own_conn(&catalog, shard).await?;
+    let moves = &worker.shared.key_moves;
+    let unmarked = shards.iter().filter(|s| !moves.is_marked(**s));
+    let writing = unmarked.map(|&shard| async move {
+        let mut conn = worker.own_conn(&worker.catalog(), shard).await?;
         conn.abort_unless_committed(MARKER_GID).await?;
         moves.note_marked(shard);
-    }
-    Ok(())
+        Ok::<_, ShardError>(())
+    });
+    join_all(writing).await.into_iter().collect()
 }
 
 /// Announces that rows of these tables are moving. Rolls back the transaction if a proxy may have missed the

@@ -3,6 +3,7 @@
 
 use crate::worker::Worker;
 use catalog::ShardId;
+use futures_util::future::join_all;
 use peers::call::{KeyMove, KeyMovesRequest, TableBits};
 use shard::ShardError;
 use std::time::Duration;
@@ -24,25 +25,24 @@ pub(super) async fn read_markers(
     since: MoveClock,
     shards: &[ShardId],
 ) -> Result<(), ShardError> {
-    let (moves, catalog) = (&worker.shared.key_moves, worker.catalog());
+    let moves = &worker.shared.key_moves;
     let _permit = tokio::time::timeout(WAIT_MAX, moves.query_lock.lock()).await;
     let mut failed = None;
-    for &shard in shards {
-        if moves.is_marked(shard) || !moves.unverified_shards(shards).contains(&shard) {
-            continue;
-        }
-        let read = async {
-            worker
-                .own_conn(&catalog, shard)
-                .await?
-                .decision(MARKER_GID)
-                .await
-        };
-        match read.await {
-            Ok(Some(_)) => moves.note_marked(shard),
-            Ok(None) => moves.note_unmarked(since, shard),
-            Err(e) => failed = Some(e),
-        }
+    // A move takes two shards, so the last one may be down if the others have no marker.
+    let unverified = moves.unverified_shards(shards);
+    let (others, last) = unverified.split_at(unverified.len().saturating_sub(1));
+    for round in [others, last] {
+        let mut asked = moves.unverified_shards(shards);
+        asked.retain(|shard| round.contains(shard) && !moves.is_marked(*shard));
+        let reading = asked.iter().map(|&shard| async move {
+            let mut conn = worker.own_conn(&worker.catalog(), shard).await?;
+            match conn.decision(MARKER_GID).await? {
+                Some(_) => moves.note_marked(shard),
+                None => moves.note_unmarked(since, shard),
+            }
+            Ok::<_, ShardError>(())
+        });
+        failed = failed.or(join_all(reading).await.into_iter().find_map(Result::err));
     }
     let doubtful = moves.unverified_shards(shards);
     let is_stuck = !doubtful.is_empty() && !doubtful.iter().any(|s| moves.is_marked(*s));
@@ -119,8 +119,10 @@ async fn committing_moves(worker: &Worker) -> Result<Vec<KeyMove>, String> {
 async fn find_open_moves(worker: &Worker, shards: &[ShardId]) -> Result<Vec<OpenMove>, String> {
     let announced = committing_moves(worker).await?.into_iter();
     let mut open: Vec<_> = announced.map(OpenMove::Announced).collect();
-    for &shard in shards {
-        let gids = in_doubt_on(worker, shard, |_| true, false).await;
+    let listing = shards
+        .iter()
+        .map(|shard| in_doubt_on(worker, *shard, |_| true, false));
+    for (&shard, gids) in shards.iter().zip(join_all(listing).await) {
         for gid in gids.map_err(|e| e.to_string())? {
             let gid = gid.to_string();
             open.push(OpenMove::Found { gid, shard });
@@ -144,9 +146,12 @@ async fn settle(worker: &Worker, open: &[OpenMove]) -> Result<(), String> {
             OpenMove::Found { gid, shard } => (gid, std::slice::from_ref(shard)),
         };
         let catalog = worker.catalog();
-        for &shard in shards.iter().filter(|s| catalog.shards.contains_key(s)) {
-            let is_same = |g: &Gid| g.to_string() == *gid;
-            let remaining = in_doubt_on(worker, shard, is_same, is_announced(open_move)).await;
+        let shards = shards.iter().filter(|s| catalog.shards.contains_key(s));
+        let is_same = |g: &Gid| g.to_string() == *gid;
+        let listing = shards
+            .clone()
+            .map(|shard| in_doubt_on(worker, *shard, is_same, is_announced(open_move)));
+        for (&shard, remaining) in shards.zip(join_all(listing).await) {
             if !remaining.map_err(|e| e.to_string())?.is_empty() {
                 let shard = catalog.shard_name(shard);
                 return Err(format!(
