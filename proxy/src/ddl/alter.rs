@@ -211,12 +211,13 @@ impl DdlExecutor<'_> {
             ..
         } = request;
         let name = &entry.name;
-        if job.resumed {
-            self.stop_buffering(job).await?;
-        }
         if let Err(stop) = self.resolve_in_doubt(job, name, actions).await {
             self.abandon_unless_begun(job).await?;
             return Err(stop);
+        }
+        // Not earlier: without buffering, a shard that is in doubt is taken to have the old column types.
+        if job.resumed {
+            self.stop_buffering(job).await?;
         }
         if !plan.method.is_parallel() {
             self.validate_on_shards(job, entry, actions, run).await?;
