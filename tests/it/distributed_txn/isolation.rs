@@ -5,11 +5,11 @@
 use crate::distributed_txn::coordinator_abort::{MODES, two_sessions_at};
 use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
 use crate::harness::module_cluster::ModuleCluster;
-use crate::harness::wait::DEADLINE;
+use crate::harness::wait::{DEADLINE, eventually};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
@@ -226,12 +226,15 @@ async fn during_transfers(
     run(&mut reader, &[sharded, &fill]).await;
     run(&mut reader, settings).await;
     let stop = Arc::new(AtomicBool::new(false));
+    let done = Arc::new(AtomicUsize::new(0));
     let transfers = (0..4).map(|n| {
-        let (stop, db) = (stop.clone(), db.clone());
+        let stop = stop.clone();
+        let done = done.clone();
+        let db = db.clone();
         tokio::spawn(async move {
             let mut c = connect(shared().port).await;
             c.query_drop(format!("USE {db}")).await.unwrap();
-            let (mut from, mut done) = (n, 0);
+            let mut from = n;
             while !stop.load(Ordering::Relaxed) {
                 from = (from * 7 + 3) % 20;
                 let to = (from + 1 + n) % 20;
@@ -240,25 +243,22 @@ async fn during_transfers(
                 let first = format!("UPDATE bank SET balance = balance - 5 WHERE id = {a}");
                 let second = format!("UPDATE bank SET balance = balance + 5 WHERE id = {b}");
                 run(&mut c, &["BEGIN", &first, &second, "COMMIT"]).await;
-                done += 1;
+                done.fetch_add(1, Ordering::Relaxed);
             }
-            done
         })
     });
     let transfers: Vec<_> = transfers.collect();
     let mut seen = Vec::new();
     for round in 0..rounds {
+        // Reads that outrun the transfers would prove nothing.
+        let keep_up = async || done.load(Ordering::Relaxed) > round.min(60);
+        eventually("the transfers keep up", keep_up).await;
         seen.push(total(&mut reader, round).await);
     }
     stop.store(true, Ordering::Relaxed);
-    let mut done = 0;
-    for t in transfers {
-        done += t.await.unwrap();
+    for transfer in transfers {
+        transfer.await.unwrap();
     }
-    assert!(
-        done > rounds.min(60),
-        "only {done} concurrent transfers, too few to prove anything"
-    );
     seen
 }
 

@@ -195,6 +195,8 @@ fn start_shared() -> [Cluster; 2] {
     first.set("failover_after_ms", &DEADLINE.as_millis().to_string());
     first.set("fence_after_ms", "3600000");
     first.set("lease_ms", "60000");
+    // A lookup that times out falls back to a plan with more shards and locks than tests expect.
+    first.set("pool.probe_wait_ms", "10000");
     let dir = TestDir::new("shared-proxy");
     // Tests look up the servers in the directory of either proxy.
     std::os::unix::fs::symlink(first.dir.join("shards"), dir.join("shards")).unwrap();
