@@ -1,8 +1,9 @@
 //! The rows that a transaction has locked by a unique key. Only the transaction itself can move them, so
 //! their shards are known until it writes to their tables or rolls back to a savepoint.
 
-use catalog::{KeyValue, ShardId, TableName};
+use catalog::{Catalog, KeyValue, ShardId, Table, TableName};
 use peers::call::TableBits;
+use std::sync::Arc;
 
 /// The maximum number of rows; the oldest is forgotten first.
 const ROWS_MAX: usize = 64;
@@ -10,11 +11,10 @@ const ROWS_MAX: usize = 64;
 /// A locked row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct LockedRow {
-    pub table: TableName,
+    /// The table as it was when the row was found. `shard`, `key` and `depends_on` rely on nothing else.
+    pub table: Arc<Table>,
     /// The query that finds the row, which identifies its table, unique key and value.
     pub select: String,
-    /// The catalog epoch at which the row was found.
-    pub epoch: u64,
     pub shard: ShardId,
     /// The sharding key; empty if it is not known exactly.
     pub key: Vec<KeyValue>,
@@ -31,11 +31,12 @@ impl LockedRows {
         self.0.is_empty()
     }
 
-    /// Returns the row that `select` finds.
-    pub(crate) fn get(&self, select: &str, epoch: u64) -> Option<&LockedRow> {
+    /// Returns the row that `select` finds, unless its table has been altered or resharded since.
+    pub(crate) fn get(&self, select: &str, catalog: &Catalog) -> Option<&LockedRow> {
+        let is_current = |table: &Arc<Table>| catalog.tables.get(&table.name) == Some(table);
         self.0
             .iter()
-            .find(|row| row.epoch == epoch && row.select == select)
+            .find(|row| row.select == select && is_current(&row.table))
     }
 
     pub(crate) fn extend(&mut self, rows: Vec<LockedRow>) {
@@ -46,7 +47,9 @@ impl LockedRows {
 
     /// Removes and returns the rows of a table.
     pub(crate) fn take(&mut self, table: &TableName) -> Vec<LockedRow> {
-        self.0.extract_if(.., |row| row.table == *table).collect()
+        self.0
+            .extract_if(.., |row| row.table.name == *table)
+            .collect()
     }
 
     /// Forgets the rows that a write to these tables may affect.

@@ -169,7 +169,9 @@ async fn locked_row_is_reread_on_its_shard_unless_a_snapshot_may_have_it_elsewhe
     // This mode refuses a second shard.
     let single = "SET shardwright_transaction_mode = single";
     let update = "UPDATE o SET v = 1 WHERE id = 1";
-    run(&mut c, &[single, "BEGIN", lock, update, read, "COMMIT"]).await;
+    run(&mut c, &[single, "BEGIN", lock, update]).await;
+    run(&mut other, &["CREATE TABLE unrelated (id INT PRIMARY KEY)"]).await;
+    run(&mut c, &[read, "COMMIT"]).await;
 }
 
 #[tokio::test]

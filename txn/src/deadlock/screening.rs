@@ -132,13 +132,16 @@ mod tests {
 
     /// Builds statements numbered from `first`, each with a lock on one shard and waiting on another.
     fn suspects(first: u64, age: Duration, edges: &[[ShardId; 2]]) -> Vec<Suspect> {
-        let suspect = |(edge, number): (&[ShardId; 2], u64)| Suspect {
-            id: StatementId { proxy: 1, number },
-            age,
-            branches: edge.to_vec(),
-            awaited: vec![edge[1]],
-        };
-        edges.iter().zip(first..).map(suspect).collect()
+        let mut suspects = Vec::new();
+        for (number, edge) in (first..).zip(edges) {
+            suspects.push(Suspect {
+                id: StatementId { proxy: 1, number },
+                age,
+                branches: edge.to_vec(),
+                awaited: vec![edge[1]],
+            });
+        }
+        suspects
     }
 
     #[test]

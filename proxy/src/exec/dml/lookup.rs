@@ -46,16 +46,16 @@ pub(crate) async fn run(
             return Ok(None);
         };
         if route.locking.is_none() {
-            return read(s, f, (route, shard), run).await;
+            return read(s, f, route, shard, run).await;
         }
         if f.tracked_change().is_some() {
             let lock = async |s: &mut Session| lock_rows(s, route, shard).await;
             return Box::pin(update_delete::run(s, f, &[shard], run, lock)).await;
         }
         if is_implicit {
-            return write_and_commit(s, f, (route, shard), run).await;
+            return write_and_commit(s, f, route, shard, run).await;
         }
-        run_in_transaction(s, f, (route, shard), run).await
+        run_in_transaction(s, f, route, shard, run).await
     };
     done.await.transpose()
 }
@@ -65,7 +65,7 @@ fn locked_row<'s>(s: &'s Session, select: &str, run: Run<'_>) -> Option<&'s Lock
         .transaction
         .open()?
         .locked_rows
-        .get(select, run.catalog.epoch)
+        .get(select, run.catalog)
 }
 
 /// Returns the only shard on which a plain read can find a row that the transaction has locked.
@@ -83,7 +83,8 @@ pub(crate) fn shard_of_reread(s: &Session, f: &QueryPlan, run: Run<'_>) -> Optio
 async fn run_in_transaction(
     s: &mut Session,
     f: &QueryPlan,
-    (route, shard): (&LookupRoute, ShardId),
+    route: &LookupRoute,
+    shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
     s.branches.transaction.open_explicitly();
@@ -108,9 +109,8 @@ async fn run_in_transaction(
                     .any(|key| key.changes_rows())
             };
             rows.push(LockedRow {
-                table: table.name.clone(),
+                table: table.clone(),
                 select: route.select.clone(),
-                epoch: run.catalog.epoch,
                 shard,
                 key: key.clone(),
                 depends_on: table_bits(
@@ -135,7 +135,8 @@ async fn run_in_transaction(
 async fn read(
     s: &mut Session,
     f: &QueryPlan,
-    (route, shard): (&LookupRoute, ShardId),
+    route: &LookupRoute,
+    shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
     s.branches.begin_cross_shard_read(&s.client);
@@ -152,7 +153,8 @@ async fn read(
 async fn write_and_commit(
     s: &mut Session,
     f: &QueryPlan,
-    (route, shard): (&LookupRoute, ShardId),
+    route: &LookupRoute,
+    shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
     if can_write_unlocked(s, f, route) {
