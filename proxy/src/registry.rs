@@ -252,6 +252,23 @@ mod tests {
     }
 
     #[test]
+    fn every_wait_of_a_session_is_woken() {
+        struct Wait(std::sync::OnceLock<()>);
+        impl std::task::Wake for Wait {
+            fn wake(self: Arc<Self>) {
+                self.0.get_or_init(|| ());
+            }
+        }
+        let session = enter(&Registry::new(10.into()));
+        let waits = Vec::from_iter((0..2_000).map(|_| Arc::new(Wait(Default::default()))));
+        for wait in &waits {
+            session.info.register(&wait.clone().into());
+        }
+        session.info.wake();
+        assert!(waits.iter().all(|wait| wait.0.get().is_some()));
+    }
+
+    #[test]
     fn the_session_limit_applies_per_user() {
         let r = Registry::new(10.into());
         let (a, b, c) = (enter(&r), enter(&r), enter(&r));

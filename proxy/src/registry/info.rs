@@ -48,7 +48,8 @@ pub struct SessionInfo {
     kill: AtomicU8,
     cleans_up: AtomicBool,
     has_written: AtomicBool,
-    waker: Mutex<Option<Waker>>,
+    /// A statement that waits for many shards may have a waker for each.
+    wakers: Mutex<Vec<Waker>>,
 }
 
 #[derive(Debug, Default, Clone)]
@@ -87,7 +88,7 @@ impl SessionInfo {
             kill: AtomicU8::new(0),
             cleans_up: AtomicBool::new(false),
             has_written: AtomicBool::new(false),
-            waker: Mutex::default(),
+            wakers: Mutex::default(),
         }
     }
 
@@ -231,9 +232,7 @@ impl SessionInfo {
 
     /// Wakes the session so that it rechecks what it is waiting for.
     pub(super) fn wake(&self) {
-        if let Some(w) = lock(&self.waker).take() {
-            w.wake();
-        }
+        lock(&self.wakers).drain(..).for_each(Waker::wake);
     }
 
     /// Returns the pending kill request.
@@ -272,12 +271,16 @@ impl SessionInfo {
 
     /// Registers `waker` for the next kill. Wakes it immediately if the session must close.
     pub fn register(&self, waker: &Waker) {
-        let mut w = lock(&self.waker);
-        match w.as_ref() {
-            Some(old) if old.will_wake(waker) => {}
-            _ => *w = Some(waker.clone()),
+        const WAKERS_MAX: usize = 1_024;
+        let mut wakers = lock(&self.wakers);
+        if !wakers.iter().any(|known| known.will_wake(waker)) {
+            if wakers.len() == WAKERS_MAX {
+                // Those that still wait register again.
+                wakers.drain(..).for_each(Waker::wake);
+            }
+            wakers.push(waker.clone());
         }
-        drop(w);
+        drop(wakers);
         // A caller that checked for a KILL before registering would miss one that arrived in between.
         if matches!(self.kill_state(), Kill::Idle | Kill::Connection) {
             waker.wake_by_ref();
