@@ -80,8 +80,10 @@ pub(crate) struct WriteSet {
 impl Default for WriteSet {
     /// Assumes the worst, for a statement that has not been analyzed.
     fn default() -> Self {
+        // Even an empty `Rc` allocates, and every statement gets here.
+        thread_local!(static NO_TABLES: Rc<[TableName]> = Rc::default());
         Self {
-            tables: Rc::default(),
+            tables: NO_TABLES.with(Rc::clone),
             has_unknown_tables: true,
             stored: None,
             resolved: Vec::new(),

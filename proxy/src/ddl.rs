@@ -15,6 +15,7 @@ pub(crate) mod table;
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::branches::Branches;
+use crate::session::cancellation::{Cancellable, cancellable};
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
@@ -79,6 +80,11 @@ impl<'s> DdlExecutor<'s> {
             ok: OkPacket::default(),
             notes: Diagnostics::default(),
         }
+    }
+
+    /// See [`Session::cancellable`].
+    fn cancellable<F: Future>(&self, work: F) -> Cancellable<'_, F> {
+        cancellable(&self.worker, self.io, &self.client.info, work)
     }
 }
 

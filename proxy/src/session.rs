@@ -28,6 +28,7 @@ pub(crate) mod prepared_statements;
 pub(crate) mod read_planning;
 pub(crate) mod setting_checks;
 pub(crate) mod settings;
+mod statement_context;
 pub(crate) mod statement_end;
 mod stored_writes;
 mod table_claims;
@@ -119,7 +120,6 @@ impl Session {
             trace: login.trace,
             database: Default::default(),
             ddl: Default::default(),
-            statement_time: Default::default(),
             ids: SessionIds::new(&worker.shared.ids),
             multi_statements: io.capabilities & CLIENT_MULTI_STATEMENTS != 0,
             counters: Default::default(),
@@ -127,12 +127,13 @@ impl Session {
             transactions: TransactionChoice::default(),
             default_mode: worker.shared.transactions.mode,
             reads: Default::default(),
-            planning: Default::default(),
+            plan_mode: Default::default(),
             online_ddl: Default::default(),
             statements: Statements::new(max),
             release: false,
-            running: None,
+            statement: Default::default(),
         };
+        client.statement.calls.session.set(client.info.id);
         client.info.set_identity(&client.user.name, None);
         if let Some(db) = login.database
             && client.use_database(&worker, &db).is_err()
@@ -151,7 +152,7 @@ impl Session {
     }
 
     /// Waits for `work`, dropping it if the session is killed or the client disconnects.
-    pub(crate) fn cancellable<F: Future>(&mut self, work: F) -> Cancellable<'_, F> {
+    pub(crate) fn cancellable<F: Future>(&self, work: F) -> Cancellable<'_, F> {
         cancellable(&self.worker, &self.io, &self.client.info, work)
     }
 

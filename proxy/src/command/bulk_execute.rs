@@ -114,9 +114,9 @@ async fn on_one_shard(
         types,
         rows: rows.to_vec(),
     }));
-    s.branches.write_set = plan.changes.clone();
+    s.client.statement.write_set.replace(plan.changes.clone());
     let done = leased::write(s, shard, (&request, Default::default()), run).await;
-    s.branches.write_set = Default::default();
+    s.client.statement.write_set.replace(Default::default());
     Ok(done?.0)
 }
 

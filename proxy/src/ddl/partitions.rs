@@ -6,7 +6,6 @@ use super::job::partitions::PartitionOutcome;
 use super::table::create::invalid_rule;
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use crate::worker::partition_maintenance::utc_now;
 use catalog::partition_job::PartitionCommand;
 use catalog::{Command, GrantLevel, Placement, Privilege, SameName, Sharding, Table, TableName};
@@ -95,7 +94,7 @@ impl DdlExecutor<'_> {
             let mut conn = self.connect_privileged(shard).await?;
             rows::native_partitions(&mut conn, &table.name).await
         };
-        let native = cancellable(&self.worker, self.io, &self.client.info, read).await??;
+        let native = self.cancellable(read).await??;
         let names = parsed.as_ref().map_or(&[][..], PartitionAction::names);
         if !names.iter().any(|name| planner.position(name).is_some()) {
             return Ok(!native.is_empty());

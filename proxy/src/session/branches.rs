@@ -2,7 +2,6 @@
 
 mod coordinator;
 mod failover;
-mod replica_use;
 mod replicas;
 mod statement_failure;
 mod warm_up;
@@ -10,10 +9,8 @@ mod warm_up;
 use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
 use super::exec_error::{ExecError, without_account};
-use super::key_move_watch::MoveWatch;
 use super::multi_step::Steps;
-use super::transaction::Transaction;
-use crate::cached_plan::WriteSet;
+use super::transaction::{Transaction, TransactionSize};
 use crate::epoch_tracker::EpochGuard;
 use crate::worker::Worker;
 use crate::worker::lock_waits::Watch;
@@ -22,13 +19,13 @@ use catalog::{Catalog, JobId, ShardId};
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
 use shard::{
-    BranchName, Isolation, NextTransaction, Priority, ServerConn, Settings, ShardCalls, ShardError,
-    ShardPool, TransactionEnd,
+    BranchName, Isolation, NextTransaction, Priority, ServerConn, Settings, ShardError, ShardPool,
+    TransactionEnd,
 };
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
-use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::rc::{Rc, Weak};
+use std::time::Instant;
 use txn::TransactionMode;
 use txn::commit::BranchWork;
 use wire::caps::SERVER_STATUS_IN_TRANS;
@@ -36,45 +33,29 @@ use wire::caps::SERVER_STATUS_IN_TRANS;
 /// ER_LOCK_DEADLOCK.
 pub(crate) const DEADLOCK: u16 = 1213;
 
-/// The shard connections of a session.
+/// The shard connections of a session, and its transaction.
 #[derive(Default)]
 pub(crate) struct Branches {
     list: SmallVec<[Branch; 2]>,
+    /// A connection with the session's locks was lost. Others may hold them now, so the session must close.
+    pub lost_locks: bool,
+    /// Registers the connections for deadlock detection. A rollback must settle it before releasing them.
+    pub watch: Option<Watch>,
+    /// The multi-step statement that may send a KILL to the connections.
+    killable_by: Weak<Steps>,
+
     pub transaction: Transaction,
     /// SET TRANSACTION characteristics for the next transaction.
     pub next: Option<NextTransaction>,
-    /// Number of rows changed by the transaction.
-    pub changed: u64,
-    /// Time that the statement has spent waiting for connections.
-    pub waited: Duration,
-    /// Time that the proxy has spent merging the results of several shards.
-    pub merged: Duration,
-    /// The statement's requests to shards, with their timings.
-    pub calls: Rc<ShardCalls>,
-    /// The open branches have only run statements without tables, such as a driver's `SELECT @@version`.
-    pub has_used_no_table: bool,
+    pub transaction_size: TransactionSize,
     /// The catalog epoch at which the open transaction began on a server, or the next one will.
-    pub began: u64,
+    pub transaction_epoch: u64,
+    /// The transaction has only run statements without tables, such as a driver's `SELECT @@version`.
+    pub has_used_no_table: bool,
+    /// The transaction may have changed data. Stays set until the end of the statement that ends it.
+    pub has_written: bool,
     /// The resharding jobs whose tables the transaction has used, which blocks their cutover.
     pub claims: Vec<(JobId, EpochGuard)>,
-    /// Estimated size of the transaction's undo log, in bytes.
-    pub undo_bytes: u64,
-    /// Size of one row image for the running statement, if it is undo-logged.
-    pub image_bytes: u64,
-    /// Registers a multi-step cross-shard statement for deadlock detection until it ends.
-    pub watch: Option<Watch>,
-    /// Interrupts a multi-step statement without losing its branches.
-    pub steps: Rc<Steps>,
-    /// Set while a statement runs whose rows must not be moved by a sharding key update.
-    pub move_watch: Option<Box<MoveWatch>>,
-    /// The tables that the running statement may modify.
-    pub write_set: WriteSet,
-    /// A connection with the session's locks was lost. Others may hold them now, so the session must close.
-    pub lost_locks: bool,
-    /// Makes a switchover of any shard wait for the running cross-shard statement.
-    pub cross_shard_use: Option<EpochGuard>,
-    /// Whether the running statement reads from replicas.
-    pub replica_use: replica_use::ReplicaUse,
 }
 
 impl Branches {
@@ -112,7 +93,7 @@ impl Branches {
     /// Records the epoch of a statement that may begin a transaction.
     pub(crate) fn note_epoch(&mut self, epoch: u64) {
         if !self.is_begun() {
-            self.began = epoch;
+            self.transaction_epoch = epoch;
         }
     }
 
@@ -142,6 +123,24 @@ impl Branches {
         // Only a lost branch can be missing; its work is rolled back when the statement ends.
         let lost = || AvailabilityError::Disconnected.into();
         self.get(shard).ok_or_else(lost)
+    }
+
+    /// Like [`Self::held`]. An interruption of `steps` kills what runs on the branch.
+    pub(crate) fn held_for(
+        &mut self,
+        steps: &Rc<Steps>,
+        shard: ShardId,
+    ) -> Result<&mut Branch, ExecError> {
+        self.killable_by = Rc::downgrade(steps);
+        let branch = self.held(shard)?;
+        steps.note(&mut branch.lease);
+        Ok(branch)
+    }
+
+    fn forbid_kills(&self) {
+        if let Some(steps) = self.killable_by.upgrade() {
+            steps.forget_branches();
+        }
     }
 
     /// Iterates over all branches.
@@ -224,9 +223,8 @@ impl Branches {
 
     /// Removes and returns the open branches. Pinned connections without a transaction stay.
     pub(crate) fn take_open(&mut self) -> Vec<Branch> {
-        self.changed = 0;
-        self.undo_bytes = 0;
-        self.steps.forget_branches();
+        self.transaction_size = TransactionSize::default();
+        self.forbid_kills();
         let mut open = Vec::new();
         for branch in std::mem::take(&mut self.list) {
             // A branch that the server rolled back on its own must still be ended.
@@ -265,7 +263,8 @@ impl Branches {
         shard: ShardId,
         user_variables: bool,
     ) -> Result<&mut Branch, ExecError> {
-        if self.write_set.changes_nothing
+        let write_set = &client.statement.write_set;
+        if write_set.borrow().changes_nothing
             && self.mode(worker, client) == TransactionMode::Compensating
         {
             // The statement must not choose the coordinator. A view may lock the rows that it reads.
@@ -276,7 +275,7 @@ impl Branches {
             return Ok(branch);
         }
         if let Some(open) = self.transaction.open_mut() {
-            open.locked_rows.forget(self.write_set.bits);
+            open.locked_rows.forget(write_set.borrow().bits);
         }
         let admitted = if worker.may_fail_over() {
             Box::pin(self.admit(worker, client, shard)).await?
@@ -287,20 +286,18 @@ impl Branches {
         let logged_tables = if matches!(participant, Some(BranchName::UndoLogged(_))) {
             // Boxed so that the futures of other writes do not include the state of a shard login.
             Box::pin(self.add_stored_writes(worker, client, shard)).await?;
-            Box::pin(self.set_up_undo_log(worker, shard)).await?
+            Box::pin(self.set_up_undo_log(worker, &client.statement, shard)).await?
         } else {
             Rc::default()
         };
         drop(admitted);
-        let is_relative = self.write_set.is_relative;
-        let writes = self.write_set.has_unknown_tables || !self.write_set.tables.is_empty();
-        self.replica_use.has_written |= writes;
-        let written = self.write_set.bits;
-        let runs_code = self.write_set.has_unknown_tables;
+        let runs_code = write_set.borrow().has_unknown_tables;
+        let writes = runs_code || !write_set.borrow().tables.is_empty();
+        self.has_written |= writes;
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         branch.wrote = true;
-        branch.written = branch.written.union(written);
+        branch.written = branch.written.union(write_set.borrow().bits);
         branch.has_only_variables &= !runs_code;
         if writes && worker.flavor.get().mariadb {
             // The triggers of mode `compensating` need this, whatever this session's mode is
@@ -316,7 +313,9 @@ impl Branches {
             branch.conn()?.plan_participant(name);
         }
         if !logged_tables.is_empty() {
-            branch.conn()?.plan_relative_updates(is_relative);
+            branch
+                .conn()?
+                .plan_relative_updates(write_set.borrow().is_relative);
         }
         for table in logged_tables.iter() {
             if !branch.undo_tables.contains(table) {
@@ -359,7 +358,7 @@ impl Branches {
             let database = VIRTUAL_DATABASE;
             return Err(NameError::VirtualDatabasePinned { database }.into());
         }
-        if self.replica_use.demand.is_some() {
+        if client.statement.replica_demand.is_some() {
             Box::pin(self.connect_to_replica(worker, client, shard, wanted)).await;
         }
         if worker.may_fail_over() {
@@ -368,7 +367,7 @@ impl Branches {
             let pool = worker.pool(shard)?;
             let started = Instant::now();
             let leased = self.lease((worker, client), (shard, &pool), wanted).await;
-            self.waited += started.elapsed();
+            client.statement.waited_since(started);
             match leased {
                 Ok(branch) => self.list.push(branch),
                 Err(e) => return Err(self.lease_failed(e).await),
@@ -377,7 +376,7 @@ impl Branches {
         let is_transactional = self.transaction != Transaction::Idle || !client.settings.autocommit;
         // A branch keeps the level with which it began.
         let begins = is_transactional && self.get(shard).is_some_and(|b| !b.open);
-        let locks = self.write_set.locks_reads
+        let locks = client.statement.write_set.borrow().locks_reads
             || begins && self.isolation(worker, client) == Isolation::Serializable;
         let open = self.transaction.open();
         let planned = match self.list.iter_mut().find(|b| b.shard == shard) {
@@ -449,7 +448,7 @@ impl Branches {
         let permit = if shares.are_limited() {
             let started = Instant::now();
             let permit = Box::pin(shares.take(&client.user.name, (shard, pool))).await;
-            self.calls.add_pool_wait(started.elapsed());
+            client.statement.calls.add_pool_wait(started.elapsed());
             Some(permit?)
         } else {
             None
@@ -472,7 +471,7 @@ impl Branches {
             let why = "no shard has passed a health check yet".to_string();
             return Err(AvailabilityError::Unreachable { shard, why }.into());
         }
-        lease.note_calls(&self.calls, shard.0);
+        lease.note_calls(&client.statement.calls, shard.0);
         let mut branch = Branch::new(shard, lease);
         branch.user_permit = permit;
         if client.counters.tracks_connections {
@@ -602,7 +601,7 @@ impl Branches {
     /// Ends the branches that only hold a snapshot, without waiting. The end of the transaction must follow.
     /// Not for use after a failed statement, whose KILL may still be on its way.
     pub(crate) async fn release_readers(&mut self, end: TransactionEnd) {
-        self.steps.forget_branches();
+        self.forbid_kills();
         while let Some(at) = self.list.iter_mut().position(Branch::can_release) {
             let branch = self.list.remove(at);
             Box::pin(branch.release(end)).await;

@@ -8,10 +8,10 @@ use super::exec_error::ExecError;
 use super::outcome::LastStatement;
 use super::prepared_statements::Statements;
 use super::settings::SessionSettings;
+use super::statement_context::StatementContext;
 use crate::auto_increment::SessionIds;
 use crate::cached_plan::CachedPlan;
 use crate::registry::SessionInfo;
-use crate::statistics::recorder::RunningStatement;
 use crate::users::LoginUser;
 use crate::worker::Worker;
 use catalog::{Catalog, ReadPreference};
@@ -21,7 +21,6 @@ use router::args::text_keys::TextKeyCache;
 use router::{Args, PlanContext};
 use shard::ConnClass;
 use stats::trace::TraceContext;
-use std::cell::OnceCell;
 use std::sync::Arc;
 use std::time::Instant;
 use txn::{Gid, TransactionMode};
@@ -114,8 +113,6 @@ pub(crate) struct ClientState {
     pub database: CurrentDatabase,
     /// The state of the running DDL statement.
     pub ddl: DdlState,
-    /// The value of NOW() for the running statement, computed on first use.
-    pub statement_time: OnceCell<Option<String>>,
     /// The AUTO_INCREMENT values of the running statement.
     pub ids: SessionIds,
     /// Multi-statement queries are allowed.
@@ -130,22 +127,22 @@ pub(crate) struct ClientState {
     pub default_mode: TransactionMode,
     /// Where the session's reads run.
     pub reads: ReadChoice,
-    /// How the session's cross-shard reads are planned.
-    pub planning: super::read_planning::ReadPlanning,
+    /// SET shardwright_query_plan.
+    pub plan_mode: super::read_planning::PlanMode,
     /// SET shardwright_online_ddl.
     pub online_ddl: super::ddl_state::OnlineDdlMode,
     /// Prepared statements.
     pub statements: Statements,
     /// Close the session after the response, as for COMMIT RELEASE.
     pub release: bool,
-    /// Measurements of the running statement, until they are recorded.
-    pub running: Option<RunningStatement>,
+    /// The state of the running statement.
+    pub statement: StatementContext,
 }
 
 impl ClientState {
     /// Records the plan of the running statement, or of the statement that it executes.
     pub(crate) fn set_plan(&mut self, plan: &CachedPlan) {
-        if let Some(running) = &mut self.running {
+        if let Some(running) = &mut self.statement.running {
             running.set_plan(plan);
         }
         self.note_audited(plan);
@@ -154,7 +151,7 @@ impl ClientState {
     /// Marks the running statement for the audit log if `plan` is audited. The first such plan is recorded:
     /// later ones are steps of it.
     pub(crate) fn note_audited(&mut self, plan: &CachedPlan) {
-        if let (Some(audited), Some(running)) = (&plan.audited, &mut self.running)
+        if let (Some(audited), Some(running)) = (&plan.audited, &mut self.statement.running)
             && audited.applies_to(&self.user.name)
         {
             running.audited.get_or_insert_with(|| audited.clone());

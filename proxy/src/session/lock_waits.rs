@@ -33,7 +33,7 @@ impl Branches {
     fn watched_by(&mut self, all: &Rc<LockWaits>, session: u32, target: Option<ShardId>) -> Watch {
         all.watch(
             session,
-            self.changed,
+            self.transaction_size.rows,
             target,
             self.iter_mut().map(|b| (b.shard, &mut b.lease)),
         )

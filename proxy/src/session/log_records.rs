@@ -104,7 +104,7 @@ impl Session {
             },
             total_us: m.total_us,
             wait_us: m.wait_us,
-            pool_wait_us: micros(self.branches.calls.pool_wait.get()),
+            pool_wait_us: micros(self.client.statement.calls.pool_wait.get()),
             client_us: m.client_us,
             merge_us: m.merge_us,
             rows_sent: m.rows_sent,

@@ -44,9 +44,8 @@ impl Session {
         self.client.counters.questions += 1;
         let now_ms = self.worker.shared.registry.ms_at(began);
         self.client.info.begin(command, text, now_ms);
-        self.branches.calls.session.set(self.client.info.id);
         let traces = self.worker.shared.statistics.traces.as_ref();
-        self.client.running = Some(RunningStatement {
+        self.client.statement.running = Some(RunningStatement {
             began,
             ended: None,
             digest: None,
@@ -65,12 +64,9 @@ impl Session {
 
     /// Records the statistics of the finished statement, including the session's wait times.
     pub(crate) fn record(&mut self, done: &ExecResult) {
-        let waited = std::mem::take(&mut self.branches.waited);
-        let merged = std::mem::take(&mut self.branches.merged);
         let blocked = std::mem::take(&mut self.io.blocked);
-        let calls = self.branches.calls.clone();
-        let Some(mut running) = self.client.running.take() else {
-            calls.clear();
+        let calls = &self.client.statement.calls;
+        let Some(mut running) = self.client.statement.running.take() else {
             return;
         };
         let (itself, runs) = std::mem::take(&mut running.counted);
@@ -82,9 +78,9 @@ impl Session {
         let mut m = Measurement {
             at_ms: recorder.ms_at(registry, ended),
             total_us: micros(ended - running.began),
-            wait_us: micros(waited),
+            wait_us: micros(self.client.statement.waited.get()),
             client_us: micros(blocked),
-            merge_us: micros(merged),
+            merge_us: micros(self.client.statement.merged),
             user: &self.client.user.name,
             ..Default::default()
         };
@@ -128,7 +124,6 @@ impl Session {
         }
         m.shards = &shards;
         self.note_measured(m, running, &calls.all());
-        calls.clear();
     }
 
     fn audit_dml(&self, audited: &AuditedDml, m: &Measurement<'_>) {

@@ -5,7 +5,6 @@
 
 use super::cancellation::{KILL_INTERVAL, cancellable, cancellable_by_close, grace};
 use super::client_io::ClientIo;
-use super::client_state::ClientState;
 use super::exec_error::ExecError;
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
@@ -88,7 +87,7 @@ impl Steps {
     }
 
     /// Records that the operation is about to use a branch.
-    pub(crate) fn note(&self, lease: &mut Lease) {
+    pub(super) fn note(&self, lease: &mut Lease) {
         let Ok(conn) = lease.conn() else { return };
         let mut used = self.used.borrow_mut();
         let is_known = used.iter().any(|t| t.is(&conn.shard, conn.thread_id));
@@ -110,7 +109,7 @@ impl Steps {
     /// the operation uses, which is closed on failure.
     pub(crate) async fn wait<T>(
         &self,
-        (worker, io, client): (&Worker, &ClientIo, &ClientState),
+        (worker, io, info): (&Worker, &ClientIo, &SessionInfo),
         scratch: Option<ServerThread>,
         work: impl Future<Output = Result<T, ExecError>>,
     ) -> Result<T, ExecError> {
@@ -120,7 +119,7 @@ impl Steps {
             Phase::Interrupted => Poll::Ready(None),
             _ => work.as_mut().poll(cx).map(Some),
         });
-        match cancellable(worker, io, &client.info, running).await {
+        match cancellable(worker, io, info, running).await {
             Ok(Some(done)) => return done,
             Ok(None) | Err(ExecError::Error(_)) if self.has_branches() => {}
             Ok(None) => return Err(SessionError::Interrupted.into()),
@@ -129,7 +128,7 @@ impl Steps {
         self.phase.set(Phase::Interrupted);
         // Boxed, since few statements get here.
         let ending = Box::pin(timeout(grace(worker), self.end(scratch, work)));
-        match cancellable_by_close(worker, io, &client.info, ending).await? {
+        match cancellable_by_close(worker, io, info, ending).await? {
             // The operation rolled back the transaction, and its error reports that.
             Ok(Err(error)) if !self.has_branches() => Err(error),
             // A killed statement may end without an error, or with one that would be retried.

@@ -32,7 +32,8 @@ impl Branches {
     }
 
     async fn after_failed_steps(&mut self, client: &ClientState, error: ExecError) -> ExecError {
-        let (steps, is_gone) = (self.steps.clone(), matches!(error, ExecError::Gone));
+        let steps = &client.statement.steps;
+        let is_gone = matches!(error, ExecError::Gone);
         // Keep the list until the end, so that a timeout cannot cut this cleanup short.
         let killed = steps.killed.borrow().clone();
         for branch in self.iter_mut() {

@@ -1,8 +1,7 @@
 //! A session's influence on the plans of cross-shard reads, and the profile of EXPLAIN ANALYZE SHARD.
 
 use catalog::ShardId;
-use router::plan::select::strategy::PlanChoice;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 /// The maximum number of operators in a profile.
@@ -57,31 +56,24 @@ pub(crate) struct ProfileNode {
 #[must_use = "an operator that is not ended encloses all later ones"]
 pub(crate) struct Profiled(Option<usize>);
 
-/// A session's state for planning reads.
+/// The operators so far and the current depth, while EXPLAIN ANALYZE SHARD runs.
 #[derive(Debug, Default)]
-pub(crate) struct ReadPlanning {
-    /// SET shardwright_query_plan.
-    pub mode: PlanMode,
-    /// The choice that determined the running statement's operator, for the slow log.
-    pub choice: Cell<PlanChoice>,
-    /// The operators so far and the current depth, while EXPLAIN ANALYZE SHARD runs.
-    profile: RefCell<Option<(Vec<ProfileNode>, usize)>>,
-}
+pub(crate) struct Profile(RefCell<Option<(Vec<ProfileNode>, usize)>>);
 
-impl ReadPlanning {
+impl Profile {
     /// Starts recording operators.
-    pub(crate) fn begin_profile(&self) {
-        self.profile.replace(Some(Default::default()));
+    pub(crate) fn start(&self) {
+        self.0.replace(Some(Default::default()));
     }
 
     /// Stops recording, and returns the operators in the order in which they began.
-    pub(crate) fn end_profile(&self) -> Vec<ProfileNode> {
-        self.profile.take().unwrap_or_default().0
+    pub(crate) fn finish(&self) -> Vec<ProfileNode> {
+        self.0.take().unwrap_or_default().0
     }
 
     /// Records that an operator begins, with the SQL that it sends.
     pub(crate) fn enter(&self, operator: &'static str, sql: &[u8]) -> Profiled {
-        let mut profile = self.profile.borrow_mut();
+        let mut profile = self.0.borrow_mut();
         let Some((nodes, depth)) = profile
             .as_mut()
             .filter(|(nodes, _)| nodes.len() < NODES_MAX)
@@ -119,7 +111,7 @@ impl ReadPlanning {
     }
 
     fn end(&self, operator: Profiled, fill: impl FnOnce(&mut ProfileNode)) {
-        if let (Some(at), Some((nodes, depth))) = (operator.0, &mut *self.profile.borrow_mut())
+        if let (Some(at), Some((nodes, depth))) = (operator.0, &mut *self.0.borrow_mut())
             && let Some(node) = nodes.get_mut(at)
         {
             (*depth, node.time) = (node.depth, node.began.elapsed());

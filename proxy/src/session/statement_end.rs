@@ -41,22 +41,22 @@ impl Session {
         self.branches.discard_broadcast();
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
-        self.client.statement_time.take();
         self.client.ids.end_statement();
-        // An aborted statement may have left this set.
-        self.branches.move_watch = None;
-        self.client.planning.choice.take();
         self.branches.end_claims();
-        if self.branches.end_replica_use() && self.worker.has_replicas() {
+        if self.branches.has_written && self.worker.has_replicas() {
             self.client.reads.last_write = Some(std::time::Instant::now());
         }
+        self.branches.has_written &= self.branches.in_transaction();
         self.publish();
         self.record(&done);
+        let image_bytes = self.client.statement.image_bytes.get();
+        self.client.statement.end();
         match done {
             Ok(mut outcome) => {
                 self.count(&outcome);
                 if let Some(rows @ 1..) = outcome.row_count {
-                    self.branches.count_changed(rows.unsigned_abs());
+                    self.branches
+                        .count_changed(rows.unsigned_abs(), image_bytes);
                 }
                 self.client.release |= outcome.release;
                 self.client.last.note(&mut outcome);

@@ -25,7 +25,7 @@ impl Branches {
         shard: ShardId,
     ) -> Result<(), ExecError> {
         let catalog = worker.catalog();
-        let set = &self.write_set;
+        let set = client.statement.write_set.borrow().clone();
         let is_indirect = |t: &Table| t.is_view() || !t.definition.triggers.is_empty();
         let is_plain = !set.has_unknown_tables
             && !set
@@ -60,7 +60,7 @@ impl Branches {
         let in_use = worker
             .in_use
             .begin(catalog.epoch, info.id, info.since_ms(), &names);
-        let set = &mut self.write_set;
+        let mut set = client.statement.write_set.borrow_mut();
         set.resolved.push(ResolvedWrites {
             shard,
             _in_use: Rc::new(in_use),

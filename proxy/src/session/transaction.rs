@@ -38,6 +38,14 @@ impl OpenTransaction {
     }
 }
 
+/// How much a transaction has changed.
+#[derive(Debug, Default)]
+pub(crate) struct TransactionSize {
+    pub rows: u64,
+    /// Estimated size of the undo log.
+    pub undo_bytes: u64,
+}
+
 /// The state of a session's transaction.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) enum Transaction {

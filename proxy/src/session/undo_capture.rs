@@ -2,6 +2,8 @@
 
 use super::branches::Branches;
 use super::exec_error::ExecError;
+use super::statement_context::StatementContext;
+use crate::cached_plan::WriteSet;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::TransactionError;
@@ -17,14 +19,16 @@ impl Branches {
     pub(super) async fn set_up_undo_log(
         &mut self,
         worker: &Worker,
+        statement: &StatementContext,
         shard: ShardId,
     ) -> Result<Rc<[TableName]>, ExecError> {
         let name = || worker.catalog().shard_name(shard).to_string();
-        let tables = self.write_set.tables.clone();
+        let tables = statement.write_set.borrow().tables.clone();
         if let Some(limit) = self.undo_limit(worker) {
             return Err(TransactionError::UndoLimit { limit }.into());
         }
-        let (children, mut logged_children) = (self.cascade_targets(worker, shard), Vec::new());
+        let children = Self::cascade_targets(worker, &statement.write_set.borrow(), shard);
+        let mut logged_children = Vec::new();
         for table in tables.iter().chain(&children) {
             let mut setup = worker.ensure_undo_log(shard, table, true).await;
             if matches!(setup, Ok(UndoSetup::Busy(_))) {
@@ -56,7 +60,7 @@ impl Branches {
             return Err(TransactionError::NotUndoable { table, shard, why }.into());
         }
         let bytes = tables.iter().map(|t| worker.image_bytes(shard, t));
-        self.image_bytes = bytes.max().unwrap_or(0);
+        statement.image_bytes.set(bytes.max().unwrap_or(0));
         if logged_children.is_empty() {
             return Ok(tables);
         }
@@ -64,11 +68,11 @@ impl Branches {
     }
 
     /// Returns the other tables on a shard to which the running statement's deletes may cascade.
-    fn cascade_targets(&self, worker: &Worker, shard: ShardId) -> Vec<TableName> {
-        if !self.write_set.may_delete {
+    fn cascade_targets(worker: &Worker, write_set: &WriteSet, shard: ShardId) -> Vec<TableName> {
+        if !write_set.may_delete {
             return Vec::new();
         }
-        let (catalog, tables) = (worker.catalog(), &self.write_set.tables);
+        let (catalog, tables) = (worker.catalog(), &write_set.tables);
         let is_here = |name: &TableName| {
             let table = catalog.tables.get(name);
             table.is_some_and(|t| shards_of(&catalog, t).contains(&shard))
@@ -83,10 +87,11 @@ impl Branches {
     fn undo_limit(&self, worker: &Worker) -> Option<&'static str> {
         let config = &worker.shared.transactions;
         let open_s = self.transaction.gid().map_or(0, |gid| age(gid).as_secs());
+        let size = &self.transaction_size;
         let limits = [
-            (self.changed, config.undo_rows_max.get(), "undo_rows_max"),
+            (size.rows, config.undo_rows_max.get(), "undo_rows_max"),
             (
-                self.undo_bytes,
+                size.undo_bytes,
                 config.undo_bytes_max.get(),
                 "undo_bytes_max",
             ),
@@ -97,15 +102,16 @@ impl Branches {
     }
 
     /// Adds the rows changed by a statement to the transaction's totals.
-    pub(crate) fn count_changed(&mut self, rows: u64) {
+    pub(crate) fn count_changed(&mut self, rows: u64, image_bytes: u64) {
         if !self.in_transaction() {
             // The statement was its own transaction, which has ended.
-            (self.changed, self.undo_bytes, self.image_bytes) = (0, 0, 0);
+            self.transaction_size = Default::default();
             return;
         }
-        self.changed += rows;
+        let size = &mut self.transaction_size;
+        size.rows += rows;
         // One before image and one after image per row.
-        let bytes = rows.saturating_mul(2 * std::mem::take(&mut self.image_bytes));
-        self.undo_bytes = self.undo_bytes.saturating_add(bytes);
+        let bytes = rows.saturating_mul(2 * image_bytes);
+        size.undo_bytes = size.undo_bytes.saturating_add(bytes);
     }
 }

@@ -1,7 +1,6 @@
 //! SHOW WARNINGS, SHOW ERRORS and their counts.
 
 use crate::exec::Run;
-use crate::session::cancellation::cancellable;
 use crate::session::diagnostics::fetch;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::ReadError;
@@ -54,7 +53,7 @@ pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
         conn.read_response(Expect::Result).await?;
         fetch(conn).await
     };
-    let fetched = cancellable(&s.worker, &s.io, &s.client.info, rerun).await?;
+    let fetched = s.cancellable(rerun).await?;
     s.client.last.diagnostics = fetched?;
     Ok(())
 }

@@ -132,17 +132,16 @@ async fn translation(
 
 /// Runs a query, discards its rows, and sends a row for each operator.
 async fn analyze(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
-    s.client.planning.begin_profile();
-    let profiled = s.client.planning.enter("statement", b"");
+    s.client.statement.profile.start();
+    let profiled = s.client.statement.profile.enter("statement", b"");
     s.io.begin_capture(0);
     let done = run_substitute(s, text, Run { more: 0, ..run }).await;
     s.io.end_capture();
     if let Ok(outcome) = &done {
-        s.client
-            .planning
-            .leave(profiled, &outcome.shards, outcome.output());
+        let profile = &s.client.statement.profile;
+        profile.leave(profiled, &outcome.shards, outcome.output());
     }
-    let nodes = s.client.planning.end_profile();
+    let nodes = s.client.statement.profile.finish();
     if let Some(error) = done?.error {
         return Err(ExecError::Server(*error));
     }

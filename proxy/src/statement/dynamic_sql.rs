@@ -166,13 +166,13 @@ pub(super) async fn execute_prepared(
         Some(name) if executes => revalidate(s, &name, shard, run).await?,
         _ => {
             forget_prepared(s, run, 2);
-            s.branches.write_set.changes_nothing = !executes;
+            s.client.statement.write_set.get_mut().changes_nothing = !executes;
             None
         }
     };
     let mut flags = run.plan.flags;
     if let Some((_, plan)) = &used {
-        s.branches.write_set = plan.changes.clone();
+        s.client.statement.write_set.replace(plan.changes.clone());
         flags.calc_found_rows |= plan.flags.calc_found_rows;
         flags.named_locks |= plan.flags.named_locks;
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;

@@ -5,7 +5,6 @@ use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::{cache_values, run_with_variables};
 use crate::exec::{Run, any_shard};
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
@@ -37,10 +36,10 @@ pub(super) async fn run(
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
             check_safe_update(&s.worker, &plan.changes)?;
-            let outer = std::mem::replace(&mut s.branches.write_set, plan.changes.clone());
+            let outer = s.client.statement.write_set.replace(plan.changes.clone());
             // Send the whole text, with the inner statement's requirements for the connection.
             let done = leased::run(s, shard, None, Run { plan, ..run }).await;
-            s.branches.write_set = outer;
+            s.client.statement.write_set.replace(outer);
             let done = done?;
             if !plan.flags.stored_code
                 && let Some(branch) = s.branches.get(shard)
@@ -109,7 +108,7 @@ async fn evaluate_assignments(
         lease.discard();
         values
     };
-    let result = cancellable(&s.worker, &s.io, &s.client.info, query).await?;
+    let result = s.cancellable(query).await?;
     let assigned: Assigned = match result {
         Ok(values) => values.into(),
         Err(ShardError::Server { err, .. }) => return Err(ExecError::Server(err)),

@@ -6,7 +6,6 @@ use super::planning::ShardPlan;
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::job::AlterStage;
 use catalog::reshard::claims_on;
 use catalog::{Command, Table, TableName};
@@ -128,7 +127,7 @@ impl DdlExecutor<'_> {
                 .clamp(wait, PAUSE_MAX.max(wait))
                 .min(left);
             let pause = tokio::time::sleep(pause);
-            cancellable(&self.worker, self.io, &self.client.info, pause).await?;
+            self.cancellable(pause).await?;
             self.await_epoch(epoch, &job.objects).await?;
             wait *= 2;
         }

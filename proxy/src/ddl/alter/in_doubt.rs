@@ -4,7 +4,6 @@
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::{ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
@@ -48,7 +47,7 @@ impl DdlExecutor<'_> {
             Some((*shard, checksum(&self.definition_on(*shard, name).await?)))
         };
         let read = join_all(remaining.map(read));
-        let now = cancellable(&self.worker, self.io, &self.client.info, read).await?;
+        let now = self.cancellable(read).await?;
         let now: Vec<_> = now.into_iter().flatten().collect();
         for n in in_doubt {
             let shard = job.shards[n].0;

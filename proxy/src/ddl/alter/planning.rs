@@ -7,7 +7,6 @@ use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::ddl::lock::lock_tables::toggles_keys;
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::OnlineDdlMode;
 use catalog::reshard::NewReshard;
 use catalog::{JobId, JobKind, Rejected, SameName, ShardId, Table, TableDefinition};
@@ -221,7 +220,7 @@ impl DdlExecutor<'_> {
                 let mut conn = self.connect_for_ddl(&self.ddl_login(shard)?).await?;
                 conn.ask_engine(EngineCommand::TryAlter, &arguments).await
             };
-            cancellable(&self.worker, self.io, &self.client.info, trial).await??;
+            self.cancellable(trial).await??;
         }
         Ok(())
     }
@@ -260,7 +259,7 @@ impl DdlExecutor<'_> {
             self.read_metadata(*shard, read).await.ok()?
         };
         let sizes = join_all(shards.iter().map(size));
-        let sizes = cancellable(&self.worker, self.io, &self.client.info, sizes).await?;
+        let sizes = self.cancellable(sizes).await?;
         // The job reports a shard that does not respond.
         Ok(sizes
             .iter()
@@ -304,7 +303,7 @@ impl DdlExecutor<'_> {
             let statement = (request.run.text, request.clauses);
             probe((&mut user, &mut manager), request.table, statement).await
         };
-        let outcome = cancellable(&self.worker, self.io, &self.client.info, trial).await;
+        let outcome = self.cancellable(trial).await;
         if outcome.is_err() {
             let discard = async {
                 drop_copy(&mut self.connect_privileged(shard).await?, request.table).await

@@ -5,7 +5,6 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::exec::Run;
 use crate::registry::Kill;
-use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::OnlineDdlMode;
 use crate::session::{ExecError, packet_of};
 use catalog::job_history::JobOutcome;
@@ -104,7 +103,7 @@ impl DdlExecutor<'_> {
         };
         let shared = &self.worker.shared;
         let report = run_preflight(shared.meta.clone(), shared.directory.clone(), &job);
-        let report = cancellable(&self.worker, self.io, &self.client.info, report).await?;
+        let report = self.cancellable(report).await?;
         let report = report.map_err(|why| DdlError::RebuildNotStarted {
             table: table.name.to_string(),
             why: why.to_string(),
@@ -152,7 +151,7 @@ impl DdlExecutor<'_> {
         name: &TableName,
     ) -> Result<(), ExecError> {
         let wait = self.rebuild_result(job, name);
-        match cancellable(&self.worker, self.io, &self.client.info, wait).await {
+        match self.cancellable(wait).await {
             Ok(result) => result?,
             Err(stop) => {
                 let is_killed = self.client.info.kill_state() != Kill::No

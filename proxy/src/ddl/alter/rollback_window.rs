@@ -4,7 +4,6 @@
 
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
-use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::reshard::{Goal, ReshardStep};
@@ -75,9 +74,7 @@ impl DdlExecutor<'_> {
             let command = Command::Reshard { job, driver, step };
             let proposed = precondition.propose(&**meta, &self.client.user.name, command);
             // The window may just have closed by itself.
-            if cancellable(&self.worker, self.io, &self.client.info, proposed)
-                .await?
-                .is_err()
+            if self.cancellable(proposed).await?.is_err()
                 && self
                     .worker
                     .shared
@@ -96,12 +93,7 @@ impl DdlExecutor<'_> {
                 .await
                 .is_ok()
         };
-        let ended = cancellable(
-            &self.worker,
-            self.io,
-            &self.client.info,
-            timeout(limit, ended),
-        );
+        let ended = self.cancellable(timeout(limit, ended));
         Ok(ended.await? == Ok(true))
     }
 }

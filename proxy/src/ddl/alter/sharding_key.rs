@@ -4,7 +4,6 @@
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::{KeyColumn, KeyType, ShardId, Table};
 use router::plan::ddl::alter::{check_not_used_by_triggers, replaces_key_column};
 use router::statement_flags::is_word;
@@ -82,9 +81,7 @@ impl DdlExecutor<'_> {
             return Ok(None);
         };
         let query = self.redefined_on(shard, column, tokens, run);
-        Ok(Some(
-            cancellable(&self.worker, self.io, &self.client.info, query).await??,
-        ))
+        Ok(Some(self.cancellable(query).await??))
     }
 
     async fn redefined_on(

@@ -6,7 +6,6 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use crate::session::settings::is_on;
 use catalog::{SameName, ShardId, Table, TableName};
 use errors::DdlError;
@@ -75,7 +74,7 @@ impl DdlExecutor<'_> {
             conn.has_rows_without_id((&table.name, column), zero_is_value)
                 .await
         }));
-        for found in cancellable(&self.worker, self.io, &self.client.info, queries).await? {
+        for found in self.cancellable(queries).await? {
             if found? {
                 let table = table.name.to_string();
                 return Err(DdlError::AddAutoIncrement { table }.into());
@@ -157,7 +156,7 @@ impl DdlExecutor<'_> {
             |shard: &ShardId| self.fails_validation(*shard, table, (&keys, actions), run);
         // All are awaited, because an abandoned copy would keep its metadata lock on the table.
         let validations = join_all(shards.iter().map(validate));
-        let results = cancellable(&self.worker, self.io, &self.client.info, validations).await;
+        let results = self.cancellable(validations).await;
         if results.is_err() {
             self.abandon_job(job).await?;
         }

@@ -7,7 +7,6 @@ use crate::ddl::job::progress::{ActiveJob, is_transient};
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::registry::Kill;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::global_index::IndexState;
 use catalog::job::{DdlPhase, Effect};
 use catalog::{Command, Job, JobKind, JobState, JobTransition, ShardId, Table, TableName};
@@ -106,29 +105,28 @@ impl DdlExecutor<'_> {
             &catalog,
             table,
         );
-        let (keys, error): (Vec<String>, ExecError) =
-            match cancellable(&self.worker, self.io, &self.client.info, fill).await? {
-                Ok(()) => return Ok(None),
-                Err(IndexError::Transient(why)) => return Err(interruption(job, &why.to_string())),
-                Err(IndexError::Duplicate { value, key }) => {
-                    let shown = if self.worker.flavor.get().mariadb {
-                        key.clone()
-                    } else {
-                        format!("{}.{key}", name.table)
-                    };
-                    (
-                        vec![key],
-                        WriteError::DuplicateEntry { value, key: shown }.into(),
-                    )
-                }
-                Err(IndexError::Unindexable(why)) => {
-                    let keys = table.incomplete_keys().map(|key| key.name.clone());
-                    (
-                        keys.collect(),
-                        unsupported_key(table, RuleObstacle::Rule { why }),
-                    )
-                }
-            };
+        let (keys, error): (Vec<String>, ExecError) = match self.cancellable(fill).await? {
+            Ok(()) => return Ok(None),
+            Err(IndexError::Transient(why)) => return Err(interruption(job, &why.to_string())),
+            Err(IndexError::Duplicate { value, key }) => {
+                let shown = if self.worker.flavor.get().mariadb {
+                    key.clone()
+                } else {
+                    format!("{}.{key}", name.table)
+                };
+                (
+                    vec![key],
+                    WriteError::DuplicateEntry { value, key: shown }.into(),
+                )
+            }
+            Err(IndexError::Unindexable(why)) => {
+                let keys = table.incomplete_keys().map(|key| key.name.clone());
+                (
+                    keys.collect(),
+                    unsupported_key(table, RuleObstacle::Rule { why }),
+                )
+            }
+        };
         Ok(Some(KeyFailure { keys, error }))
     }
 
@@ -232,7 +230,7 @@ impl DdlExecutor<'_> {
         self.disable_undo_logs(job).await?;
         for (shard, _) in &job.shards {
             let dropped = self.drop_keys_on(*shard, &table.name, keys);
-            cancellable(&self.worker, self.io, &self.client.info, dropped).await??;
+            self.cancellable(dropped).await??;
         }
         Ok(())
     }

@@ -2,7 +2,6 @@
 
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::{Placement, TableName};
 use errors::{ClientError, DdlError};
 use peers::{BarrierError, BarrierTarget};
@@ -78,7 +77,7 @@ impl DdlExecutor<'_> {
             except: Some(self.client.info.id),
         };
         let reached = peers.wait_for_epoch(&wanted, peers.timeouts(statements));
-        cancellable(&self.worker, self.io, &self.client.info, reached).await
+        self.cancellable(reached).await
     }
 
     /// The timeout for waits other than lock waits (`ddl_wait_ms`).

@@ -5,7 +5,6 @@ use super::ownership::message;
 use super::progress::{ActiveJob, is_transient};
 use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::definition::RowAccess;
 use catalog::partition_job::{PartitionChange, PartitionCommand, PartitionStage};
@@ -403,7 +402,7 @@ impl DdlExecutor<'_> {
     ) -> Result<T, ExecError> {
         let deadline = Instant::now() + self.lock_wait_timeout();
         loop {
-            match cancellable(&self.worker, self.io, &self.client.info, attempt()).await? {
+            match self.cancellable(attempt()).await? {
                 Ok(Some(value)) => return Ok(value),
                 Ok(None) => {}
                 Err(ShardError::Server { err, .. }) if LOCK_CODES.contains(&err.code) => {}

@@ -4,7 +4,6 @@ use super::catalog_refresh::child_tables;
 use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::TableName;
 use catalog::job::AlterStage;
 use errors::DdlError;
@@ -59,8 +58,7 @@ impl DdlExecutor<'_> {
         let attempts = shards
             .iter()
             .map(|name| self.disable_undo_logs_on(name, &tables));
-        let results =
-            cancellable(&self.worker, self.io, &self.client.info, join_all(attempts)).await?;
+        let results = self.cancellable(join_all(attempts)).await?;
         for (name, result) in shards.into_iter().zip(results) {
             let Some((table, why)) = result? else {
                 continue;

@@ -6,7 +6,6 @@
 
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
-use crate::session::cancellation::cancellable;
 use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Job, JobId, JobState, Rejected, ShardId, TableName};
@@ -86,7 +85,7 @@ impl DdlExecutor<'_> {
         let deadline = Instant::now() + self.lock_wait_timeout();
         let conn = loop {
             let request = self.try_get_lock(shard, &lock);
-            let request = cancellable(&self.worker, self.io, &self.client.info, request);
+            let request = self.cancellable(request);
             if let Some(conn) = request.await?? {
                 break conn;
             }
@@ -245,7 +244,7 @@ impl DdlExecutor<'_> {
             }
             Ok(false)
         };
-        if cancellable(&self.worker, self.io, &self.client.info, waited).await?? {
+        if self.cancellable(waited).await?? {
             Ok(())
         } else {
             Err(lock_timeout(object.clone()))

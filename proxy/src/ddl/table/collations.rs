@@ -4,7 +4,6 @@
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use catalog::ShardId;
 use errors::DdlError;
 use futures_util::future::join_all;
@@ -68,7 +67,7 @@ impl DdlExecutor<'_> {
             Ok::<_, ShardError>(collations)
         };
         let queries = join_all(shards.iter().map(query_shard));
-        let results = cancellable(&self.worker, self.io, &self.client.info, queries).await?;
+        let results = self.cancellable(queries).await?;
         for (n, charset) in charsets.iter().enumerate() {
             let mut defaults = results.iter().flatten().filter_map(|of| of.get(n)?.clone());
             if let Some(one) = defaults.next()

@@ -4,7 +4,6 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::cancellation::cancellable;
 use crate::worker::partition_maintenance::utc_now;
 use catalog::global_index::IndexState;
 use catalog::job::Effect;
@@ -250,7 +249,7 @@ impl DdlExecutor<'_> {
             Ok::<_, ShardError>(found.map(|_| *shard))
         };
         let queries = try_join_all(shards.iter().map(query_shard));
-        let found = cancellable(&self.worker, self.io, &self.client.info, queries).await??;
+        let found = self.cancellable(queries).await??;
         Ok(found.into_iter().flatten().collect())
     }
 

@@ -91,9 +91,10 @@ pub(crate) async fn run_request(
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         acquired.await?.pins.add(pin);
     }
+    let running = s.client.statement.running.as_ref();
     let options = RelayOptions {
         status_set: run.more,
-        warnings_before: s.client.running.as_ref().map_or(0, |r| r.added_warnings),
+        warnings_before: running.map_or(0, |r| r.added_warnings),
         known_effects: !flags.stored_code
             && (pin.is_some() || matches!(run.plan.plan, Plan::Local(_) | Plan::Ddl(_))),
         ..Default::default()

@@ -38,12 +38,10 @@ pub(crate) fn pipeline(
     let alone = s.client.settings.autocommit
         && s.branches.are_unused()
         && !s.client.counters.tracks_connections;
+    let running = s.client.statement.running.as_ref();
     if !first
         || !alone
-        || s.client
-            .running
-            .as_ref()
-            .is_some_and(|r| r.added_warnings > 0)
+        || running.is_some_and(|r| r.added_warnings > 0)
         || f.access != Access::Read
         || !run.catalog.is_native(shard)
         || !run.plan.flags.is_shareable()

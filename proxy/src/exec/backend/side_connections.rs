@@ -66,7 +66,7 @@ impl SideConns {
         for &shard in shards {
             let pool = s.worker.pool(shard)?;
             let mut lease = pool.lease(s.client.class, &settings, database).await?;
-            lease.note_calls(&s.branches.calls, shard.0);
+            lease.note_calls(&s.client.statement.calls, shard.0);
             lease.conn()?.plan_session(&settings, database);
             leases.push((shard, SideLease(lease)));
         }

@@ -30,7 +30,7 @@ pub(crate) async fn run_admitted(
     run: Run<'_>,
     execute: impl Executor,
 ) -> ExecResult {
-    s.client.statement_time.take();
+    s.client.statement.time.take();
     s.branches.note_epoch(run.catalog.epoch);
     s.client.set_plan(run.plan);
     let replanned = match &run.plan.resharding {
@@ -179,14 +179,15 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     if s.branches.is_on_replica() {
         Box::pin(replica_read::check_transaction(s, run)).await?;
     }
-    let outer = std::mem::replace(&mut s.branches.write_set, run.plan.changes.clone());
-    let is_nested = s.branches.cross_shard_use.is_some();
+    let statement = &s.client.statement;
+    let outer = statement.write_set.replace(run.plan.changes.clone());
+    let is_nested = statement.cross_shard_use.is_some();
     let had_used_no_table = s.branches.has_used_no_table || !s.branches.is_begun();
     s.branches.has_used_no_table = had_used_no_table;
     let mut done = execute(s, run).await;
     s.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
-    s.branches.cross_shard_use.take_if(|_| !is_nested);
-    s.branches.write_set = outer;
+    s.client.statement.cross_shard_use.take_if(|_| !is_nested);
+    s.client.statement.write_set.replace(outer);
     if run.plan.flags.named_locks {
         Box::pin(named_locks::update(s, run)).await;
     }
@@ -217,7 +218,8 @@ pub(crate) fn admit(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
     if rules.is_empty() || is_local {
         return Ok(());
     }
-    let Some(running) = s.client.running.as_mut().filter(|r| r.admitted.is_none()) else {
+    let running = s.client.statement.running.as_mut();
+    let Some(running) = running.filter(|r| r.admitted.is_none()) else {
         return Ok(());
     };
     running.admitted = Some(rules.admit(&IncomingStatement {

@@ -13,7 +13,6 @@ use crate::exec::read::{
 use crate::exec::transaction::cross_shard_write::Write;
 use crate::exec::transaction::{cross_shard_write, key_moves, snapshot};
 use crate::exec::{Run, any_shard};
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::{AvailabilityError, Cause, ReadError};
@@ -44,10 +43,8 @@ pub(crate) async fn run(
         }
     }
     let slot = gather_slot(s, &operator).await?;
-    let (has_snapshot, merged) = (
-        snapshot::open_for_read(s, (f, &operator), run).await?,
-        s.branches.merged,
-    );
+    let has_snapshot = snapshot::open_for_read(s, (f, &operator), run).await?;
+    let merged = s.client.statement.merged;
     let (done, busy) = match key_moves::begin(s, (f, &operator), run).await {
         Ok(()) => {
             timed(run_strategies(
@@ -61,7 +58,7 @@ pub(crate) async fn run(
         Err(stop) => (Err(stop), Duration::ZERO),
     };
     key_moves::end(s, &done).await;
-    s.branches.merged = merged + busy;
+    s.client.statement.merged = merged + busy;
     if has_snapshot {
         // The transaction changed nothing, and a COMMIT error could not follow the rows anyway.
         if done.as_ref().is_ok_and(|outcome| outcome.error.is_none()) {
@@ -90,9 +87,7 @@ async fn gather_slot(s: &Session, operator: &Operator) -> Result<Slot, ExecError
     };
     let pool = s.worker.pool(shard)?;
     let waiting = s.worker.gather_slots.take(&pool);
-    Ok(Some(
-        cancellable(&s.worker, &s.io, &s.client.info, waiting).await??,
-    ))
+    Ok(Some(s.cancellable(waiting).await??))
 }
 
 /// Returns the operator of the first strategy that `choice` allows, or else the gather.
@@ -122,13 +117,12 @@ async fn run_strategies(
     (run, run_query): (Run<'_>, RunQuery),
 ) -> ExecResult {
     loop {
-        let (strategy, profiled) = (
-            operator.strategy(),
-            s.client.planning.enter(kind_and_shards(&operator).0, b""),
-        );
+        let strategy = operator.strategy();
+        let profile = &s.client.statement.profile;
+        let profiled = profile.enter(kind_and_shards(&operator).0, b"");
         let attempt = run_operator(s, f, operator, (run, run_query)).await;
         operator::record(s, profiled, &attempt);
-        s.client.planning.choice.set(choice);
+        s.client.statement.choice = choice;
         let mut failure = None;
         match (attempt, strategy) {
             (Ok(outcome), _) => return Ok(outcome),

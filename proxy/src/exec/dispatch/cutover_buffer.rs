@@ -111,7 +111,10 @@ fn ignores_snapshot(plan: &CachedPlan) -> bool {
 }
 
 fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Result<(), ExecError> {
-    if s.branches.is_begun() && s.branches.began < moving.cutover_epoch && !ignores_snapshot(plan) {
+    if s.branches.is_begun()
+        && s.branches.transaction_epoch < moving.cutover_epoch
+        && !ignores_snapshot(plan)
+    {
         let table = moving.table();
         return Err(TransactionError::SnapshotBeforeCutover { table }.into());
     }

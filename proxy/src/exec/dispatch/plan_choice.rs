@@ -37,7 +37,7 @@ pub(crate) async fn choose(
         return Ok(choice);
     };
     choice.declined = choice.declined.union(ruled_out_by_session(s, f));
-    let is_forced = s.client.planning.mode == PlanMode::Broadcast;
+    let is_forced = s.client.plan_mode == PlanMode::Broadcast;
     if !plan.read.depends_on_estimates() {
         return Ok(choice);
     }
@@ -84,7 +84,7 @@ pub(crate) async fn choose(
 
 fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
     let (client, mut out) = (&s.client, Strategies::default());
-    match client.planning.mode {
+    match client.plan_mode {
         PlanMode::Auto => {}
         PlanMode::Gather => return Strategies::ALL_BUT_GATHER,
         PlanMode::Broadcast => out.insert(Strategy::LookupJoin),
@@ -103,6 +103,6 @@ fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
 /// cannot log a transaction of their own.
 fn can_broadcast(s: &Session, f: &QueryPlan) -> bool {
     snapshot::allows_temporary_tables(s, f)
-        && s.branches.replica_use.demand.is_none()
+        && s.client.statement.replica_demand.is_none()
         && s.branches.iter().all(|b| b.pins.is_empty())
 }

@@ -55,7 +55,7 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         return Box::pin(internal_role::run(s, role, statement)).await;
     }
     if s.worker.may_fail_over() && needs_cross_shard_admission(s, &routed) {
-        Box::pin(s.branches.admit_cross_shard(&s.worker, &s.client)).await;
+        Box::pin(s.branches.admit_cross_shard(&s.worker, &mut s.client)).await;
     }
     let shard = match routed {
         Operator::One(shard) if f.tables.is_empty() => {
@@ -78,13 +78,13 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
         let text = (run.text, &run.lexed.tokens[..]);
         Box::pin(procedure_check::check(s, shard, text)).await?;
     }
-    let replica = s.branches.replica_for(&s.worker, shard);
+    let replica = s.client.replica_for(&s.worker, shard);
     if (replica.is_some() || !s.worker.is_buffering(shard, Progress::Starting))
         && let Some(pipe) = pipelined::pipeline(s, (shard, replica.as_deref()), f, run)
     {
         let _using = s.worker.use_primary(Some(shard), &s.client.info);
         if let Some(outcome) = pipelined::run(s, &pipe, shard, run).await? {
-            s.branches.replica_use.has_read |= replica.is_some();
+            *s.client.statement.has_read_replica.get_mut() |= replica.is_some();
             return Ok(outcome);
         }
     }
@@ -131,7 +131,7 @@ fn route(s: &Session, f: &QueryPlan, run: Run<'_>) -> Result<Operator, Refusal> 
 /// Returns true if the operator may use several primaries and has not waited for their switchovers yet.
 fn needs_cross_shard_admission(s: &Session, operator: &Operator) -> bool {
     !matches!(operator, Operator::One(_) | Operator::Any)
-        && s.branches.cross_shard_use.is_none()
+        && s.client.statement.cross_shard_use.is_none()
         && !replica_read::avoids_primaries(s, operator)
 }
 

@@ -37,7 +37,7 @@ const PLAN_LINES_MAX: usize = 32;
 impl Session {
     /// Records that a planned statement has finished, and captures its plan if it was slow.
     pub(crate) fn record_result(&mut self, run: Run<'_>) {
-        let Some(running) = &mut self.client.running else {
+        let Some(running) = &mut self.client.statement.running else {
             return;
         };
         let now = Instant::now();
@@ -45,11 +45,11 @@ impl Session {
         if self.worker.recorder.counts_partitions() {
             let used = run.plan.plan.partitions(&run.route_context(self));
             let writes = run.plan.plan.writes();
-            if let Some(running) = &mut self.client.running {
+            if let Some(running) = &mut self.client.statement.running {
                 running.partitions = (used, writes);
             }
         }
-        let Some(running) = &self.client.running else {
+        let Some(running) = &self.client.statement.running else {
             return;
         };
         let slow = &self.worker.shared.statistics.slow;
@@ -66,7 +66,7 @@ impl Session {
         } else {
             Vec::new()
         };
-        if let Some(running) = &mut self.client.running {
+        if let Some(running) = &mut self.client.statement.running {
             (running.is_logged, running.plan) = (Some(is_kept), plan);
         }
     }
@@ -75,7 +75,7 @@ impl Session {
     fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
         let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
         let mut cx = run.route_context(self);
-        cx.session.choice = self.client.planning.choice.get();
+        cx.session.choice = self.client.statement.choice;
         let lines = explain(run.plan, &cx);
         let lines = lines.into_iter().take(PLAN_LINES_MAX);
         let masked = |(item, value): (String, String)| {

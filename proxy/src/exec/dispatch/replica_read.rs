@@ -56,7 +56,7 @@ fn session_allows(s: &Session) -> bool {
         }
     };
     is_read_only
-        && !(branches.replica_use.has_written || branches.replica_use.needs_primary)
+        && !(branches.has_written || client.statement.needs_primary)
         && !(client.transactions.consistent_read.is_on() || client.counters.tracks_connections)
 }
 
@@ -76,18 +76,18 @@ pub(crate) fn preference(
 
 /// Records whether an admitted statement may write, for read-your-writes.
 pub(super) fn note_statement(s: &mut Session, run: Run<'_>) {
-    let (flags, used) = (run.plan.flags, &mut s.branches.replica_use);
-    used.has_written |= flags.changes_rows
+    let flags = run.plan.flags;
+    s.branches.has_written |= flags.changes_rows
         || flags.loads
         || flags.stored_code
         || flags.analyzes_dml
         || matches!(run.plan.plan, Plan::Ddl(_));
-    used.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
+    s.client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
 }
 
 /// Lets a query use replicas if it may. If this returns true, [`end`] must follow.
 pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
-    if !s.worker.has_replicas() || s.branches.replica_use.demand.is_some() {
+    if !s.worker.has_replicas() || s.client.statement.replica_demand.is_some() {
         return false;
     }
     let chosen = preference(s, run.plan, (run.text, &run.lexed.tokens));
@@ -105,15 +105,15 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
     }
     let (epoch, last_write) = (run.catalog.epoch, s.client.reads.last_write);
     let is_any = chosen == ReadPreference::Any;
-    s.branches.replica_use.demand = s.worker.replica_demand(epoch, last_write, is_any);
+    s.client.statement.replica_demand = s.worker.replica_demand(epoch, last_write, is_any);
     true
 }
 
 /// Ends a query's use of replicas. `failure` is its error, if it may be retried. Returns true if it should
 /// be retried on the primaries.
 pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
-    let demand = s.branches.replica_use.demand.take();
-    let has_read = std::mem::take(&mut s.branches.replica_use.has_read);
+    let demand = s.client.statement.replica_demand.take();
+    let has_read = s.client.statement.has_read_replica.take();
     // A query with subqueries runs in a hidden transaction, whose rollback may hide the cause.
     let is_outage = matches!(failure, Some(ExecError::Error(error)) if matches!(
         error.cause(),
@@ -136,7 +136,7 @@ pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
 
 /// Returns true if a cross-shard operator needs no primary, and so need not wait for a switchover.
 pub(super) fn avoids_primaries(s: &Session, operator: &Operator) -> bool {
-    let has_replica = |shard: &ShardId| s.branches.replica_for(&s.worker, *shard).is_some();
+    let has_replica = |shard: &ShardId| s.client.replica_for(&s.worker, *shard).is_some();
     !s.branches.in_transaction()
         && match operator {
             Operator::Scatter(shards) => shards.iter().all(has_replica),

@@ -96,7 +96,7 @@ async fn read_from_replicas(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> Exe
 async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
     let mut warnings = Diagnostics::default();
     let text = system_table_query(s, run, &mut warnings).await?;
-    if let Some(running) = &mut s.client.running {
+    if let Some(running) = &mut s.client.statement.running {
         running.added_warnings = running
             .added_warnings
             .saturating_add(warnings.count() as u16);

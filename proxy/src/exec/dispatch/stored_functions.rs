@@ -5,7 +5,6 @@
 
 use crate::cached_plan::CachedPlan;
 use crate::exec::{Run, new_plan};
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ErrorClass;
@@ -38,7 +37,7 @@ pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
         return Ok(None);
     };
     let looking_up = classify_calls(s, run.catalog, names);
-    let calls = cancellable(&s.worker, &s.io, &s.client.info, looking_up).await??;
+    let calls = s.cancellable(looking_up).await??;
     let replan = || {
         new_plan(
             &s.worker,

@@ -1,6 +1,5 @@
 //! AUTO_INCREMENT values for the new rows of one statement.
 
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::Table;
 use errors::InsertError;
@@ -28,7 +27,7 @@ pub(crate) async fn allocate_ids(
     let offset = offset.unwrap_or(0) % step;
     // A range of this length contains exactly `count` ids with the right offset.
     let range = s.client.ids.generate(table, count * step);
-    let range = cancellable(&s.worker, &s.io, &s.client.info, range).await??;
+    let range = s.cancellable(range).await??;
     Ok(range.filter(|id| id % step == offset).collect())
 }
 
@@ -49,7 +48,7 @@ pub(crate) async fn reserve_explicit_ids(
         fenced.await.map_err(unfenced)
     };
     let reserved = s.client.ids.reserve(table.id, ids, fence);
-    let reserved = cancellable(&s.worker, &s.io, &s.client.info, reserved).await?;
+    let reserved = s.cancellable(reserved).await?;
     reserved.map_err(|why| {
         let table = table.name.to_string();
         InsertError::IdUnconfirmed { table, why }.into()

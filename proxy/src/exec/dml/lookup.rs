@@ -12,7 +12,6 @@ use crate::exec::lock::row_locks;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult, info_number};
-use crate::session::cancellation::cancellable;
 use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{KeyValue, ShardId, Table};
@@ -234,7 +233,7 @@ async fn find_shard(s: &mut Session, route: &LookupRoute) -> Result<Option<Shard
     let wait = s.worker.shared.pool.probe_wait_ms.millis();
     let counted = tokio::time::timeout(wait, counted);
     // The statement itself will report any problem with a shard or the table.
-    let Ok(Ok(found)) = cancellable(&s.worker, &s.io, &s.client.info, counted).await? else {
+    let Ok(Ok(found)) = s.cancellable(counted).await? else {
         return Ok(None);
     };
     Ok(match found[..] {

@@ -22,12 +22,12 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions, relay};
 use crate::exec::read::gather::connection::{GatherConn, copy_settings};
 use crate::exec::read::gather::final_query::run_request;
-use crate::exec::read::gather::source::Sources;
+use crate::exec::read::gather::source::run_steps;
 use crate::exec::read::gather::temp_tables::{read_table_ddl, target_definition};
 use crate::exec::read::gather::{request, row_copy};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
-use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
@@ -252,18 +252,16 @@ async fn prepare_tables(
     let staged = &route.staged;
     let gather_route = &route.gather;
     let mut gathered = row_copy::copy(s, gather, (gather_route, Some(staged)), run).await?;
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let work = async {
+    let flavor = s.worker.flavor.get();
+    run_steps(s, gather.thread(), async |mut sources| {
         for table in &staged.targets {
             let name = &table.name;
             if gathered.targets.iter().any(|(n, _)| n == name) {
                 continue;
             }
             let shard = shard_with(table, gather_route.gather_shard);
-            let mut sources = Sources::new(worker, client, branches, (1, false));
             let create = read_table_ddl(&mut sources, shard, name).await?;
-            let target = target_definition((&create, worker.flavor.get()), name, staged)?;
+            let target = target_definition((&create, flavor), name, staged)?;
             gather.create(name, &target.columns, &target.create).await?;
             gathered.targets.push((name.clone(), target));
         }
@@ -289,9 +287,8 @@ async fn prepare_tables(
         }
         changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
         Ok((gathered.bytes, changing))
-    };
-    let result = steps.wait((worker, &s.io, client), thread, work).await;
-    s.branches.after_steps(client, result).await
+    })
+    .await
 }
 
 /// Runs LOAD DATA LOCAL: relays the client's file to the gather shard.
@@ -355,7 +352,7 @@ async fn run_statement(
     if run.plan.flags.last_insert_id {
         conn.plan_last_insert_id(s.client.last.insert_id);
     }
-    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await?;
+    let queued = s.cancellable(request.queue(conn)).await?;
     queued?.map_err(ExecError::Server)?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     conn.flush().await?;

@@ -7,7 +7,7 @@
 use crate::exec::Run;
 use crate::exec::read::gather::reference_locks::for_each_row;
 use crate::exec::read::gather::shard_query::ShardQuery;
-use crate::exec::read::gather::source::Sources;
+use crate::exec::read::gather::source::{Sources, run_steps};
 use crate::exec::read::scatter;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::exec::transaction::cross_shard_write;
@@ -92,7 +92,7 @@ async fn expected_rows(
 ) -> Result<KeysByTable, ExecError> {
     let (isolation, time) = (isolation_variable(s), time_of(s, run));
     let wait = s.worker.shared.pool.probe_wait_ms.millis();
-    run_cancellable(s, async |sources| {
+    run_steps(s, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
         let (select, mut found) = (route.expected(), KeysByTable::new());
         for &shard in &route.shards {
@@ -123,7 +123,7 @@ async fn used_rows(
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
     let time = time_of(s, run);
-    run_cancellable(s, async |sources| {
+    run_steps(s, None, async |sources| {
         let mut sources = sources.for_client_text();
         let (select, mut found) = (route.used(), KeysByTable::new());
         for &shard in &route.shards {
@@ -177,7 +177,7 @@ async fn read_keys(
 /// Locks the rows one shard at a time, starting with the first shard. Locks the whole table where the keys
 /// are not listed.
 async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Result<(), ExecError> {
-    run_cancellable(s, async |mut sources| {
+    run_steps(s, None, async |mut sources| {
         // Apply the session's own lock wait timeouts.
         sources.use_session_settings(true);
         for ((shard, n), rows) in rows {
@@ -198,17 +198,4 @@ async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Resu
         Ok(())
     })
     .await
-}
-
-/// Runs `work` on the session's branches, cancelling it on KILL or a client disconnect.
-async fn run_cancellable<T>(
-    s: &mut Session,
-    work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
-) -> Result<T, ExecError> {
-    let (worker, client, steps) = (&*s.worker, &s.client, s.branches.steps.clone());
-    let sources = Sources::new(worker, client, &mut s.branches, (1, false));
-    let done = steps
-        .wait((worker, &s.io, client), None, work(sources))
-        .await;
-    s.branches.after_steps(client, done).await
 }

@@ -1,7 +1,7 @@
 //! Locks rows by id in the session's transaction, before a statement that relies on them being on a given
 //! shard with given sharding keys.
 
-use crate::exec::read::gather::source::Sources;
+use crate::exec::read::gather::source::run_steps;
 use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
@@ -17,14 +17,13 @@ pub(crate) async fn lock(
     (table, shard): (&Table, ShardId),
     (locking, writes): (&[u8], bool),
 ) -> Result<Vec<Vec<KeyValue>>, ExecError> {
-    let steps = s.branches.steps.clone();
-    let mut sources =
-        Sources::new(&s.worker, &s.client, &mut s.branches, (1, true)).for_client_text();
-    if writes {
-        // What a shard needs for a write, such as undo log triggers, cannot be created once a lock is held.
-        sources = sources.writing();
-    }
-    let work = async {
+    let done = run_steps(s, None, async |sources| {
+        let text_keys = &sources.worker.text_keys;
+        let mut sources = sources.for_client_text();
+        if writes {
+            // What a write needs, such as undo log triggers, cannot be created once a lock is held.
+            sources = sources.writing();
+        }
         let conn = sources.conn(shard).await?;
         // The text protocol saves the round trip of a prepare.
         conn.query(locking).await?;
@@ -43,16 +42,15 @@ pub(crate) async fn lock(
             };
             let key = table
                 .sharding()
-                .and_then(|sharding| key_of(sharding, &s.worker.text_keys, value).ok());
+                .and_then(|sharding| key_of(sharding, text_keys, value).ok());
             keys.push(key.unwrap_or_default().into_vec());
         }
         match rows.end() {
             Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
             _ => Ok(keys),
         }
-    };
-    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
-    let done = s.branches.after_steps(&s.client, done).await;
+    })
+    .await;
     if matches!(done, Err(ExecError::Server(_) | ExecError::Error(_))) {
         s.check_after_error(&[shard]).await;
     }

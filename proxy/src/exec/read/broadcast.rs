@@ -6,7 +6,7 @@
 //! them: it may be read-only or an XA branch.
 
 use super::gather::connection::{GatherConn, check_binlog_format};
-use super::gather::source::Sources;
+use super::gather::source::{Sources, run_steps};
 use super::operator::{Attempt, NoResult};
 use super::{gather, merge, partial_aggregate, scatter};
 use crate::exec::Run;
@@ -64,7 +64,7 @@ async fn create_tables(
 ) -> Result<(), NoResult> {
     const REFUSED: NoResult = NoResult::Declined("a shard does not allow temporary tables");
     for &shard in &route.shards {
-        Sources::new(&s.worker, &s.client, &mut s.branches, (1, false))
+        Sources::new(&s.worker, &s.client, &mut s.branches)
             .conn(shard)
             .await?;
         s.branches.held(shard)?.pins.broadcast = true;
@@ -100,10 +100,8 @@ async fn copy_tables(
     source: &mut GatherConn,
     route: &BroadcastRoute,
 ) -> Result<(), ExecError> {
-    let (steps, thread) = (s.branches.steps.clone(), source.thread());
-    let mut targets = Sources::new(&s.worker, &s.client, &mut s.branches, (1, false));
-    let planning = &s.client.planning;
-    let work = async {
+    run_steps(s, source.thread(), async |mut targets| {
+        let profile = &targets.client.statement.profile;
         for table in route.gather.tables.iter().map(|t| &t.table) {
             let columns = source.shadow_of(&table.name).unwrap_or_default().1;
             let mut batches = Vec::new();
@@ -111,7 +109,7 @@ async fn copy_tables(
                 targets.conn(shard).await?;
                 batches.push((shard, Batch::new(&table.name, &columns)));
             }
-            let profiled = planning.enter("broadcast", table.name.to_string().as_bytes());
+            let profiled = profile.enter("broadcast", table.name.to_string().as_bytes());
             let mut copied = copy_rows(source, (table, &columns), &mut targets, &mut batches).await;
             // Even after an error, no response may stay pending on a connection that is reused.
             for (shard, batch) in &mut batches {
@@ -120,15 +118,11 @@ async fn copy_tables(
                 batch.close(conn);
                 copied = copied.and_then(|size| Ok(finished.map(|_| size)?));
             }
-            planning.leave(profiled, &route.shards, copied?);
+            profile.leave(profiled, &route.shards, copied?);
         }
         Ok(())
-    };
-    let result = steps
-        .wait((&s.worker, &s.io, &s.client), thread, work)
-        .await;
-    drop(targets);
-    s.branches.after_steps(&s.client, result).await
+    })
+    .await
 }
 
 /// Streams a gathered table to all shards in parallel. Returns its rows and bytes.
@@ -179,7 +173,8 @@ async fn run_statement(
 ) -> Attempt {
     let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
     for operator in &route.then {
-        let profiled = s.client.planning.enter(kind_and_shards(operator).0, b"");
+        let profile = &s.client.statement.profile;
+        let profiled = profile.enter(kind_and_shards(operator).0, b"");
         attempt = match operator {
             Operator::One(shard) => Ok(leased::run(s, *shard, None, run).await?),
             Operator::Scatter(shards) => Ok(scatter::run(s, shards, run).await?),

@@ -73,7 +73,7 @@ pub(super) async fn copy_rows(
     run: Run<'_>,
 ) -> Result<usize, ExecError> {
     let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
-    let steps = s.branches.steps.clone();
+    let steps = s.client.statement.steps.clone();
     let gathered = with_time_limit(
         (limit, &steps),
         row_copy::copy(s, gather, (route, None), run),

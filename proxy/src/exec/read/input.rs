@@ -158,7 +158,7 @@ impl<'r> Inputs<'r> {
         sql: &FilterText,
     ) -> Result<InputRows, NoResult> {
         let bytes_max = BYTES_MAX.min(s.worker.shared.pool.gather_bytes_max.size());
-        let profiled = s.client.planning.enter(role, &sql.text);
+        let profiled = s.client.statement.profile.enter(role, &sql.text);
         s.io.begin_capture(bytes_max.saturating_sub(self.bytes));
         let (run, run_query) = (
             Run {
@@ -174,9 +174,8 @@ impl<'r> Inputs<'r> {
         let outcome =
             outcome.and_then(|mut o| o.error.take().map_or(Ok(o), |e| Err(ExecError::Server(*e))));
         let outcome = outcome.map_err(input_error)?;
-        s.client
-            .planning
-            .leave(profiled, &outcome.shards, outcome.output());
+        let profile = &s.client.statement.profile;
+        profile.leave(profiled, &outcome.shards, outcome.output());
         self.received += outcome.bytes;
         self.shards.extend(outcome.shards);
         let captured = captured.ok_or(TOO_MANY_ROWS)?;

@@ -47,13 +47,13 @@ pub(crate) fn exceeds_gather_limit(error: &ExecError) -> bool {
 
 /// Adds the end of an operator to the session's profile.
 pub(crate) fn record(s: &Session, operator: Profiled, attempt: &Attempt) {
-    let planning = &s.client.planning;
+    let profile = &s.client.statement.profile;
     match attempt {
-        Ok(outcome) => planning.leave(operator, &outcome.shards, outcome.output()),
+        Ok(outcome) => profile.leave(operator, &outcome.shards, outcome.output()),
         Err(NoResult::Declined(why) | NoResult::Unsupported(why)) => {
-            planning.leave_declined(operator, why)
+            profile.leave_declined(operator, why)
         }
-        Err(NoResult::Failed(_)) => planning.leave_declined(operator, "it failed"),
+        Err(NoResult::Failed(_)) => profile.leave_declined(operator, "it failed"),
     }
 }
 

@@ -10,7 +10,6 @@ use super::operator::{Attempt, NoResult};
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
 use crate::exec::transaction::cross_shard_write;
-use crate::session::cancellation::cancellable;
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -65,7 +64,7 @@ pub(super) async fn run_on(
     check_session(s)?;
     let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
     let work = create_tables(s, gather, route, run);
-    let columns = cancellable(&s.worker, &s.io, &s.client.info, work).await??;
+    let columns = s.cancellable(work).await??;
     let columns = columns.ok_or(NoResult::Unsupported(INEXACT))?;
     let bytes = match load_tables(s, gather, route, (run, time.as_deref())).await {
         Ok(bytes) => bytes.ok_or(NoResult::Declined("a shard raised a warning"))?,
@@ -102,11 +101,11 @@ async fn load_tables(
         .settings
         .time_limit()
         .filter(|_| route.gather.is_some());
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
+    let (steps, thread) = (s.client.statement.steps.clone(), gather.thread());
     let session = (&*s.worker, &s.client, &mut s.branches);
     // Gives up on warnings: every shard raises one that a single server would raise once.
     let filling = load_aggregates(session, gather, (run.catalog, route, run.bound), time);
-    let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client), thread, filling));
+    let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client.info), thread, filling));
     let result = with_time_limit(
         (limit, &steps),
         with_gather_timeout((&s.worker, &steps), filling),
@@ -216,8 +215,7 @@ async fn is_ambiguous(
 ) -> Result<bool, ExecError> {
     for query in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
         let running = gather.conn()?.run(query);
-        let response: Result<ServerResponse, ShardError> =
-            cancellable(&s.worker, &s.io, &s.client.info, running).await?;
+        let response: Result<ServerResponse, ShardError> = s.cancellable(running).await?;
         if response?.number() != Some(0) {
             return Ok(true);
         }
@@ -247,7 +245,7 @@ async fn finish(
     if let Some(time) = &time {
         conn.plan_clock(time);
     }
-    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await??;
+    let queued = s.cancellable(request.queue(conn)).await??;
     if queued.is_err() {
         return Ok(None);
     }
@@ -289,7 +287,7 @@ async fn relay_rows(
 ) -> Result<Option<(ResultWriter, RowsEnd)>, ExecError> {
     let (mark, status, capabilities) = (s.io.mark(), s.status() | more, s.io.capabilities);
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
-    cancellable(&s.worker, &s.io, &s.client.info, rows.open(conn)).await??;
+    s.cancellable(rows.open(conn)).await??;
     let count = columns.len();
     let columns: Vec<ResultColumn> = columns
         .iter()
@@ -312,7 +310,7 @@ async fn relay_rows(
     let Some(mut writer) = begun else {
         return Ok(None);
     };
-    while cancellable(&s.worker, &s.io, &s.client.info, rows.next(conn)).await?? {
+    while s.cancellable(rows.next(conn)).await?? {
         if !is_alike {
             continue;
         }

@@ -16,7 +16,7 @@ use wire::reply::{OkPacket, put_eof};
 
 /// Sends the statement to each shard and relays the rows, shard by shard.
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
-    if s.branches.move_watch.is_some() {
+    if s.client.statement.move_watch.is_some() {
         return Box::pin(run_with(s, shards, run, async |_| Ok(()))).await;
     }
     Ok(relay_rows(s, shards, Part::Last, run).await?.0)

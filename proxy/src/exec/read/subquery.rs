@@ -51,14 +51,13 @@ pub(crate) async fn run(
         );
     }
     let text = splices.apply(run.text);
-    let profiled = s.client.planning.enter("statement", &text);
+    let profiled = s.client.statement.profile.enter("statement", &text);
     let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
     let done = internal_query::run(s, (&text, &route.params), run, execute).await;
     let outcome = done.ok_or(NoResult::Declined(
         "the statement cannot be planned with the constants",
     ))??;
-    s.client
-        .planning
-        .leave(profiled, &outcome.shards, outcome.output());
+    let profile = &s.client.statement.profile;
+    profile.leave(profiled, &outcome.shards, outcome.output());
     Ok(inputs.finish(outcome))
 }

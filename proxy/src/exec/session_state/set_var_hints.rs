@@ -4,7 +4,6 @@
 
 use super::statement_variables::{cache_values, run_with_variables};
 use crate::exec::{Run, any_shard};
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
@@ -98,15 +97,14 @@ async fn evaluate_hints(
         conn.plan_session(fresh, None);
         hinted_variables(conn, &String::from_utf8_lossy(comment), &names).await
     };
-    let assigned: Assigned =
-        match cancellable(&s.worker, &s.io, &s.client.info, evaluating).await?? {
-            Some(values) => values.into(),
-            None => {
-                return Err(unsupported(
-                    "hints that the server accepts without a warning",
-                ));
-            }
-        };
+    let assigned: Assigned = match s.cancellable(evaluating).await?? {
+        Some(values) => values.into(),
+        None => {
+            return Err(unsupported(
+                "hints that the server accepts without a warning",
+            ));
+        }
+    };
     // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
         cache_values(s, comment, &assigned);

@@ -54,12 +54,12 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
             };
             s.client.reads.of_session = Some(chosen);
         }
-        PLAN if is_default => s.client.planning.mode = PlanMode::default(),
+        PLAN if is_default => s.client.plan_mode = PlanMode::default(),
         PLAN => {
             let Some(mode) = PlanMode::named(&value) else {
                 return Err(invalid_value(PLAN, value, "auto, gather or broadcast"));
             };
-            s.client.planning.mode = mode;
+            s.client.plan_mode = mode;
         }
         ONLINE_DDL => {
             s.client.online_ddl = match &*value.to_lowercase() {

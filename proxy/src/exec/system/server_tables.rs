@@ -7,7 +7,6 @@ use super::virtual_tables::cell::{Cell, Rows};
 use super::virtual_tables::columns::ColumnKind;
 use super::virtual_tables::rows_query;
 use crate::exec::{Run, default_shard};
-use crate::session::cancellation::cancellable;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::{Privilege, TableName};
@@ -92,7 +91,7 @@ async fn columns_of(
         conn.plan_session(fresh, None);
         conn.column_definitions(&table.quoted()).await
     };
-    let rows = cancellable(&s.worker, &s.io, &s.client.info, querying).await??;
+    let rows = s.cancellable(querying).await??;
     let (query, flavor) = ((run.text, &run.lexed.tokens[..]), s.worker.flavor.get());
     let column = |row: &Vec<String>| {
         let kind = match row.get(1)? {

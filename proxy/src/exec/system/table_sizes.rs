@@ -1,7 +1,6 @@
 //! Row counts and sizes of sharded tables, summed over their shards. Shards are queried outside the session's
 //! transaction but with its account, which sees only the tables that the user may see.
 
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
@@ -73,5 +72,5 @@ pub(super) async fn run_on_shard<T>(
         conn.plan_session(fresh, None);
         command(conn).await
     };
-    Ok(cancellable(&s.worker, &s.io, &s.client.info, querying).await??)
+    Ok(s.cancellable(querying).await??)
 }

@@ -128,7 +128,7 @@ pub(crate) fn now_text() -> Option<String> {
 pub(crate) fn common_time(s: &Session) -> Option<String> {
     let clock = s.client.settings.all.get("timestamp");
     let clock = clock.and_then(|t| t.parse::<f64>().ok());
-    let time = s.client.statement_time.get_or_init(now_text).clone();
+    let time = s.client.statement.time.get_or_init(now_text).clone();
     time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }
 

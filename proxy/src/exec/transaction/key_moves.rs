@@ -56,7 +56,7 @@ pub(crate) async fn begin(
             quiet.map_err(|why| rows_moved_error(&names, why))?
         }
     };
-    s.branches.move_watch = Some(Box::new(MoveWatch {
+    s.client.statement.move_watch = Some(Box::new(MoveWatch {
         tables,
         names,
         since,
@@ -68,7 +68,7 @@ pub(crate) async fn begin(
 /// Fails if a key move may have overlapped the statement. Call after the shards have been read, before the
 /// statement commits or its response ends.
 pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
-    let Some(watch) = &s.branches.move_watch else {
+    let Some(watch) = &s.client.statement.move_watch else {
         return Ok(());
     };
     let moves = &s.worker.shared.key_moves;
@@ -85,7 +85,7 @@ pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
 /// Stops watching. Rolls back after a key-move error, because clients take its code to mean that the whole
 /// transaction was rolled back.
 pub(crate) async fn end(s: &mut Session, done: &ExecResult) {
-    s.branches.move_watch = None;
+    s.client.statement.move_watch = None;
     if let Err(ExecError::Error(error)) = done
         && let Cause::Transaction(TransactionError::RowsMoved { .. }) = error.cause()
     {

@@ -48,7 +48,7 @@ impl Unbegun {
         let may_broadcast = match operator {
             Operator::Broadcast(_) => true,
             Operator::Subqueries(_) => {
-                f.tables.len() > 1 && s.branches.replica_use.demand.is_none()
+                f.tables.len() > 1 && s.client.statement.replica_demand.is_none()
             }
             _ => false,
         };
@@ -184,7 +184,7 @@ fn is_plain_aggregate(s: &Session, (f, operator): (&QueryPlan, &Operator), run: 
             || flags.stored_code
             || flags.analyzes_dml)
         && !matches!(operator, Operator::Gather(route) if route.locks_rows())
-        && s.branches.replica_use.demand.is_none()
+        && s.client.statement.replica_demand.is_none()
         && isolation_level(s) != Isolation::ReadUncommitted
 }
 
@@ -277,7 +277,7 @@ async fn attempt(
 
 async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     // A snapshot locks nothing, even if the statement that needs it will.
-    let locks_reads = std::mem::take(&mut s.branches.write_set.locks_reads);
+    let locks_reads = std::mem::take(&mut s.client.statement.write_set.get_mut().locks_reads);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let acquiring = async {
         branches.warm_pools(worker, client, shards).await;
@@ -289,7 +289,7 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
         Ok(())
     };
     let acquired = cancellable(worker, &s.io, &client.info, acquiring).await;
-    s.branches.write_set.locks_reads = locks_reads;
+    s.client.statement.write_set.get_mut().locks_reads = locks_reads;
     acquired?
 }
 

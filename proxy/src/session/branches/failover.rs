@@ -13,8 +13,8 @@ use std::rc::Rc;
 use std::time::Instant;
 
 impl Branches {
-    fn progress(&self) -> Progress {
-        if self.cross_shard_use.is_some() {
+    fn progress(&self, client: &ClientState) -> Progress {
+        if client.statement.cross_shard_use.is_some() {
             Progress::Admitted
         } else if self.is_begun() {
             Progress::OpenElsewhere
@@ -43,7 +43,7 @@ impl Branches {
             tokio::time::sleep(delay).await;
         }
         match worker
-            .wait_for_primary(shard, self.progress(), Some(&client.info))
+            .wait_for_primary(shard, self.progress(client), Some(&client.info))
             .await
         {
             Ok(()) => Ok(worker.use_primary(Some(shard), &client.info)),
@@ -54,16 +54,16 @@ impl Branches {
     /// Waits for the switchovers in progress, and makes later ones wait until `cross_shard_use` is cleared.
     /// A cross-shard statement uses connections that are not branches, and could otherwise wait for one
     /// shard while it blocks the switchover of another.
-    pub(crate) async fn admit_cross_shard(&mut self, worker: &Worker, client: &ClientState) {
+    pub(crate) async fn admit_cross_shard(&self, worker: &Worker, client: &mut ClientState) {
         for shard in worker.catalog().shards.values() {
             if shard.replication.change.is_some() && !self.is_admitted(shard.id) {
                 // The statement fails later if it needs this shard.
                 let _ = worker
-                    .wait_for_primary(shard.id, self.progress(), Some(&client.info))
+                    .wait_for_primary(shard.id, self.progress(client), Some(&client.info))
                     .await;
             }
         }
-        self.cross_shard_use = worker.use_primary(None, &client.info);
+        client.statement.cross_shard_use = worker.use_primary(None, &client.info);
     }
 
     /// Ensures that the session has a connection to the shard's current primary.
@@ -107,7 +107,7 @@ impl Branches {
                 Err(error) => return Err(self.lease_failed(error).await),
             }
         }
-        self.waited += started.elapsed();
+        client.statement.waited_since(started);
         Ok(())
     }
 }

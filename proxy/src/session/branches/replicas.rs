@@ -15,30 +15,6 @@ impl Branches {
         self.iter().any(|b| b.replica_epoch.is_some())
     }
 
-    /// Returns the replica on which the running statement should read a shard, or `None` for the primary.
-    pub(crate) fn replica_for(&self, worker: &Worker, shard: ShardId) -> Option<Rc<ReadReplica>> {
-        worker.replica(shard, self.replica_use.demand?)
-    }
-
-    /// Ends a statement. Returns true if it may have written or committed.
-    pub(crate) fn end_replica_use(&mut self) -> bool {
-        let has_written = std::mem::take(&mut self.replica_use).has_written;
-        self.replica_use.has_written = has_written && self.in_transaction();
-        has_written
-    }
-
-    /// Leases a connection to a replica, if the statement should use one and it accepts the login.
-    pub(crate) async fn lease_replica(
-        &mut self,
-        (worker, client): (&Worker, &ClientState),
-        shard: ShardId,
-        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
-    ) -> Option<Lease> {
-        let replica = self.replica_for(worker, shard)?;
-        let leased = replica.pool.lease(client.class, settings, database).await;
-        self.unless_failed(worker, &replica, leased)
-    }
-
     /// Gives the session a branch on a replica if possible, unless it has one on the shard.
     pub(super) async fn connect_to_replica(
         &mut self,
@@ -48,7 +24,9 @@ impl Branches {
         wanted: &Rc<Settings>,
     ) {
         if let Some(is_replica) = self.get(shard).map(|b| b.replica_epoch.is_some()) {
-            self.replica_use.has_read |= is_replica;
+            if is_replica {
+                client.statement.has_read_replica.set(true);
+            }
             return;
         }
         // The end of the term would abort a transaction that begins during a switchover.
@@ -56,7 +34,7 @@ impl Branches {
         if self.in_transaction() && worker.catalog().shards.get(&shard).is_some_and(is_changing) {
             return;
         }
-        let Some(replica) = self.replica_for(worker, shard) else {
+        let Some(replica) = client.replica_for(worker, shard) else {
             return;
         };
         let (started, using) = (
@@ -65,17 +43,36 @@ impl Branches {
         );
         let leased = self.lease((worker, client), (shard, &replica.pool), wanted);
         let leased = leased.await;
-        self.waited += started.elapsed();
-        if let Some(mut branch) = self.unless_failed(worker, &replica, leased) {
-            branch.replica_epoch = self.replica_use.demand.map(|demand| demand.epoch);
+        client.statement.waited_since(started);
+        if let Some(mut branch) = client.unless_failed(worker, &replica, leased) {
+            branch.replica_epoch = client.statement.replica_demand.map(|demand| demand.epoch);
             // A switchover lets the branch finish, like one on the primary.
             branch.primary_use = using;
             self.put(branch);
         }
     }
+}
+
+impl ClientState {
+    /// Returns the replica on which the running statement should read a shard, or `None` for the primary.
+    pub(crate) fn replica_for(&self, worker: &Worker, shard: ShardId) -> Option<Rc<ReadReplica>> {
+        worker.replica(shard, self.statement.replica_demand?)
+    }
+
+    /// Leases a connection to a replica, if the statement should use one and it accepts the login.
+    pub(crate) async fn lease_replica(
+        &self,
+        worker: &Worker,
+        shard: ShardId,
+        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
+    ) -> Option<Lease> {
+        let replica = self.replica_for(worker, shard)?;
+        let leased = replica.pool.lease(self.class, settings, database).await;
+        self.unless_failed(worker, &replica, leased)
+    }
 
     fn unless_failed<T>(
-        &mut self,
+        &self,
         worker: &Worker,
         replica: &ReadReplica,
         leased: Result<T, ShardError>,
@@ -83,8 +80,9 @@ impl Branches {
         if let Err(error) = &leased {
             tracing::debug!(%error, "cannot connect to a replica; reading from the primary");
             worker.avoid_replica(replica.id);
+        } else {
+            self.statement.has_read_replica.set(true);
         }
-        self.replica_use.has_read |= leased.is_ok();
         leased.ok()
     }
 }

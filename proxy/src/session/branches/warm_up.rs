@@ -29,7 +29,7 @@ impl Branches {
         let cold: Vec<_> = shards
             .iter()
             .filter(|shard| self.iter().all(|b| b.shard != **shard) && worker.is_up(**shard))
-            .filter_map(|shard| match self.replica_for(worker, *shard) {
+            .filter_map(|shard| match client.replica_for(worker, *shard) {
                 Some(replica) => Some(replica.pool.clone()),
                 None => worker.pool(*shard).ok(),
             })
@@ -50,7 +50,7 @@ impl Branches {
         });
         let started = Instant::now();
         let _ = Box::pin(tokio::time::timeout(LOGIN_WAIT, join_all(logins))).await;
-        self.waited += started.elapsed();
+        client.statement.waited_since(started);
     }
 
     /// Checks the undo logs that the running statement needs on `shards`. The coordinator must have been
@@ -61,10 +61,10 @@ impl Branches {
         client: &ClientState,
         shards: &[ShardId],
     ) -> Result<(), ExecError> {
-        if self.write_set.changes_nothing {
+        if client.statement.write_set.borrow().changes_nothing {
             return Ok(());
         }
-        let tables = &self.write_set.tables.clone();
+        let tables = &client.statement.write_set.borrow().tables.clone();
         let mut unchecked = Vec::new();
         for &shard in shards {
             let name = self.name_writer(worker, client, shard);

@@ -5,7 +5,6 @@ use crate::exec::backend::row_streams::ServerConns;
 use crate::exec::backend::side_connections::{COMMITTED, SideConns};
 use crate::exec::read::gather::connection::adjust_for_copy;
 use crate::exec::read::gather::source::Sources;
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use crate::worker::lock_waits;
 use catalog::{ShardId, TableName};
@@ -31,14 +30,14 @@ pub(super) async fn in_transaction(
         tables: written.map_or_else(Rc::default, |table| Rc::from([table.clone()])),
         has_unknown_tables: false,
         // No client reads an index table.
-        bits: s.branches.write_set.bits,
+        bits: s.client.statement.write_set.get_mut().bits,
         may_delete: written == Some(&keys.table.name),
         locks_reads: true,
         ..WriteSet::default()
     };
-    let outer = std::mem::replace(&mut s.branches.write_set, changes);
-    let steps = s.branches.steps.clone();
-    let mut sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, false));
+    let outer = s.client.statement.write_set.replace(changes);
+    let steps = &s.client.statement.steps;
+    let mut sources = Sources::new(&s.worker, &s.client, &mut s.branches);
     // Keeping the session's settings saves two SET statements.
     if !keys.needs_utc() && statements.iter().all(|(_, sql)| sql.is_ascii()) {
         sources = sources.for_client_text();
@@ -53,8 +52,9 @@ pub(super) async fn in_transaction(
         }
         first_error(exchange(&mut sources, statements).await?)
     };
-    let done = steps.wait((&s.worker, &s.io, &s.client), None, work).await;
-    s.branches.write_set = outer;
+    let session = (&*s.worker, &s.io, &*s.client.info);
+    let done = steps.wait(session, None, work).await;
+    s.client.statement.write_set.replace(outer);
     if lock_waits::was_victim(s.branches.watch.take()).await && done.is_err() {
         s.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
@@ -78,7 +78,7 @@ pub(super) async fn outside_transaction(
         }
         Ok(responses)
     };
-    cancellable(&s.worker, &s.io, &s.client.info, work).await?
+    s.cancellable(work).await?
 }
 
 async fn exchange(

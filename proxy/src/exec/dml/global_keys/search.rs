@@ -5,7 +5,6 @@ use super::context::KeyContext;
 use super::entries::pick;
 use super::requests::{in_transaction, outside_transaction, rows_of};
 use crate::exec::backend::side_connections::may_starve;
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
@@ -166,7 +165,7 @@ impl Search<'_> {
             s.worker
                 .row_presence((*shard, table), condition, reads_table)
         });
-        Ok(cancellable(&s.worker, &s.io, &s.client.info, try_join_all(each)).await??)
+        Ok(s.cancellable(try_join_all(each)).await??)
     }
 
     fn statements(

@@ -11,7 +11,7 @@ use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::dml::{auto_increment, last_insert_id};
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
-use crate::exec::read::gather::source::{Sources, client_settings};
+use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::exec::transaction::cross_shard_write::{Duplicates, add_info, common_time};
 use crate::session::{ExecError, Session};
 use catalog::{Placement, SameName, ShardId};
@@ -181,15 +181,9 @@ impl Inserter<'_> {
         let (tail, has_triggers) = (tail(added, run), self.has_triggers());
         let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
         let clock = common_time(s);
-        let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-        let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-        let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
-        if self.needs_client_settings() {
-            sources = sources.with_client_settings();
-        }
         let counted = counted(run.catalog, &staging.table);
         let tail_bound = run.bound.filter(|_| !tail.is_empty());
-        let mut preset = self.by_expression.unwrap_or(client.last.insert_id);
+        let mut preset = self.by_expression.unwrap_or(s.client.last.insert_id);
         if self.checks_lost_id() {
             preset = insert_id::preset(run.plan.flags, preset);
         }
@@ -203,8 +197,11 @@ impl Inserter<'_> {
         };
         let insert =
             RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
-        let mut writer = Writer::new(sources, vec![insert], options);
-        let work = async {
+        let sums = run_steps(s, gather.thread(), async |mut sources| {
+            if self.needs_client_settings() {
+                sources = sources.with_client_settings();
+            }
+            let mut writer = Writer::new(sources.writing(), vec![insert], options);
             let written = async {
                 rows(
                     gather,
@@ -222,10 +219,10 @@ impl Inserter<'_> {
             };
             let result = written.await;
             writer.end(result).await
-        };
-        let result = steps.wait((worker, &s.io, client), thread, work).await;
+        })
+        .await?;
         let before = self.sum.affected;
-        for sum in s.branches.after_steps(client, result).await? {
+        for sum in sums {
             self.sum.append(sum);
         }
         Ok(self.sum.affected - before)

@@ -9,7 +9,7 @@ use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
-use crate::exec::read::gather::source::{Sources, client_settings};
+use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::exec::transaction::cross_shard_write::{common_time, info_number};
 use crate::session::{ExecError, Session};
 use catalog::SameName;
@@ -54,17 +54,13 @@ pub(super) async fn write(
         clock: common_time(s),
         ..Default::default()
     };
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let sources = Sources::new(worker, client, branches, (1, false)).writing();
-    let statements = vec![rows.statement(staging)];
-    let mut writer = Writer::new(sources.with_client_settings(), statements, options);
-    let work = async {
+    let sums = run_steps(s, gather.thread(), async |sources| {
+        let sources = sources.writing().with_client_settings();
+        let mut writer = Writer::new(sources, vec![rows.statement(staging)], options);
         let result = update_rows(gather, staging, (rows, run), &mut writer).await;
         writer.end(result).await
-    };
-    let result = steps.wait((worker, &s.io, client), thread, work).await;
-    let sums = s.branches.after_steps(client, result).await?;
+    })
+    .await?;
     let Some(sum) = sums.into_iter().find(|sum| !sum.info.is_empty()) else {
         return Ok(());
     };

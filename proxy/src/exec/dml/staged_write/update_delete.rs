@@ -6,7 +6,7 @@ use super::writer::{Options, Writer, counted};
 use crate::exec::Run;
 use crate::exec::read::gather::connection::GatherConn;
 use crate::exec::read::gather::shard_query::start;
-use crate::exec::read::gather::source::{Sources, client_settings};
+use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
 use errors::WriteError;
@@ -144,16 +144,12 @@ pub(super) async fn write(
     (staged, rows_max): (&StagedWrite, u64),
     run: Run<'_>,
 ) -> Result<u64, ExecError> {
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let mut sources = Sources::new(worker, client, branches, (1, false)).writing();
     let mut triggers = staging.table.definition.triggers.iter();
-    if triggers.any(|t| t.event.ends_with("DELETE")) {
+    let has_triggers = triggers.any(|t| t.event.ends_with("DELETE"));
+    if has_triggers {
         // Triggers see times in the client's time zone.
-        sources = sources.with_client_settings();
-        gather
-            .conn()?
-            .plan_session(&client_settings(worker, client), None);
+        let settings = client_settings(&s.worker, &s.client);
+        gather.conn()?.plan_session(&settings, None);
     }
     let options = Options {
         counted: counted(run.catalog, &staging.table),
@@ -165,20 +161,23 @@ pub(super) async fn write(
         RowStatement::rewrite(staging),
         RowStatement::insert(staging, InsertVerb::Insert, Vec::new()),
     ];
-    let mut applier = Applier {
-        staging,
-        classifier,
-        catalog: run.catalog,
-        writer: Writer::new(sources, statements, options),
-        expected: [0; 3],
-        moves: false,
-        leaves_shard: false,
-        order,
-        rows_left: rows_max,
-        adds: staged.upsert.is_some(),
-    };
     let mut leaves_shard = false;
-    let work = async {
+    let result = run_steps(s, gather.thread(), async |mut sources| {
+        if has_triggers {
+            sources = sources.with_client_settings();
+        }
+        let mut applier = Applier {
+            staging,
+            classifier,
+            catalog: run.catalog,
+            writer: Writer::new(sources.writing(), statements, options),
+            expected: [0; 3],
+            moves: false,
+            leaves_shard: false,
+            order,
+            rows_left: rows_max,
+            adds: staged.upsert.is_some(),
+        };
         let result = applier.apply(gather).await;
         leaves_shard = applier.leaves_shard;
         let sums = applier.writer.end(result).await?;
@@ -195,12 +194,12 @@ pub(super) async fn write(
             let table = staging.table.name.to_string();
             Err(WriteError::StagedRowsMissing { table }.into())
         }
-    };
-    let result = steps.wait((worker, &s.io, client), thread, work).await;
+    })
+    .await;
     if leaves_shard && let Some(open) = s.branches.transaction.open_mut() {
         open.moved.add(staging.table.id);
     }
-    s.branches.after_steps(client, result).await
+    result
 }
 
 impl Applier<'_, '_> {

@@ -25,7 +25,7 @@ pub(in crate::exec) async fn load_aggregates(
 ) -> Result<Option<usize>, ExecError> {
     let mut budget = Budget::new(worker);
     let reads = route.parts.len() + route.gather.as_ref().map_or(0, |c| count_reads(c).0);
-    let sources = Sources::new(worker, client, branches, (reads, true));
+    let sources = Sources::for_reads(worker, client, branches, (reads, true));
     let mut sources = match route.gather {
         Some(_) => sources.with_default_database(),
         None => sources.for_client_text(),

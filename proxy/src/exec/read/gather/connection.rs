@@ -119,7 +119,7 @@ impl GatherConn {
         let pool = s.worker.pool(shard)?;
         let lease = pool.lease(s.client.class, &settings, s.client.database.on_servers());
         let mut lease = lease.await?;
-        lease.note_calls(&s.branches.calls, shard.0);
+        lease.note_calls(&s.client.statement.calls, shard.0);
         check_binlog_format(lease.conn()?, &s.worker, shard).await?;
         Ok(Self::on(s, Owner::Statement(lease))?)
     }

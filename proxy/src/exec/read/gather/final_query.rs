@@ -7,7 +7,7 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use crate::exec::backend::request::Request;
 use crate::exec::session_state::user_variables;
-use crate::session::cancellation::{cancellable, spawn_kill};
+use crate::session::cancellation::spawn_kill;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use router::StatementFlags;
@@ -38,7 +38,7 @@ pub(in crate::exec) async fn run_request(
     if flags.last_insert_id {
         conn.plan_last_insert_id(s.client.last.insert_id);
     }
-    let queued = cancellable(&s.worker, &s.io, &s.client.info, request.queue(conn)).await?;
+    let queued = s.cancellable(request.queue(conn)).await?;
     if let Err(err) = queued? {
         return Err(ExecError::Server(err));
     }

@@ -8,7 +8,6 @@ use super::source::Sources;
 use super::temp_tables::{Budget, Gathered};
 use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_variable;
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Table, TableName};
 use router::plan::select::gather::GatherRoute;
@@ -36,7 +35,7 @@ pub(super) async fn run(
     fetcher.estimates = Some(&run.plan.estimates);
     let mut budget = Budget::new(&s.worker);
     gather.clear(&s.worker).await?;
-    let steps = s.branches.steps.clone();
+    let steps = s.client.statement.steps.clone();
     // In mode `compensating`, a shard that only supplies rows must not become the coordinator.
     let writes = locking.staged.is_some_and(|staged| {
         s.branches.mode(&s.worker, &s.client) != TransactionMode::Compensating
@@ -47,7 +46,7 @@ pub(super) async fn run(
     });
     loop {
         let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
-        let sources = Sources::new(worker, client, &mut s.branches, count_reads(route));
+        let sources = Sources::for_reads(worker, client, &mut s.branches, count_reads(route));
         let mut sources = if locking.is_dry_run {
             sources.outside_transaction(isolation)
         } else if writes {
@@ -75,7 +74,8 @@ pub(super) async fn run(
             }
             Ok::<_, ExecError>(Some(progress))
         };
-        let result = steps.wait((worker, &s.io, client), thread, work).await;
+        let session = (worker, &s.io, &*client.info);
+        let result = steps.wait(session, thread, work).await;
         drop(sources);
         match s.branches.after_steps(client, result).await? {
             None => return Ok(PassOutcome::NotTried),
@@ -93,7 +93,7 @@ pub(super) async fn run(
         return Ok(PassOutcome::PushdownFailed(table));
     }
     let views = gather.compute_views(&s.worker, &s.client, (run.catalog, route));
-    cancellable(&s.worker, &s.io, &s.client.info, views).await??;
+    s.cancellable(views).await??;
     let (bytes, targets) = (budget.bytes, fetcher.targets);
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
 }

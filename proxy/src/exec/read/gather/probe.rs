@@ -3,7 +3,7 @@
 use super::connection::{GatherConn, copy_settings};
 use super::shard_query::start;
 use crate::exec::backend::bound_statement::BoundStatement;
-use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::plan::select::gather::GatherRoute;
@@ -44,7 +44,7 @@ pub(super) async fn query_rows(
     let conn = gather.conn()?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     let started = start(conn, select, (params, bound));
-    let rows = match cancellable(&s.worker, &s.io, &s.client.info, started).await? {
+    let rows = match s.cancellable(started).await? {
         Err(ExecError::Server(_)) => return Ok(None),
         rows => rows?,
     };

@@ -2,7 +2,7 @@
 //! parameters and columns of a statement whose tables are not all on one shard.
 
 use super::connection::GatherConn;
-use super::source::Sources;
+use super::source::{Sources, run_steps};
 use super::temp_tables::{create_tables, read_table_ddl, target_definition};
 use super::view_collation;
 use crate::session::cancellation::cancellable;
@@ -41,7 +41,7 @@ pub(crate) async fn table_from_query(
     let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let work = async {
-        let mut sources = Sources::new(worker, client, branches, (0, false));
+        let mut sources = Sources::new(worker, client, branches);
         view_collation::check(&mut sources, catalog, &route).await?;
         create_tables(&mut sources, &mut gather, &route, None).await?;
         sources.close().await?;
@@ -85,10 +85,8 @@ pub(crate) async fn prepare_statement(
     text: &[u8],
 ) -> Result<Prepared, ExecError> {
     let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
-    let (steps, thread) = (s.branches.steps.clone(), gather.thread());
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
-    let work = async {
-        let mut sources = Sources::new(worker, client, branches, (0, false));
+    let prepared = run_steps(s, gather.thread(), async |mut sources| {
+        let Sources { worker, client, .. } = sources;
         let targets = create_tables(&mut sources, &mut gather, route, staged).await?;
         let mut added = None;
         if let Some(staged) = staged.filter(|s| s.effect != StagedEffect::Changed)
@@ -110,9 +108,8 @@ pub(crate) async fn prepare_statement(
         let prepared = prepared.map_err(ExecError::Server)?;
         conn.queue_close(prepared.id);
         Ok(prepared)
-    };
-    let result = steps.wait((worker, &s.io, client), thread, work).await;
-    let prepared = s.branches.after_steps(client, result).await?;
+    })
+    .await?;
     gather.close(&s.worker).await;
     Ok(prepared)
 }

@@ -30,7 +30,7 @@ pub(in crate::exec) async fn copy(
         LockScope::RowsFound
     };
     // A view can lock rows although the statement has no locking clause.
-    s.branches.write_set.locks_reads |= locks != LockScope::Nothing;
+    s.client.statement.write_set.get_mut().locks_reads |= locks != LockScope::Nothing;
     let locking = Locking {
         locks,
         staged,
@@ -40,7 +40,9 @@ pub(in crate::exec) async fn copy(
     if evaluates_twice && run.plan.flags.clock {
         gather.time = cross_shard_write::common_time(s);
     }
-    let (worker, steps, mark) = (s.worker.clone(), s.branches.steps.clone(), s.io.mark());
+    let worker = s.worker.clone();
+    let steps = s.client.statement.steps.clone();
+    let mark = s.io.mark();
     let passes = Box::pin(passes(s, gather, (route, locking), run));
     let gathered = with_gather_timeout((&worker, &steps), passes).await;
     // The timeout may expire in the middle of a response that is not meant for the client.

@@ -4,9 +4,10 @@
 use super::connection::adjust_for_copy;
 use crate::exec::backend::row_streams::ServerConns;
 use crate::exec::backend::side_connections::SideLease;
-use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
+use crate::session::multi_step::ServerThread;
+use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use crate::worker::definition_cache::DefinitionKey;
 use catalog::{ShardId, TableName};
@@ -30,7 +31,7 @@ const HIDING_MODES: [&str; 7] = [
 /// The shard connections from which a statement reads its rows.
 pub(in crate::exec) struct Sources<'s> {
     pub(in crate::exec) worker: &'s Worker,
-    pub(super) client: &'s ClientState,
+    pub(in crate::exec) client: &'s ClientState,
     branches: &'s mut Branches,
     settings: Rc<Settings>,
     /// Settings derived from the session's that replace `settings` for the next queries.
@@ -58,10 +59,33 @@ pub(in crate::exec) fn client_settings(worker: &Worker, client: &ClientState) ->
     worker.intern(settings)
 }
 
+/// Runs a multi-step operation on the session's shards. KILL QUERY interrupts it without losing the
+/// transaction. `scratch` is an extra connection that it uses.
+pub(in crate::exec) async fn run_steps<T>(
+    s: &mut Session,
+    scratch: Option<ServerThread>,
+    work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
+) -> Result<T, ExecError> {
+    let sources = Sources::new(&s.worker, &s.client, &mut s.branches);
+    let session = (&*s.worker, &s.io, &*s.client.info);
+    let steps = &s.client.statement.steps;
+    let done = steps.wait(session, scratch, work(sources)).await;
+    s.branches.after_steps(&s.client, done).await
+}
+
 impl<'s> Sources<'s> {
+    /// Creates the sources for the proxy's own statements, which need no common read view.
+    pub(in crate::exec) fn new(
+        worker: &'s Worker,
+        client: &'s ClientState,
+        branches: &'s mut Branches,
+    ) -> Self {
+        Self::for_reads(worker, client, branches, (1, false))
+    }
+
     /// Creates the sources for a statement with `tables` tables. `filtered` is true if predicates of the
     /// client's statement are pushed down.
-    pub(in crate::exec) fn new(
+    pub(in crate::exec) fn for_reads(
         worker: &'s Worker,
         client: &'s ClientState,
         branches: &'s mut Branches,
@@ -250,7 +274,7 @@ impl<'s> Sources<'s> {
 
     /// Returns an error if the statement is being interrupted.
     pub(in crate::exec) fn check_interruption(&self) -> Result<(), ExecError> {
-        self.branches.steps.check()
+        self.client.statement.steps.check()
     }
 
     fn database(&self) -> Option<&'s Rc<str>> {
@@ -284,9 +308,7 @@ impl<'s> Sources<'s> {
             let (session, database) = (self.client.info.id, self.database());
             self.branches
                 .follow_lock_waits(&self.worker.lock_waits, session);
-            let steps = self.branches.steps.clone();
-            let branch = self.branches.held(shard)?;
-            steps.note(&mut branch.lease);
+            let branch = self.branches.held_for(&client.statement.steps, shard)?;
             let conn = branch.conn()?;
             let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
             conn.plan_session(settings, database);
@@ -328,9 +350,9 @@ impl<'s> Sources<'s> {
     }
 
     async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
-        let (session, database) = ((self.worker, self.client), self.database());
+        let database = self.database();
         let profile = (&self.settings, database);
-        let on_replica = Box::pin(self.branches.lease_replica(session, shard, profile)).await;
+        let on_replica = Box::pin(self.client.lease_replica(self.worker, shard, profile)).await;
         let mut lease = SideLease(match on_replica {
             Some(lease) => lease,
             None => {
@@ -339,7 +361,7 @@ impl<'s> Sources<'s> {
                 lease.await?
             }
         });
-        lease.note_calls(&self.branches.calls, shard.0);
+        lease.note_calls(&self.client.statement.calls, shard.0);
         let conn = lease.conn()?;
         conn.plan_session(&self.settings, database);
         if self.needs_snapshot {

@@ -27,7 +27,7 @@ pub(crate) async fn of(
         isolation_variable(s),
         s.branches.transaction == Transaction::Idle,
     );
-    let sources = Sources::new(&s.worker, &s.client, &mut s.branches, (1, true));
+    let sources = Sources::for_reads(&s.worker, &s.client, &mut s.branches, (1, true));
     let mut sources = sources.outside_transaction(isolation);
     let work = async {
         connect(&mut sources, route).await.then_some(())?;

@@ -263,9 +263,9 @@ pub(super) async fn copy_from_shards(
     (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
     budget: &mut Budget,
 ) -> Result<u32, ExecError> {
-    let (mut streams, planning) = (Streams::default(), &sources.client.planning);
+    let (mut streams, profile) = (Streams::default(), &sources.client.statement.profile);
     let (profiled, before) = (
-        planning.enter("fetch", query.select),
+        profile.enter("fetch", query.select),
         (budget.rows, budget.bytes),
     );
     // Acquire all connections first, so that a failure does not leave queries running on other shards.
@@ -286,7 +286,7 @@ pub(super) async fn copy_from_shards(
         copy(sources, (&mut streams, query.order), gather, batch, budget).await
     };
     let copied: Result<(), ExecError> = work.await;
-    planning.leave(
+    profile.leave(
         profiled,
         query.shards,
         (budget.rows - before.0, budget.bytes - before.1),

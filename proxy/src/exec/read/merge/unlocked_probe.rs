@@ -7,7 +7,6 @@ use crate::exec::Run;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
 use crate::exec::transaction::cross_shard_write;
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use router::plan::select::merge::{ColumnAt, LockingRead, MergeRoute};
 use shard::RowStream;
@@ -40,7 +39,7 @@ pub(super) async fn probe(
     // Use a timeout: all holders of pooled connections may be waiting for one more.
     let wait = s.worker.shared.pool.probe_wait_ms.millis();
     let leased = tokio::time::timeout(wait, SideConns::of(s, &route.shards, level));
-    let Ok(Ok(mut conns)) = cancellable(&s.worker, &s.io, &s.client.info, leased).await? else {
+    let Ok(Ok(mut conns)) = s.cancellable(leased).await? else {
         return Ok(None);
     };
     let mark = s.io.mark();
@@ -75,7 +74,7 @@ async fn merged(
         }
         Ok::<_, ExecError>(())
     };
-    cancellable(&s.worker, &s.io, &s.client.info, sent).await??;
+    s.cancellable(sent).await??;
     let client = (&*s.worker, &mut s.io, &*s.client.info);
     let mut merge = Merge::of(client, conns, &mut streams, 0, false);
     merge.buffer_limits = Some(&[]);
@@ -84,7 +83,7 @@ async fn merged(
     if !matches!(result, Err(Abort::Failed(_))) {
         for n in 0..streams.len() {
             let drained = streams.drain(n, conns);
-            cancellable(&s.worker, &s.io, &s.client.info, drained).await??;
+            s.cancellable(drained).await??;
         }
     }
     if result.is_ok() && streams.warnings() > 0 && !run.plan.flags.skips_locked {

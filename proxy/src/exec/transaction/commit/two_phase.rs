@@ -95,7 +95,7 @@ pub(super) async fn run(
     if let Some(permit) = gate_permit {
         permit.end(is_complete);
     }
-    s.branches.calls.begin_step(CallStep::Statement);
+    s.client.statement.calls.begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(s, gid, branches);
     }
@@ -220,7 +220,7 @@ async fn run_round(
     list: &[ShardId],
     request: CommitRequest,
 ) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
-    s.branches.calls.begin_step(request.step());
+    s.client.statement.calls.begin_step(request.step());
     let mut received = BTreeMap::new();
     let pending = send_and_collect(branches, list, request, &mut received);
     let (worker, io, info) = (&s.worker, &s.io, &s.client.info);

@@ -1,0 +1,61 @@
+//! The state that begins and ends with one statement of the client.
+
+use super::key_move_watch::MoveWatch;
+use super::multi_step::Steps;
+use super::read_planning::Profile;
+use crate::cached_plan::WriteSet;
+use crate::epoch_tracker::EpochGuard;
+use crate::statistics::recorder::RunningStatement;
+use crate::worker::replica_selection::ReplicaDemand;
+use router::plan::select::strategy::PlanChoice;
+use shard::ShardCalls;
+use std::cell::{Cell, LazyCell, OnceCell, RefCell};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// The state of the running statement, shared with the statements that it runs internally. It is replaced as
+/// a whole, so even a cancelled statement leaves nothing to the next. Creating it must not allocate.
+#[derive(Default)]
+pub(crate) struct StatementContext {
+    /// The measurements; `None` for a command that is not recorded.
+    pub running: Option<RunningStatement>,
+    /// Time spent waiting for connections.
+    pub waited: Cell<Duration>,
+    /// Time spent merging the results of several shards.
+    pub merged: Duration,
+    /// The requests to shards, with their timings.
+    pub calls: LazyCell<Rc<ShardCalls>>,
+    /// The choice that determined the operator, for the slow log.
+    pub choice: PlanChoice,
+    pub profile: Profile,
+    /// The value of NOW(), computed on first use.
+    pub time: OnceCell<Option<String>>,
+    /// The tables that the innermost running statement may modify.
+    pub write_set: RefCell<WriteSet>,
+    /// Size of one row image, if the statement is undo-logged.
+    pub image_bytes: Cell<u64>,
+    /// Interrupts a multi-step statement without losing its branches.
+    pub steps: LazyCell<Rc<Steps>>,
+    /// Set while the statement's rows must not be moved by a sharding key update.
+    pub move_watch: Option<Box<MoveWatch>>,
+    /// Makes a switchover of any shard wait for a cross-shard statement.
+    pub cross_shard_use: Option<EpochGuard>,
+    /// Set while the statement may open connections to replicas.
+    pub replica_demand: Option<ReplicaDemand>,
+    pub has_read_replica: Cell<bool>,
+    /// The statement keeps what it reads, so the queries that it runs internally need the primary.
+    pub needs_primary: bool,
+}
+
+impl StatementContext {
+    /// Ends the statement. The emptied list of calls stays, because held connections keep reporting to it.
+    pub(super) fn end(&mut self) {
+        self.calls = std::mem::take(self).calls;
+        self.calls.clear();
+    }
+
+    /// Records a wait for connections that ends now.
+    pub(super) fn waited_since(&self, started: Instant) {
+        self.waited.set(self.waited.get() + started.elapsed());
+    }
+}
