@@ -11,6 +11,7 @@ mod colocation;
 pub mod column_origin;
 pub mod comparison;
 pub(crate) mod condition;
+mod derived_keys;
 pub mod distinct_pushdown;
 pub mod dml;
 mod dml_cte;
@@ -37,6 +38,7 @@ pub mod shard_local;
 mod subquery;
 pub(crate) mod subquery_join;
 pub mod unknown_call;
+mod windows;
 
 use crate::Refusal;
 use crate::analyze::block::{Block, Body, Query, QueryId, QueryPosition};
@@ -140,11 +142,11 @@ impl<'a> Analysis<'a> {
         }) {
             out.doubt = out.doubt.or(Some(ParseHazard::Alias));
         }
-        if out.doubt.is_some() {
-            out.constraints = KeyConstraints::default();
-        }
-        out.constraints.propagate();
         out.resolve();
+        if out.doubt.is_none() {
+            out.trace_derived_keys();
+            out.collect_constraints(text);
+        }
         out
     }
 

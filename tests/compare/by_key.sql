@@ -140,6 +140,33 @@ SELECT * FROM (SELECT CONCAT(t, 'x') AS a, uid, id FROM o) d ORDER BY a, uid, id
 SELECT * FROM (SELECT * FROM o) d ORDER BY t, uid LIMIT 4
 SELECT n FROM (SELECT id, n FROM u) d ORDER BY n, id
 sorted: SELECT uid FROM o WHERE EXISTS (SELECT 1 FROM ref WHERE ref.id = o.v) LIMIT 100
+-- Key conditions pass through derived tables and CTEs
+sorted: SELECT o.id FROM (SELECT id FROM u WHERE id = 5) p JOIN o ON p.id = o.uid
+sorted: SELECT o.id, p.u_id FROM (SELECT u.id AS u_id FROM u WHERE u.id = 5 ORDER BY u.g LIMIT 1) AS p JOIN o ON p.u_id = o.uid
+sorted: SELECT o.id FROM (SELECT DISTINCT q.k FROM (SELECT id AS k FROM u WHERE id = 5 LIMIT 2) q) p LEFT JOIN o ON p.k = o.uid
+sorted: SELECT COUNT(*) FROM (SELECT * FROM o) d WHERE uid = 5
+sorted: SELECT d.id FROM (SELECT o.* FROM o) d WHERE d.uid = 5 OR d.uid = 5
+sorted: SELECT d.c FROM u LEFT JOIN (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid) d ON d.uid = u.id WHERE u.id = 5
+sorted: SELECT d.id FROM (SELECT id FROM u WHERE id = 5 LIMIT 1) p LEFT JOIN (SELECT x.id, x.uid FROM (SELECT o.id, o.uid, ROW_NUMBER() OVER (PARTITION BY o.uid ORDER BY o.id) AS r FROM o) x WHERE x.r <= 2) d ON p.id = d.uid
+sorted: SELECT d.c FROM (SELECT id, 1 AS c FROM u UNION ALL SELECT uid, 2 AS c FROM o) d WHERE d.id = 5
+sorted: SELECT u.g FROM (SELECT uid AS id FROM o WHERE uid = 5) d JOIN u USING (id)
+sorted: WITH c (k) AS (SELECT id FROM u) SELECT o.id FROM c JOIN o ON o.uid = c.k WHERE c.k = 5
+sorted: WITH c AS (SELECT id FROM u WHERE id = 5) SELECT o.id FROM c a JOIN o ON o.uid = a.id CROSS JOIN c b
+-- Derived tables and CTEs that key conditions must not pass through
+sorted: SELECT d.id FROM (SELECT id FROM u ORDER BY id LIMIT 4) d WHERE d.id = 5
+sorted: SELECT d.id FROM ((SELECT id FROM u ORDER BY id LIMIT 4) UNION ALL SELECT uid FROM o) d WHERE d.id = 5
+sorted: SELECT d.r FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) AS r FROM u) d WHERE d.id = 5
+sorted: SELECT d.id FROM (SELECT MAX(id) AS id FROM u) d WHERE d.id = 5
+sorted: SELECT d.id FROM (SELECT id + 1 AS id FROM u) d WHERE d.id = 5
+sorted: SELECT d.k FROM (SELECT id AS uid, uid AS k FROM o) d WHERE d.uid = 1
+sorted: SELECT d.c FROM (SELECT uid, COUNT(*) AS c FROM o GROUP BY uid WITH ROLLUP) d WHERE d.uid IS NULL
+sorted: SELECT o.uid, p.id FROM o LEFT JOIN (SELECT id FROM u WHERE id = 5) p ON p.id = o.uid
+sorted: SELECT p.id, o.uid FROM (SELECT id FROM u) p LEFT JOIN o ON p.id = o.uid AND p.id = 5
+sorted: SELECT o.uid FROM (SELECT id FROM u WHERE id = 5 UNION SELECT 1 UNION SELECT 2) p JOIN o ON p.id = o.uid
+sorted: SELECT d.id FROM (SELECT id FROM u UNION ALL SELECT id FROM o) d WHERE d.id = 1
+sorted: SELECT c.g FROM (SELECT id FROM u WHERE id = 5) a RIGHT JOIN (SELECT 1 AS id UNION SELECT 2) b USING (id) JOIN u c USING (id)
+sorted: WITH c AS (SELECT id FROM u) SELECT b.id FROM c a CROSS JOIN c b WHERE a.id = 5
+sorted: WITH c (uid, k) AS (SELECT id, uid FROM o) SELECT k FROM c WHERE uid = 1
 -- Names, functions and numbers that only appear to refer to a sharding key
 WITH o AS (SELECT uid FROM o WHERE v = 3) SELECT COALESCE(SUM(n), 0) FROM u WHERE id IN (SELECT uid FROM o)
 WITH o AS (SELECT uid FROM o WHERE v = 3) SELECT g, COUNT(*) FROM u WHERE id IN (SELECT uid FROM o) GROUP BY g HAVING g > 'a' ORDER BY g

@@ -281,6 +281,11 @@ pub enum Binding {
 }
 
 impl<'a> Query<'a> {
+    /// True if the query has LIMIT, OFFSET or FETCH.
+    pub(super) fn has_limit(&self) -> bool {
+        self.ast.limit_clause.is_some() || self.ast.fetch.is_some()
+    }
+
     /// The expressions of ORDER BY, LIMIT and OFFSET.
     pub fn expressions(&self) -> Vec<&AnalyzedExpr<'a>> {
         let order_by = self.order_by.iter().map(|o| &o.value);
@@ -348,6 +353,19 @@ impl<'a> FromItem<'a> {
                 out
             }
             FromItem::Unknown => Vec::new(),
+        }
+    }
+}
+
+impl Join<'_> {
+    /// The tables whose rows the join condition filters: all for an inner join, the nullable side for an
+    /// outer join.
+    pub(super) fn filtered_tables(&self) -> Vec<TableInstanceId> {
+        let (left, right) = (self.left.instances(), self.right.instances());
+        match self.kind {
+            JoinKind::Inner | JoinKind::Straight => [left, right].concat(),
+            JoinKind::Left => right,
+            JoinKind::Right => left,
         }
     }
 }

@@ -3,11 +3,9 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
-use crate::analyze::condition::{ConstraintExtractor, Side};
 use crate::analyze::expr_children::{Part, window_parts};
 use crate::analyze::from::FromRanges;
 use crate::analyze::instance::TableInstanceId;
-use crate::analyze::scope::Scope;
 use crate::plan::PlanContext;
 use catalog::Catalog;
 use errors::ReadError;
@@ -76,15 +74,6 @@ impl<'a> Builder<'a> {
         }
     }
 
-    pub(super) fn scope(&self) -> Scope<'_, 'a> {
-        Scope {
-            blocks: &self.out.blocks,
-            instances: &self.out.instances,
-            block: self.block,
-            joined: None,
-        }
-    }
-
     pub(super) fn refuse(&mut self, r: Refusal) {
         self.out.refusal.get_or_insert(r);
     }
@@ -93,45 +82,6 @@ impl<'a> Builder<'a> {
     pub(super) fn unsupported(&mut self, what: &'static str) {
         self.out.is_understood = false;
         self.refuse(ReadError::UnsupportedConstruct { what }.into());
-    }
-
-    /// Collects key constraints from the current block's WHERE. Its FROM must already be analyzed.
-    pub(super) fn collect_where(&mut self, e: Option<&Expr>) {
-        let block = self.block.and_then(|b| self.out.blocks.get(b));
-        let joins = block.is_some_and(|b| b.from.iter().any(FromItem::has_outer_join));
-        self.collect_constraints(e, Side::Both, None, !joins);
-    }
-
-    /// Collects key constraints from the ON condition of a join of the tables `joined`.
-    pub(super) fn collect_on(
-        &mut self,
-        e: Option<&Expr>,
-        side: Side<'_>,
-        joined: &[TableInstanceId],
-    ) {
-        self.collect_constraints(e, side, Some(joined), false);
-    }
-
-    fn collect_constraints(
-        &mut self,
-        e: Option<&Expr>,
-        side: Side<'_>,
-        joined: Option<&[TableInstanceId]>,
-        null_is_stored: bool,
-    ) {
-        if let Some(e) = e {
-            let reader = ConstraintExtractor {
-                text: self.text,
-                tokens: self.tokens,
-                scope: Scope {
-                    joined,
-                    ..self.scope()
-                },
-                null_is_stored,
-            };
-            let constraints = reader.constraints(e, side);
-            self.out.constraints.and_all(constraints);
-        }
     }
 
     /// Analyzes a query at the given position, nested in the given outer block.
@@ -399,7 +349,6 @@ impl<'a> Builder<'a> {
         let content = |c: Option<Clause>| c.map(|c| c.content);
         let c = clauses.unwrap_or_default();
         let derived = self.from(id, &s.from, content(c.from));
-        self.collect_where(s.selection.as_ref());
         self.items(id, &s.projection, content(c.items));
         self.analyze_from_queries(id, &derived);
         let conditions = self.condition(s.selection.as_ref(), content(c.conditions));

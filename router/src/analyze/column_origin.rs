@@ -7,7 +7,7 @@ use catalog::SameName;
 use sql::budget;
 
 /// The maximum number of nested derived tables through which a column is traced.
-const DEPTH_MAX: u32 = 16;
+pub(super) const DEPTH_MAX: u32 = 16;
 
 /// The origin of a column.
 #[derive(Debug, Clone, Copy)]
@@ -33,16 +33,28 @@ impl<'a> Analysis<'a> {
 
     /// The query of a derived table or CTE, unless a column list renames its columns.
     pub(super) fn query_with_own_names(&self, i: TableInstanceId) -> Option<QueryId> {
-        let instance = &self.instances[i];
-        let query = match &instance.relation {
-            Relation::Derived { query, .. } => *query,
-            Relation::Cte(holder, at) => {
-                let cte = self.queries[*holder].ctes.get(*at)?;
-                cte.query.filter(|_| cte.alias.columns.is_empty())
-            }
+        self.query_of(i).filter(|_| self.column_list(i).is_empty())
+    }
+
+    /// The query of a derived table or CTE.
+    pub(super) fn query_of(&self, i: TableInstanceId) -> Option<QueryId> {
+        match self.instances[i].relation {
+            Relation::Derived { query, .. } => query,
+            Relation::Cte(holder, at) => self.queries[holder].ctes.get(at)?.query,
             _ => None,
-        };
-        query.filter(|_| instance.column_names.is_empty())
+        }
+    }
+
+    /// The list that renames the columns of a derived table or CTE; empty if there is none.
+    pub(super) fn column_list(&self, i: TableInstanceId) -> Vec<&str> {
+        let instance = &self.instances[i];
+        match instance.relation {
+            Relation::Cte(holder, at) if instance.column_names.is_empty() => {
+                let columns = &self.queries[holder].ctes[at].alias.columns;
+                columns.iter().map(|c| c.name.value.as_str()).collect()
+            }
+            _ => instance.column_names.iter().map(String::as_str).collect(),
+        }
     }
 
     /// The origin of the select list item with this name.

@@ -1,89 +1,151 @@
 //! Derives sharding key constraints from conditions with =, IN, BETWEEN, comparisons, AND and OR. Only
 //! certain constraints are derived.
 
+use crate::analyze::Analysis;
+use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, FromItem, JoinKind};
+use crate::analyze::expr_children::{chain_operands, first_identifier};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::key_constraints::{Domain, KeyColumnRef, KeyConstraints, POINTS_MAX};
 use crate::analyze::key_expression::{clock_value, decode_call};
-use crate::analyze::scope::Scope;
 use crate::args::ValueSource;
+use catalog::SameName;
 use smallvec::SmallVec;
 use sql::lexer::{Token, TokenKind};
 use sql::parse::{params_before, token_at};
-use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, Expr, Ident, UnaryOperator, Value};
+use std::collections::BTreeMap;
+use std::ptr;
 
-/// Extracts key constraints from the conditions of one block.
-pub(super) struct ConstraintExtractor<'s, 'a> {
-    /// The statement's text.
-    pub text: &'s [u8],
-    /// The statement's tokens.
-    pub tokens: &'s [Token],
-    /// The scope in which column names are resolved.
-    pub scope: Scope<'s, 'a>,
-    /// No outer join can produce NULLs in the visible columns.
-    pub null_is_stored: bool,
-}
+impl Analysis<'_> {
+    /// Derives the constraints of all WHERE, ON and USING clauses.
+    pub(super) fn collect_constraints(&mut self, text: &[u8]) {
+        let mut out = std::mem::take(&mut self.constraints);
+        for block in &self.blocks {
+            let mut extractor = ConstraintExtractor {
+                analysis: self,
+                text,
+                columns: BTreeMap::new(),
+                filtered: Vec::new(),
+                null_is_stored: false,
+            };
+            for item in &block.from {
+                extractor.add_joins(item, &mut out);
+            }
+            extractor.filtered.clone_from(&block.instances);
+            extractor.null_is_stored = !block.from.iter().any(FromItem::has_outer_join);
+            extractor.add_conjuncts(&block.conditions, &mut out);
+        }
+        out.propagate();
+        self.constraints = out;
+    }
 
-/// The instances that a condition constrains.
-#[derive(Clone, Copy)]
-pub(super) enum Side<'a> {
-    /// All instances: WHERE, and ON of an inner join.
-    Both,
-    /// Only the given instances: the nullable side of an outer join.
-    Only(&'a [TableInstanceId]),
-}
+    /// The constrainable column that a reference resolves to, if certain.
+    pub(super) fn constraint_column(&self, column: &ColumnRef<'_>) -> Option<KeyColumnRef> {
+        let Binding::Instance(i) = column.binding else {
+            return None;
+        };
+        Some((
+            i,
+            self.instances[i].constraint_column(&column.name.last()?.value)?,
+        ))
+    }
 
-impl Side<'_> {
-    pub(super) fn allows(self, i: TableInstanceId) -> bool {
-        match self {
-            Side::Both => true,
-            Side::Only(list) => list.contains(&i),
+    /// The constrainable column that `item` returns as `name`. Servers refuse a name that is ambiguous.
+    pub(super) fn joined_column(&self, item: &FromItem<'_>, name: &str) -> Option<KeyColumnRef> {
+        let join = match item {
+            FromItem::Instance(i) => {
+                return Some((*i, self.instances[*i].constraint_column(name)?));
+            }
+            FromItem::Join(join) => join,
+            FromItem::Unknown => return None,
+        };
+        let of = |side| self.joined_column(side, name);
+        let is_common = join.is_natural || join.using.iter().any(|c| c.value.is_name(name));
+        match join.kind {
+            JoinKind::Right if is_common => of(&join.right),
+            _ if is_common => of(&join.left),
+            _ => of(&join.left).or_else(|| of(&join.right)),
         }
     }
+}
+
+/// Extracts key constraints from the conditions of one block.
+struct ConstraintExtractor<'s, 'a> {
+    analysis: &'s Analysis<'a>,
+    /// The statement's text.
+    text: &'s [u8],
+    /// The references to constrainable columns, by their [`first_identifier`].
+    columns: BTreeMap<*const Ident, KeyColumnRef>,
+    /// The instances whose rows the current clause filters.
+    filtered: Vec<TableInstanceId>,
+    /// No outer join can produce NULLs in the visible columns.
+    null_is_stored: bool,
 }
 
 impl ConstraintExtractor<'_, '_> {
-    /// The constraints implied by a condition that every relevant row satisfies.
-    pub(super) fn constraints(&self, e: &Expr, side: Side<'_>) -> KeyConstraints {
-        let mut out = KeyConstraints::default();
-        // AND chains can be long and are left-deep, so walk them without recursion.
-        let mut todo = vec![e];
-        while let Some(e) = todo.pop() {
-            match e {
-                Expr::Nested(inner) => todo.push(inner),
-                Expr::BinaryOp {
-                    left,
-                    op: BinaryOperator::And,
-                    right,
-                } => {
-                    todo.push(right);
-                    todo.push(left);
-                }
-                _ => self.term(e, side, &mut out),
+    fn add_joins(&mut self, item: &FromItem<'_>, out: &mut KeyConstraints) {
+        let FromItem::Join(join) = item else { return };
+        self.add_joins(&join.left, out);
+        self.add_joins(&join.right, out);
+        self.filtered = join.filtered_tables();
+        self.add_conjuncts(&join.on, out);
+        for name in &join.using {
+            let of = |side| self.analysis.joined_column(side, &name.value);
+            if let Some((left, right)) = of(&join.left).zip(of(&join.right)) {
+                self.add_edge(left, right, out);
+                self.add_edge(right, left, out);
             }
         }
-        out
     }
 
-    fn term(&self, e: &Expr, side: Side<'_>, out: &mut KeyConstraints) {
+    fn add_conjuncts(&mut self, conjuncts: &[AnalyzedExpr<'_>], out: &mut KeyConstraints) {
+        for conjunct in conjuncts {
+            for column in &conjunct.columns {
+                let address = column.name.first().map(|name| ptr::from_ref(*name));
+                self.columns
+                    .extend(address.zip(self.analysis.constraint_column(column)));
+            }
+            self.term(conjunct.expr, out);
+        }
+    }
+
+    /// Edges lead from the preserved side to the nullable side; in an inner join, both ways.
+    fn add_edge(&self, from: KeyColumnRef, to: KeyColumnRef, out: &mut KeyConstraints) {
+        let instances = &self.analysis.instances;
+        if self.filtered.contains(&to.0)
+            && instances[from.0].is_compatible(from.1, &instances[to.0], to.1)
+        {
+            out.edges.push((from, to));
+        }
+    }
+
+    /// Adds the constraints implied by a condition that every relevant row satisfies.
+    fn term(&self, e: &Expr, out: &mut KeyConstraints) {
         match e {
+            Expr::Nested(inner) => self.term(inner, out),
+            Expr::BinaryOp { op, .. } if *op == BinaryOperator::And => {
+                for conjunct in chain_operands(e, op) {
+                    self.term(conjunct, out);
+                }
+            }
             Expr::BinaryOp {
                 op: BinaryOperator::Or,
                 ..
-            } => self.or(e, side, out),
+            } => self.or(e, out),
             Expr::BinaryOp { left, op, right } => {
-                self.comparison(left, op, right, side, out);
+                self.comparison(left, op, right, out);
                 if let Some(flipped) = flip(op) {
-                    self.comparison(right, &flipped, left, side, out);
+                    self.comparison(right, &flipped, left, out);
                 }
             }
             Expr::InList {
                 expr,
                 list,
                 negated: false,
-            } => self.in_list(expr, list, side, out),
+            } => self.in_list(expr, list, out),
             Expr::IsNull(expr) if self.null_is_stored => {
-                if let Some(c) = self.column(expr, side)
-                    && self.scope.is_plain_null(c)
+                if let Some(c) = self.column(expr)
+                    && self.analysis.instances[c.0].is_plain_null(c.1)
                 {
                     out.and(c, Domain::Points(vec![ValueSource::Null]));
                 }
@@ -94,7 +156,7 @@ impl ConstraintExtractor<'_, '_> {
                 low,
                 high,
             } => {
-                if let Some(c) = self.column(expr, side)
+                if let Some(c) = self.column(expr)
                     && let (Some(l), Some(h)) = (self.source(low), self.source(high))
                 {
                     out.and(c, Domain::Between(Some(l), Some(h)));
@@ -105,79 +167,52 @@ impl ConstraintExtractor<'_, '_> {
     }
 
     /// Derives constraints from an OR chain. Every branch must specify whole keys.
-    fn or(&self, e: &Expr, side: Side<'_>, out: &mut KeyConstraints) {
-        let mut arms = Vec::new();
-        let mut todo = vec![e];
-        while let Some(e) = todo.pop() {
-            match e {
-                Expr::Nested(inner) => todo.push(inner),
-                Expr::BinaryOp {
-                    left,
-                    op: BinaryOperator::Or,
-                    right,
-                } => {
-                    todo.push(right);
-                    todo.push(left);
-                }
-                _ => arms.push(e),
-            }
-        }
-        let mut arms = arms.into_iter().map(|a| {
-            let mut f = self.constraints(a, side);
-            f.propagate();
-            f
-        });
+    fn or(&self, e: &Expr, out: &mut KeyConstraints) {
+        let mut arms = chain_operands(e, &BinaryOperator::Or)
+            .into_iter()
+            .map(|arm| {
+                let mut constraints = KeyConstraints::default();
+                self.term(arm, &mut constraints);
+                constraints.propagate();
+                constraints
+            });
         let Some(first) = arms.next() else { return };
-        let all = arms.fold(first, |a, b| a.or(&b, |i| self.scope.constraint_width(i)));
-        out.and_all(KeyConstraints {
-            edges: Vec::new(),
-            columns: Default::default(),
-            ..all
+        let all = arms.fold(first, |a, b| {
+            a.or(&b, |i| self.analysis.instances[i].constraint_width())
         });
+        out.has_row_list |= all.has_row_list;
+        for (i, keys) in all.tuples {
+            out.tuples.entry(i).or_insert(keys);
+        }
     }
 
     /// The key column that `e` names, if the condition constrains it. A subquery's condition does not
     /// constrain outer tables: `NOT EXISTS (SELECT 1 FROM u WHERE t.id = 5)` retains all other rows of `t`.
-    fn column(&self, e: &Expr, side: Side<'_>) -> Option<KeyColumnRef> {
-        let found = self.scope.constraint_column(e);
-        found.filter(|c| self.restricts(c.0, side))
+    fn column(&self, e: &Expr) -> Option<KeyColumnRef> {
+        self.named(e).filter(|c| self.filtered.contains(&c.0))
     }
 
-    fn restricts(&self, i: TableInstanceId, side: Side<'_>) -> bool {
-        side.allows(i) && self.scope.is_innermost(i)
+    fn named(&self, e: &Expr) -> Option<KeyColumnRef> {
+        self.columns
+            .get(&ptr::from_ref(first_identifier(e)?))
+            .copied()
     }
 
-    fn comparison(
-        &self,
-        left: &Expr,
-        op: &BinaryOperator,
-        right: &Expr,
-        side: Side<'_>,
-        out: &mut KeyConstraints,
-    ) {
+    fn comparison(&self, left: &Expr, op: &BinaryOperator, right: &Expr, out: &mut KeyConstraints) {
         if let (BinaryOperator::Eq, Expr::Tuple(cs), Expr::Tuple(vs)) = (op, left, right) {
             if cs.len() == vs.len() {
                 for (c, v) in cs.iter().zip(vs) {
-                    self.comparison(c, op, v, side, out);
+                    self.comparison(c, op, v, out);
                 }
             }
             return;
         }
-        let equal = matches!(op, BinaryOperator::Eq | BinaryOperator::Spaceship);
-        if equal
-            && let (Some(a), Some(b)) = (
-                self.scope.constraint_column(left),
-                self.scope.constraint_column(right),
-            )
+        if *op == BinaryOperator::Eq
+            && let Some((from, to)) = self.named(left).zip(self.named(right))
         {
-            // Edges lead from the preserved side to the nullable side; in an inner join, both ways.
-            let usable = *op == BinaryOperator::Eq && self.scope.is_compatible(a, b);
-            if usable && self.restricts(b.0, side) {
-                out.edges.push((a, b));
-            }
-            return;
+            return self.add_edge(from, to, out);
         }
-        let Some(c) = self.column(left, side) else {
+        let Some(c) = self.column(left) else {
             return;
         };
         let Some(v) = self.source(right) else { return };
@@ -186,6 +221,10 @@ impl ConstraintExtractor<'_, '_> {
                 out.and(c, Domain::Between(Some(v), Some(v)));
             }
             BinaryOperator::Eq => out.and(c, Domain::Points(vec![v])),
+            // A parameter may be NULL, and then matches the rows that an outer join adds.
+            BinaryOperator::Spaceship
+                if !matches!(v, ValueSource::Literal { .. })
+                    && self.analysis.is_on_nullable_side(c.0) => {}
             BinaryOperator::Spaceship if v != ValueSource::Null => {
                 out.and(c, Domain::Points(vec![v]));
             }
@@ -199,15 +238,15 @@ impl ConstraintExtractor<'_, '_> {
         }
     }
 
-    fn in_list(&self, e: &Expr, list: &[Expr], side: Side<'_>, out: &mut KeyConstraints) {
+    fn in_list(&self, e: &Expr, list: &[Expr], out: &mut KeyConstraints) {
         if list.len() > POINTS_MAX {
             return;
         }
         if let Expr::Tuple(columns) = e {
-            self.in_tuples(columns, list, side, out);
+            self.in_tuples(columns, list, out);
             return;
         }
-        let Some(c) = self.column(e, side) else {
+        let Some(c) = self.column(e) else {
             return;
         };
         let values: Option<Vec<_>> = list.iter().map(|v| self.source(v)).collect();
@@ -218,8 +257,8 @@ impl ConstraintExtractor<'_, '_> {
 
     /// Handles `(a, b) IN ((1, 2), ...)`: yields values for each column, and whole keys if the columns cover
     /// the key.
-    fn in_tuples(&self, columns: &[Expr], list: &[Expr], side: Side<'_>, out: &mut KeyConstraints) {
-        let refs: Vec<_> = columns.iter().map(|c| self.column(c, side)).collect();
+    fn in_tuples(&self, columns: &[Expr], list: &[Expr], out: &mut KeyConstraints) {
+        let refs: Vec<_> = columns.iter().map(|c| self.column(c)).collect();
         out.has_row_list = true;
         let mut rows = Vec::new();
         for item in list {
@@ -239,7 +278,7 @@ impl ConstraintExtractor<'_, '_> {
         let Some(instance) = refs.iter().flatten().next().map(|c| c.0) else {
             return;
         };
-        let width = self.scope.constraint_width(instance);
+        let width = self.analysis.instances[instance].constraint_width();
         let mut keys = Vec::new();
         for row in &rows {
             let mut key: SmallVec<[ValueSource; 2]> = SmallVec::new();
@@ -256,9 +295,10 @@ impl ConstraintExtractor<'_, '_> {
     }
 
     fn source(&self, e: &Expr) -> Option<ValueSource> {
-        source(self.tokens, e)
-            .or_else(|| decode_call(self.text, self.tokens, e).map(ValueSource::Decoded))
-            .or_else(|| clock_value(self.tokens, e, source).map(ValueSource::Clock))
+        let tokens = self.analysis.tokens;
+        source(tokens, e)
+            .or_else(|| decode_call(self.text, tokens, e).map(ValueSource::Decoded))
+            .or_else(|| clock_value(tokens, e, source).map(ValueSource::Clock))
     }
 }
 

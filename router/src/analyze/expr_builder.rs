@@ -3,7 +3,7 @@
 use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, OrderItem, QueryPosition};
 use crate::analyze::builder::Builder;
 use crate::analyze::calls::Call;
-use crate::analyze::expr_children::{Part, boolean_searches, parts};
+use crate::analyze::expr_children::{Part, boolean_searches, chain_operands, parts};
 use crate::analyze::scope::parts as names_of;
 use sql::TokenRange;
 use sql::budget;
@@ -143,28 +143,14 @@ impl<'a> Builder<'a> {
             .collect()
     }
 
-    /// Splits a condition into conjuncts, in both the AST and the tokens. AND chains can be long and are
-    /// left-deep, so only parentheses are handled by recursion.
+    /// Splits a condition into conjuncts, in both the AST and the tokens.
     fn split_conjuncts(
         &self,
         expr: &'a Expr,
         tokens: Option<TokenRange>,
         out: &mut Vec<(&'a Expr, Option<TokenRange>)>,
     ) {
-        let (mut chain, mut todo) = (Vec::new(), vec![expr]);
-        while let Some(e) = todo.pop() {
-            match e {
-                Expr::BinaryOp {
-                    left,
-                    op: BinaryOperator::And,
-                    right,
-                } => {
-                    todo.push(right);
-                    todo.push(left);
-                }
-                _ => chain.push(e),
-            }
-        }
+        let chain = chain_operands(expr, &BinaryOperator::And);
         let outline = self.outline.as_ref();
         let ranges = outline.zip(tokens).map(|(o, t)| match chain.len() {
             1 => vec![t],

@@ -252,3 +252,28 @@ pub(crate) fn is_name(e: &Expr) -> bool {
         e => matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),
     }
 }
+
+/// The first part of the name that `e` consists of. Its address identifies the column reference.
+pub(super) fn first_identifier(e: &Expr) -> Option<&Ident> {
+    match e {
+        Expr::Nested(inner) => first_identifier(inner),
+        Expr::Identifier(name) => Some(name),
+        Expr::CompoundIdentifier(parts) => parts.first(),
+        _ => None,
+    }
+}
+
+/// The operands of a chain of `operator`, in order. Chains can be long, so this does not recurse.
+pub(super) fn chain_operands<'e>(e: &'e Expr, operator: &BinaryOperator) -> Vec<&'e Expr> {
+    let mut operands = Vec::new();
+    let mut todo = vec![e];
+    while let Some(e) = todo.pop() {
+        match e {
+            Expr::BinaryOp { left, op, right } if op == operator => {
+                todo.extend([&**right, &**left])
+            }
+            _ => operands.push(e),
+        }
+    }
+    operands
+}

@@ -1,7 +1,7 @@
 //! Properties of an expression that decide whether a shard can evaluate it row by row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Block};
+use crate::analyze::block::{AnalyzedExpr, Block, BlockId, Body};
 use crate::functions::Effects;
 
 /// The kinds of constructs that an expression contains.
@@ -39,6 +39,17 @@ impl ExprProperties {
 }
 
 impl<'a> Analysis<'a> {
+    /// All expressions of a block, including its query's ORDER BY and LIMIT.
+    pub(super) fn block_expressions(&self, id: BlockId) -> Vec<&AnalyzedExpr<'a>> {
+        let block = &self.blocks[id];
+        let mut out = block.expressions();
+        let query = block.query.map(|q| &self.queries[q]);
+        if let Some(query) = query.filter(|q| matches!(q.body, Body::Block(b) if b == id)) {
+            out.extend(query.expressions());
+        }
+        out
+    }
+
     /// The properties of all expressions of a block, including its query's ORDER BY.
     pub(super) fn block_properties(&self, block: &Block<'a>) -> Vec<ExprProperties> {
         let tail = block
@@ -55,9 +66,12 @@ impl<'a> Analysis<'a> {
 
     /// True if an aggregate or window function may combine rows of the block.
     pub(crate) fn combines_rows(&self, block: &Block<'a>) -> bool {
-        let may = |c: ExprProperties| {
-            c.has_aggregate || c.has_window || c.has_unknown_call || c.is_unrecognized
-        };
+        self.may_aggregate(block) || self.block_properties(block).iter().any(|p| p.has_window)
+    }
+
+    /// True if an aggregate function may combine rows of the block.
+    pub(super) fn may_aggregate(&self, block: &Block<'a>) -> bool {
+        let may = |c: ExprProperties| c.has_aggregate || c.has_unknown_call || c.is_unrecognized;
         self.blocks.iter().any(|b| b.has_outer_aggregate)
             || self.block_properties(block).into_iter().any(may)
     }

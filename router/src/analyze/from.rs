@@ -3,10 +3,8 @@
 use crate::Refusal;
 use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, QueryPosition};
 use crate::analyze::builder::Builder;
-use crate::analyze::condition::Side;
 use crate::analyze::expr_children::is_name;
-use crate::analyze::instance::{HasColumn, Relation, TableInstance, TableInstanceId};
-use crate::analyze::key_constraints::KeyColumnRef;
+use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
 use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
@@ -19,7 +17,7 @@ use sqlparser::ast::*;
 use std::collections::VecDeque;
 
 impl<'a> Builder<'a> {
-    /// Analyzes the tables of a block and the key constraints of their joins, and returns the derived tables.
+    /// Analyzes the tables of a block and their joins, and returns the derived tables.
     /// Their queries are analyzed later, once all tables of the block are numbered.
     pub(super) fn from(
         &mut self,
@@ -104,11 +102,6 @@ impl<'a> Builder<'a> {
         condition_tokens: Option<TokenRange>,
     ) -> FromItem<'a> {
         let (of_left, of_right) = (left.instances(), right.instances());
-        let side = match kind {
-            JoinKind::Inner | JoinKind::Straight => Side::Both,
-            JoinKind::Left => Side::Only(&of_right),
-            JoinKind::Right => Side::Only(&of_left),
-        };
         match kind {
             JoinKind::Left => self.check_outer_join(&of_left, &of_right),
             JoinKind::Right => self.check_outer_join(&of_right, &of_left),
@@ -119,18 +112,10 @@ impl<'a> Builder<'a> {
         let mut using = Vec::new();
         let mut condition = None;
         match constraint {
-            JoinConstraint::On(e) => {
-                condition = Some(e);
-                self.collect_on(condition, side, &visible);
-            }
+            JoinConstraint::On(e) => condition = Some(e),
             JoinConstraint::Using(names) => {
                 let columns = names.iter().filter_map(|n| parts(n)?.last().copied());
                 using.extend(columns);
-                let edges = using
-                    .iter()
-                    .flat_map(|c| self.using_edges(&c.value, &of_left, &of_right, side));
-                let edges: Vec<_> = edges.collect();
-                self.out.constraints.edges.extend(edges);
             }
             JoinConstraint::Natural | JoinConstraint::None => {}
         }
@@ -157,39 +142,6 @@ impl<'a> Builder<'a> {
             let table = self.out.instances[i].alias.clone();
             self.out.record_obstacle(Obstacle::OuterJoin { table });
         }
-    }
-
-    fn using_edges(
-        &self,
-        column: &str,
-        left: &[TableInstanceId],
-        right: &[TableInstanceId],
-        side: Side<'_>,
-    ) -> Vec<(KeyColumnRef, KeyColumnRef)> {
-        // The compared columns are unambiguous only if exactly one table on each side has the column.
-        let owner = |list: &[TableInstanceId]| -> Option<KeyColumnRef> {
-            let mut found = None;
-            for &i in list {
-                let instance = &self.out.instances[i];
-                match instance.has_column(column) {
-                    HasColumn::No => {}
-                    HasColumn::Maybe => return None,
-                    HasColumn::Yes if found.is_some() => return None,
-                    HasColumn::Yes => found = Some((i, instance.constraint_column(column)?)),
-                }
-            }
-            found
-        };
-        let (Some(a), Some(b)) = (owner(left), owner(right)) else {
-            return Vec::new();
-        };
-        if !self.scope().is_compatible(a, b) {
-            return Vec::new();
-        }
-        [(a, b), (b, a)]
-            .into_iter()
-            .filter(|(_, to)| side.allows(to.0))
-            .collect()
     }
 
     fn factor(&mut self, f: &'a TableFactor) -> FromItem<'a> {
@@ -328,6 +280,7 @@ impl<'a> Builder<'a> {
             alias,
             database,
             column_names: columns.map(|c| c.name.value.clone()).collect(),
+            derived_keys: None,
             block: self.block.unwrap_or_default(),
             depth: self.depth.saturating_sub(1),
             tokens,

@@ -3,6 +3,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::AnalyzedExpr;
+use crate::analyze::expr_children::chain_operands;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
 use sql::TokenRange;
@@ -56,15 +57,7 @@ fn split<'e>(
     while let Expr::Nested(inner) = expr {
         (expr, tokens) = (inner, outline.strip_parentheses(tokens)?);
     }
-    let (mut operands, mut todo) = (Vec::new(), vec![expr]);
-    while let Some(e) = todo.pop() {
-        match e {
-            Expr::BinaryOp { left, op, right } if op == operator => {
-                todo.extend([&**right, &**left])
-            }
-            _ => operands.push(e),
-        }
-    }
+    let operands = chain_operands(expr, operator);
     let ranges = match operator {
         BinaryOperator::Or => outline.disjuncts(tokens),
         _ => outline.conjuncts(tokens),

@@ -3,7 +3,7 @@
 use crate::analyze::block::{BlockId, QueryId};
 use crate::analyze::information_schema::ObjectTable;
 use catalog::SameName;
-use catalog::{KeyType, Placement, Sharding, Table};
+use catalog::{KeyColumn, KeyType, Placement, Sharding, Table};
 use sql::TokenRange;
 use sql::budget;
 use std::sync::Arc;
@@ -50,6 +50,8 @@ pub struct TableInstance {
     pub database: Option<String>,
     /// The column list that follows the alias.
     pub column_names: Vec<String>,
+    /// The columns of a derived table or CTE that return a sharding key column, once they are traced.
+    pub(super) derived_keys: Option<Vec<KeyColumn>>,
     /// The block that contains the reference.
     pub block: BlockId,
     /// The nesting depth of that block; 0 for the outermost.
@@ -102,12 +104,31 @@ impl TableInstance {
         self.table().map(|t| &t.placement)
     }
 
+    /// The sharding key of a table, or the key columns that a derived table or CTE returns.
+    pub(super) fn key_columns(&self) -> &[KeyColumn] {
+        match self.sharding() {
+            Some(sharding) => &sharding.key,
+            None => self.derived_keys.as_deref().unwrap_or_default(),
+        }
+    }
+
+    /// True if IS NULL matches only stored NULLs in a key column. It has special meanings for dates and
+    /// AUTO_INCREMENT columns.
+    pub(super) fn is_plain_null(&self, part: usize) -> bool {
+        let Some((column, table)) = self.key_columns().get(part).zip(self.table()) else {
+            return false;
+        };
+        let plain = matches!(column.kind, KeyType::Integer { .. } | KeyType::Text { .. });
+        let definition = table.definition.column(&column.name);
+        plain && definition.is_some_and(|d| !d.auto_increment)
+    }
+
     /// The number of columns for which constraints are collected: the sharding key columns, or the object
     /// name columns of an information_schema table.
     pub(crate) fn constraint_width(&self) -> usize {
         match &self.relation {
             Relation::InformationSchema(Some(o)) => o.columns().count(),
-            _ => self.sharding().map_or(0, |s| s.key.len()),
+            _ => self.key_columns().len(),
         }
     }
 
@@ -115,7 +136,10 @@ impl TableInstance {
     pub fn constraint_column(&self, column: &str) -> Option<usize> {
         match &self.relation {
             Relation::InformationSchema(Some(o)) => o.columns().position(|c| c.is_name(column)),
-            _ => self.sharding()?.key_index(column),
+            _ => self
+                .key_columns()
+                .iter()
+                .position(|k| k.name.is_name(column)),
         }
     }
 
@@ -148,12 +172,10 @@ impl TableInstance {
         if is_schema(self) && is_schema(other) {
             return true;
         }
-        fn kind(i: &TableInstance, k: usize) -> Option<&KeyType> {
-            i.sharding()?.key.get(k).map(|c| &c.kind)
-        }
-        match (kind(self, column), kind(other, of_other)) {
-            (Some(a), Some(b)) => a.is_compatible(b),
-            _ => false,
-        }
+        let both = self
+            .key_columns()
+            .get(column)
+            .zip(other.key_columns().get(of_other));
+        both.is_some_and(|(a, b)| a.kind.is_compatible(&b.kind))
     }
 }

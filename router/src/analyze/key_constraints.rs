@@ -6,8 +6,8 @@ use smallvec::SmallVec;
 use sql::budget;
 use std::collections::BTreeMap;
 
-/// A column that can be constrained: its instance and its index in the sharding key. For information_schema
-/// tables, the index is among the columns that hold object names.
+/// A column that can be constrained: its instance and its index in the sharding key, among the key columns
+/// that a derived table returns, or among the object name columns of an information_schema table.
 pub type KeyColumnRef = (TableInstanceId, usize);
 /// The maximum number of keys that are derived from a condition.
 pub const POINTS_MAX: usize = 10_000;
@@ -48,18 +48,6 @@ impl KeyConstraints {
                 o.insert(merged);
             }
         }
-    }
-
-    /// Adds all constraints of `other` (conjunction).
-    pub(crate) fn and_all(&mut self, other: KeyConstraints) {
-        for (c, d) in other.columns {
-            self.and(c, d);
-        }
-        for (i, t) in other.tuples {
-            self.tuples.entry(i).or_insert(t);
-        }
-        self.edges.extend(other.edges);
-        self.has_row_list |= other.has_row_list;
     }
 
     /// The disjunction of two constraint sets: the union of the whole keys that each specifies.

@@ -86,7 +86,6 @@ impl<'a> Builder<'a> {
         let c = clauses.unwrap_or_default();
         // The tables of an UPDATE occupy the position of a select list.
         let derived = self.from(id, std::slice::from_ref(&u.table), content(c.items));
-        self.collect_where(u.selection.as_ref());
         self.analyze_from_queries(id, &derived);
         let ranges = self.ranges(content(c.set), u.assignments.len());
         for (a, tokens) in u.assignments.iter().zip(ranges) {
@@ -135,7 +134,6 @@ impl<'a> Builder<'a> {
             }
             None => self.from(id, from, content(c.from)),
         };
-        self.collect_where(d.selection.as_ref());
         self.analyze_from_queries(id, &derived);
         if d.output.is_some() {
             self.unsupported("a clause of this DELETE");

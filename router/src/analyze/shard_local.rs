@@ -5,7 +5,6 @@
 mod distribution;
 mod joins;
 mod key_equalities;
-mod windows;
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockId, Body, Query, QueryPosition};
@@ -118,7 +117,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
                 let clause = match () {
                     () if query.expressions().iter().any(|p| !p.queries.is_empty()) => return None,
                     () if !query.order_by.is_empty() => Some("ORDER BY"),
-                    () => has_limit(query).then_some("LIMIT"),
+                    () => query.has_limit().then_some("LIMIT"),
                 };
                 let obstacle = clause.map(|clause| Obstacle::Clause { clause });
                 let rows = self.body(&query.body)?;
@@ -150,7 +149,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         };
         let clause = match () {
             () if !query.order_by.is_empty() => Some("ORDER BY"),
-            () if has_limit(query) => Some("LIMIT"),
+            () if query.has_limit() => Some("LIMIT"),
             () if block.is_distinct() => Some("DISTINCT"),
             () if !block.group_by.is_empty() => Some("GROUP BY"),
             () if !block.having.is_empty() => Some("HAVING"),
@@ -177,7 +176,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     }
 
     fn has_aggregates(&self, id: BlockId) -> bool {
-        let expressions = self.expressions(id);
+        let expressions = self.a.block_expressions(id);
         let mut calls = expressions.iter().flat_map(|p| &p.calls);
         calls.any(|c| self.a.calls[*c].is_aggregate())
     }
@@ -196,8 +195,4 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let items = (0..block.items.len()).filter_map(|n| block.value(n)?.plain_column());
         self.has_key(items, sources)
     }
-}
-
-fn has_limit(query: &Query<'_>) -> bool {
-    query.limit.is_some() || query.offset.is_some() || query.ast.fetch.is_some()
 }

@@ -51,25 +51,16 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
     fn copy_columns(&mut self, i: TableInstanceId) -> Option<Columns> {
         let analysis = self.analysis;
         let instance = &analysis.instances[i];
-        let given = |names: &[String]| names.iter().cloned().map(Some).collect();
-        if !instance.column_names.is_empty() {
-            return Some(given(&instance.column_names));
+        let listed = analysis.column_list(i);
+        if !listed.is_empty() {
+            return Some(listed.into_iter().map(|name| Some(name.into())).collect());
         }
         match &instance.relation {
             Relation::Table(t) if !t.definition.columns.is_empty() => {
-                Some(given(&t.definition.visible_names()))
+                Some(t.definition.visible_names().into_iter().map(Some).collect())
             }
             Relation::Dual => Some(Vec::new()),
-            Relation::Derived { query: Some(q), .. } => self.of_query(*q),
-            Relation::Cte(holder, at) => {
-                let cte = &analysis.queries[*holder].ctes[*at];
-                if !cte.alias.columns.is_empty() {
-                    let names = cte.alias.columns.iter();
-                    return Some(names.map(|c| Some(c.name.value.clone())).collect());
-                }
-                self.of_query(cte.query?)
-            }
-            _ => None,
+            _ => self.of_query(analysis.query_of(i)?),
         }
     }
 

@@ -2,7 +2,8 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
-use crate::analyze::instance::{HasColumn, TableInstance, TableInstanceId};
+use crate::analyze::information_schema::ObjectTable;
+use crate::analyze::instance::{HasColumn, Relation, TableInstance, TableInstanceId};
 use crate::analyze::name_resolution::columns::{ColumnCache, Columns};
 use catalog::SameName;
 use sql::budget;
@@ -35,6 +36,8 @@ struct Named {
     database: Option<String>,
     /// `None` if not all columns are known.
     columns: Option<Columns>,
+    /// The information_schema table, whose object name columns are known.
+    objects: Option<&'static ObjectTable>,
 }
 
 fn is_named(column: Option<&str>, name: &str) -> bool {
@@ -80,6 +83,10 @@ impl Names {
         let instance = |(id, i): (usize, &TableInstance)| Named {
             alias: i.alias.clone(),
             database: i.database.clone(),
+            objects: match i.relation {
+                Relation::InformationSchema(objects) => objects,
+                _ => None,
+            },
             columns: match i.table().filter(|t| t.definition.has_column_types()) {
                 // `*` omits invisible columns, but they can be referenced by name.
                 Some(t) => Some(
@@ -228,6 +235,12 @@ impl Names {
 
 impl Named {
     fn has_column(&self, name: &str) -> HasColumn {
+        if self
+            .objects
+            .is_some_and(|o| o.columns().any(|c| c.is_name(name)))
+        {
+            return HasColumn::Yes;
+        }
         let Some(columns) = &self.columns else {
             return HasColumn::Maybe;
         };
@@ -256,8 +269,9 @@ impl Named {
             (Some(wanted), Some(own)) => wanted.value.is_name(own),
             (Some(_), None) => false,
         };
+        let is_exact = database.is_none_or(|d| self.database.as_ref() == Some(&d.value));
         match fits {
-            true if self.alias == table.value => HasColumn::Yes,
+            true if is_exact && self.alias == table.value => HasColumn::Yes,
             // Case sensitivity depends on the server.
             true if self.alias.is_name(&table.value) => HasColumn::Maybe,
             _ => HasColumn::No,

@@ -2,12 +2,10 @@
 
 use super::InstanceColumn;
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Block, ItemKind, QueryId};
+use crate::analyze::block::{AnalyzedExpr, Block, ColumnRef, ItemKind, QueryId};
+use crate::analyze::column_origin::DEPTH_MAX;
 use crate::analyze::instance::Relation;
 use catalog::SameName;
-
-/// The maximum number of nested queries through which a column is traced.
-const DEPTH_MAX: usize = 16;
 
 impl<'a> Analysis<'a> {
     /// The base table column that contains every value of the given column.
@@ -88,25 +86,40 @@ impl<'a> Analysis<'a> {
         block.instances.contains(&column.0).then_some(column)
     }
 
-    /// True if a query's rows with one value of `column` do not depend on the rows with other values.
+    /// True if a query has no windows, and its rows with one value of `column` do not depend on the others.
     pub(crate) fn is_partitioned_by(&self, query: QueryId, column: InstanceColumn<'_>) -> bool {
-        let (q, Some(block)) = (&self.queries[query], self.block_of(query)) else {
-            return false;
-        };
-        let is_match = |p: &AnalyzedExpr<'a>| {
-            let grouped = block.resolved(p).and_then(|p| self.own_column(block, p));
-            grouped.is_some_and(|(i, name)| i == column.0 && name.is_name(column.1))
+        self.block_of(query).is_some_and(|block| {
+            block.instances.contains(&column.0)
+                && !self.queries[query].has_limit()
+                && !self.block_properties(block).iter().any(|p| p.has_window)
+                && self.is_block_partitioned_by(column)
+        })
+    }
+
+    /// True if, before LIMIT, the rows of its block with one value of `column` do not depend on the others.
+    pub(crate) fn is_block_partitioned_by(&self, column: InstanceColumn<'_>) -> bool {
+        let id = self.instances[column.0].block;
+        let block = &self.blocks[id];
+        let is_column = |reference: &ColumnRef<'a>| {
+            let found = self.instance_column(reference);
+            found.is_some_and(|(i, name)| i == column.0 && name.is_name(column.1))
         };
         let has_independent_groups = if block.group_by.is_empty() {
-            !self.combines_rows(block)
+            !self.may_aggregate(block)
         } else {
-            block.group_by.iter().any(is_match) && !block.has_rollup
+            let mut groups = block
+                .group_by
+                .iter()
+                .filter_map(|e| block.resolved(e)?.plain_column());
+            groups.any(is_column) && !block.has_rollup
         };
-        let is_limited = q.ast.limit_clause.is_some() || q.ast.fetch.is_some();
-        let has_window = self
-            .block_properties(block)
-            .into_iter()
-            .any(|c| c.has_window);
-        has_independent_groups && !is_limited && !has_window && !self.is_on_nullable_side(column.0)
+        // In PARTITION BY, an unqualified name may refer to a select list item.
+        let mut aliases = block.items.iter().filter_map(|item| item.alias);
+        let is_alias = aliases.any(|alias| alias.value.is_name(column.1));
+        let is_certain = |c: &&ColumnRef<'a>| is_column(c) && (c.name.len() > 1 || !is_alias);
+        let partitions = self.window_partitions(id, &self.block_expressions(id));
+        has_independent_groups
+            && partitions.iter().all(|by| by.iter().any(is_certain))
+            && !self.is_on_nullable_side(column.0)
     }
 }

@@ -1,7 +1,7 @@
 //! The row distribution of tables and queries: replicated on every shard, or sharded by key.
 
+use super::LocalityChecker;
 use super::joins::ShardedSources;
-use super::{LocalityChecker, has_limit};
 use crate::analyze::block::{Block, BlockId, Body, ItemKind, QueryId};
 use crate::analyze::instance::{Relation, TableInstanceId};
 use catalog::SameName;
@@ -78,7 +78,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     /// The distribution of a table, derived table or CTE; `None` if it is not shard-local.
     pub(super) fn instance(&self, i: TableInstanceId) -> Option<Distribution<'s>> {
         let instance = &self.a.instances[i];
-        let (rows, is_renamed) = match &instance.relation {
+        let rows = match &instance.relation {
             Relation::Table(t) if self.a.broadcast.contains(&t.id) => {
                 return Some(Distribution::Replicated);
             }
@@ -91,18 +91,13 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
             },
             Relation::Dual => return Some(Distribution::Replicated),
             Relation::Derived {
-                query: Some(q),
-                is_lateral: false,
-            } => (self.query(*q)?, false),
-            Relation::Cte(holder, at) => {
-                let cte = self.a.queries[*holder].ctes.get(*at)?;
-                (self.query(cte.query?)?, !cte.alias.columns.is_empty())
-            }
-            _ => return None,
+                is_lateral: true, ..
+            } => return None,
+            _ => self.query(self.a.query_of(i)?)?,
         };
         Some(match rows {
             // Key columns are not tracked through a column list that renames them.
-            Distribution::Sharded(sharded) if is_renamed || !instance.column_names.is_empty() => {
+            Distribution::Sharded(sharded) if !self.a.column_list(i).is_empty() => {
                 sharded.with(Vec::new())
             }
             rows => rows,
@@ -119,7 +114,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         }
         self.known.0.borrow_mut()[q] = State::Visiting;
         let query = &self.a.queries[q];
-        let is_independent = !has_limit(query) && query.outer.is_empty();
+        let is_independent = !query.has_limit() && query.outer.is_empty();
         let rows = if is_independent {
             self.body(&query.body)
         } else {

@@ -41,9 +41,11 @@ impl<'s> ShardedSources<'s> {
 impl<'s, 'a> LocalityChecker<'s, 'a> {
     /// The sharded sources of an uncorrelated block; `None` if the block is not shard-local.
     pub(super) fn sharded_sources(&self, id: BlockId) -> Option<ShardedSources<'s>> {
-        let expressions = self.expressions(id);
+        let expressions = self.a.block_expressions(id);
         let sources = self.sources_with(id, &expressions)?;
-        let are_windows_local = self.has_windows_by_key(id, &expressions, &sources);
+        let mut partitions = self.a.window_partitions(id, &expressions).into_iter();
+        let are_windows_local =
+            sources.is_replicated() || partitions.all(|by| self.has_key(by.into_iter(), &sources));
         are_windows_local.then_some(sources)
     }
 
@@ -68,14 +70,10 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         {
             return None;
         }
-        let mut nullable_tables = Vec::new();
-        block
-            .from
-            .iter()
-            .for_each(|f| f.nullable_tables(&mut nullable_tables));
+        let nullable = all.iter().filter(|i| self.a.is_on_nullable_side(**i));
         let sources = ShardedSources {
             tables,
-            nullable_tables,
+            nullable_tables: nullable.copied().collect(),
         };
         let fits = |expression: &&AnalyzedExpr<'a>| {
             let mut queries = expression.queries.iter();
@@ -84,17 +82,6 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
             })
         };
         expressions.iter().all(fits).then_some(sources)
-    }
-
-    /// All expressions of a block, including its query's ORDER BY and LIMIT.
-    pub(super) fn expressions(&self, id: BlockId) -> Vec<&'s AnalyzedExpr<'a>> {
-        let block = &self.a.blocks[id];
-        let mut out = block.expressions();
-        let query = block.query.map(|q| &self.a.queries[q]);
-        if let Some(query) = query.filter(|q| matches!(q.body, Body::Block(b) if b == id)) {
-            out.extend(query.expressions());
-        }
-        out
     }
 
     fn tables(&self, block: &Block<'a>) -> Option<Vec<(TableInstanceId, Rc<ShardedRows<'s>>)>> {
@@ -137,7 +124,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         };
         let own: Vec<_> = tables.iter().map(|(i, _)| *i).collect();
         let reached = self.reached(outer_tables.to_vec(), &own, &self.edges(block));
-        let expressions = self.expressions(id);
+        let expressions = self.a.block_expressions(id);
         let mut queries = expressions.iter().flat_map(|p| &p.queries);
         own.iter().all(|i| reached.contains(i))
             && queries.all(|q| self.is_colocated_subquery(*q, &reached))
@@ -230,17 +217,4 @@ fn preserves_replicated_rows(from: &[FromItem<'_>], sharded: &[TableInstanceId])
             || preserves_replicated_rows(std::slice::from_ref(&join.left), sharded)
             || preserves_replicated_rows(std::slice::from_ref(&join.right), sharded)
     })
-}
-
-impl FromItem<'_> {
-    /// Appends the tables on the nullable side of an outer join to `out`.
-    fn nullable_tables(&self, out: &mut Vec<TableInstanceId>) {
-        if let FromItem::Join(join) = self {
-            if matches!(join.kind, JoinKind::Left | JoinKind::Right) {
-                out.extend(join.filtered_tables());
-            }
-            join.left.nullable_tables(out);
-            join.right.nullable_tables(out);
-        }
-    }
 }

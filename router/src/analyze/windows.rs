@@ -1,39 +1,35 @@
-//! Checks that window functions are partitioned by the sharding key.
+//! The columns by which window functions partition their rows.
 
-use super::LocalityChecker;
-use super::joins::ShardedSources;
+use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, BlockId, BlockKind, ColumnRef};
-use crate::analyze::expr_children::{Part, parts};
+use crate::analyze::expr_children::{Part, first_identifier, parts};
 use catalog::SameName;
 use sqlparser::ast::{Expr, Ident, NamedWindowExpr, Select, WindowSpec, WindowType};
 
 /// The longest chain of named windows that is followed.
 const NAMES_MAX: usize = 16;
 
-impl<'s, 'a> LocalityChecker<'s, 'a> {
-    /// True if the PARTITION BY of every window in a block includes the whole key.
-    pub(super) fn has_windows_by_key(
+impl<'a> Analysis<'a> {
+    /// For each window in the `expressions` of a block, the plain columns of its PARTITION BY.
+    pub(super) fn window_partitions<'s>(
         &self,
         id: BlockId,
         expressions: &[&'s AnalyzedExpr<'a>],
-        sources: &ShardedSources<'s>,
-    ) -> bool {
-        let is_windowed =
-            |p: &&&AnalyzedExpr<'a>| p.calls.iter().any(|c| self.a.calls[*c].is_windowed);
-        let mut windowed = expressions.iter().filter(is_windowed).peekable();
-        if sources.is_replicated() || windowed.peek().is_none() {
-            return true;
-        }
-        let BlockKind::Select(select) = self.a.blocks[id].kind else {
-            return false;
+    ) -> Vec<Vec<&'s ColumnRef<'a>>> {
+        let columns_of = |window| {
+            let BlockKind::Select(select) = self.blocks[id].kind else {
+                return Vec::new();
+            };
+            let by = partition(window, select).unwrap_or_default();
+            by.iter().filter_map(|e| named(expressions, e)).collect()
         };
-        windowed.all(|expression| {
-            windows(expression.expr).into_iter().all(|window| {
-                let by = partition(window, select).unwrap_or_default();
-                let columns = by.iter().filter_map(|e| named(expressions, e));
-                self.has_key(columns, sources)
-            })
-        })
+        let windowed = expressions
+            .iter()
+            .filter(|e| e.calls.iter().any(|c| self.calls[*c].is_windowed));
+        windowed
+            .flat_map(|e| windows(e.expr))
+            .map(columns_of)
+            .collect()
     }
 }
 
@@ -82,15 +78,8 @@ fn partition<'a>(window: &'a WindowType, select: &'a Select) -> Option<&'a [Expr
 }
 
 /// The column reference that the subexpression `e` consists of, if any.
-fn named<'p, 'a>(expressions: &[&'p AnalyzedExpr<'a>], mut e: &Expr) -> Option<&'p ColumnRef<'a>> {
-    while let Expr::Nested(inner) = e {
-        e = inner;
-    }
-    let first = match e {
-        Expr::Identifier(name) => name,
-        Expr::CompoundIdentifier(parts) => parts.first()?,
-        _ => return None,
-    };
+fn named<'p, 'a>(expressions: &[&'p AnalyzedExpr<'a>], e: &Expr) -> Option<&'p ColumnRef<'a>> {
+    let first = first_identifier(e)?;
     let mut columns = expressions.iter().flat_map(|p| &p.columns);
     columns.find(|c| c.name.first().is_some_and(|n| std::ptr::eq(*n, first)))
 }
