@@ -10,8 +10,7 @@ use sql::json_document::{self, Document, DocumentForm};
 use wire::cells::RowShape;
 use wire::column::{ResultColumn, column_type};
 use wire::command::execute::{ParamList, has_length, param_kind};
-use wire::framer::Expect;
-use wire::reply::{ErrPacket, OkPacket};
+use wire::reply::OkPacket;
 use wire::resultset::RowFormat;
 
 /// Maximum parameters per INSERT; the protocol limit is 65,535.
@@ -231,10 +230,7 @@ impl Batch {
                     Some(sql) if self.rows == 1 => sql.clone().into_bytes(),
                     _ => [&self.head, self.rows_text().as_bytes(), &self.tail].concat(),
                 };
-                conn.prepare(&sql)
-                    .await?
-                    .map_err(|err| refused(conn, err))?
-                    .id
+                conn.prepare_internal(&sql).await?
             }
         };
         let params = std::mem::take(&mut self.params);
@@ -256,11 +252,7 @@ impl Batch {
         if !std::mem::take(&mut self.is_sent) {
             return Ok(None);
         }
-        let response = conn.read_response(Expect::Result).await?;
-        match response.err {
-            Some(err) => Err(refused(conn, err)),
-            None => Ok(response.ok),
-        }
+        Ok(conn.read_result().await?.ok)
     }
 
     /// Closes the batch's prepared statement, for a connection that will be reused.
@@ -269,9 +261,4 @@ impl Batch {
             conn.queue_close(id);
         }
     }
-}
-
-fn refused(conn: &ServerConn, err: ErrPacket) -> ShardError {
-    let shard = conn.shard.to_string();
-    ShardError::Server { shard, err }
 }

@@ -226,10 +226,7 @@ impl BinlogStream {
             self.at += consumed;
             self.seq = seq.wrapping_add(1);
             return event.map_err(|err| match err {
-                Ok(err) => {
-                    let shard = self.conn.shard.to_string();
-                    ShardError::Server { shard, err }
-                }
+                Ok(err) => self.conn.server_error(err),
                 Err(e) => self.conn.broken(e),
             });
         }

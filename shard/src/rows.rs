@@ -6,10 +6,12 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::task::{Context, Poll};
 use wire::caps::SERVER_MORE_RESULTS_EXISTS;
+use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::command::execute::ParamList;
 use wire::framer::Expect;
 use wire::reply::{ErrPacket, OkPacket};
+use wire::resultset::RowFormat;
 use wire::rows::{RowBytes, RowEvent, RowReader, RowsEnd};
 
 /// How a stream ended.
@@ -40,19 +42,26 @@ pub struct RowStream {
 pub const COPIED_ROW_BYTES_MAX: usize = 15 << 20;
 
 impl RowStream {
-    /// Executes a SELECT with parameters and long data, and returns a stream of its rows for copying. Uses
-    /// the binary protocol, which preserves floats exactly.
-    pub async fn select(
+    /// Sends a query in the text protocol, which saves the round trip of a prepare.
+    pub async fn query(conn: &mut ServerConn, sql: &[u8]) -> Result<Self, ShardError> {
+        conn.query(sql).await?;
+        conn.flush().await?;
+        Ok(Self::new(conn, COPIED_ROW_BYTES_MAX))
+    }
+
+    /// Sends a SELECT in the binary protocol, which preserves floats exactly.
+    pub async fn select(conn: &mut ServerConn, sql: &str) -> Result<Self, ShardError> {
+        let id = conn.prepare_internal(sql.as_bytes()).await?;
+        Self::execute(conn, id, &ParamList::default(), &[]).await
+    }
+
+    /// Executes and closes the prepared SELECT `id`, with its parameters and their `long` data.
+    pub async fn execute(
         conn: &mut ServerConn,
-        sql: &[u8],
-        (params, long): (&ParamList, &[(u16, Vec<u8>)]),
+        id: u32,
+        params: &ParamList,
+        long: &[(u16, Vec<u8>)],
     ) -> Result<Self, ShardError> {
-        let prepared = conn.prepare(sql).await?;
-        let refused = |err| ShardError::Server {
-            shard: conn.shard.to_string(),
-            err,
-        };
-        let id = prepared.map_err(refused)?.id;
         conn.execute(&params.execution(id, 0), long).await?;
         conn.flush().await?;
         conn.queue_close(id);
@@ -85,6 +94,20 @@ impl RowStream {
         }
     }
 
+    /// Returns cell `n` of the current row; `None` is NULL.
+    pub fn cell(&self, format: RowFormat, n: usize) -> Result<Option<&[u8]>, wire::Malformed> {
+        let columns = self.columns();
+        RowShape { columns, format }.cell(self.row(), n)
+    }
+
+    /// Returns the warning count of a result set that has ended, and otherwise 0.
+    pub fn warnings(&self) -> u16 {
+        match &self.end {
+            Some(StreamEnd::Rows(end)) => end.warnings,
+            _ => 0,
+        }
+    }
+
     /// Returns the number of response bytes received so far.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -106,6 +129,24 @@ impl RowStream {
     pub async fn next(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
         conn.poll_while_live(|cx, conn| self.poll_next(cx, conn))
             .await
+    }
+
+    /// Like [`Self::next`], but fails if the response ends with an ERR packet.
+    pub async fn next_row(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
+        let has_row = self.next(conn).await?;
+        match &self.end {
+            Some(StreamEnd::Err(err)) => Err(conn.server_error(err.clone())),
+            _ => Ok(has_row),
+        }
+    }
+
+    /// Reads the payloads of the remaining rows. The query must limit their number.
+    pub async fn read_all(&mut self, conn: &mut ServerConn) -> Result<Vec<Vec<u8>>, ShardError> {
+        let mut rows = Vec::new();
+        while self.next_row(conn).await? {
+            rows.push(self.row().to_vec());
+        }
+        Ok(rows)
     }
 
     /// Polling form of [`Self::next`], for callers that read several streams.

@@ -40,8 +40,7 @@ impl ServerConn {
                         self.note_possible_locks();
                         let err = ErrPacket::decode(&packet[HEADER_LEN..]);
                         let err = err.map_err(|e| self.broken(e))?;
-                        let shard = self.shard.to_string();
-                        return Err(ShardError::Server { shard, err }.into());
+                        return Err(self.server_error(err).into());
                     }
                 }
                 // Leave new data in `carry`, where the loop parses it.

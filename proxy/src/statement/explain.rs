@@ -4,7 +4,7 @@
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::backend::leased;
 use crate::exec::dispatch::planned_statement::PlannedText;
-use crate::exec::read::gather::shard_query::start;
+use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::{Run, any_shard};
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, ExecResult, Session};
@@ -17,9 +17,8 @@ use router::plan::select::gather::schedule::TableRead;
 use router::plan::select::strategy::Strategy;
 use router::statement_flags::is_word;
 use router::{Operator, Plan};
+use shard::ServerConn;
 use shard::conn::TextRow;
-use shard::{ServerConn, StreamEnd};
-use wire::cells::RowShape;
 use wire::column::ResultColumn;
 use wire::resultset::{ResultSet, RowFormat};
 
@@ -245,15 +244,16 @@ async fn with_values(
     text: &[u8],
     (params, bound): (&[u16], &BoundStatement<'_>),
 ) -> Result<ShardPlan, ExecError> {
-    let (mut stream, mut rows) = (start(conn, text, (params, Some(bound))).await?, Vec::new());
-    while stream.next(conn).await? {
+    let query = ShardQuery::new(&[], text).with_params(params, Some(bound));
+    let mut stream = query.start(conn).await?;
+    let mut rows = Vec::new();
+    while stream.next_row(conn).await? {
         if stream.bytes() > RESULT_BYTES_MAX {
             return Err(conn.broken("the EXPLAIN result exceeds 16 MiB").into());
         }
-        let (columns, format) = (stream.columns(), RowFormat::Binary);
         let mut row = Vec::new();
-        for (n, column) in columns.iter().enumerate() {
-            let cell = RowShape { columns, format }.cell(stream.row(), n);
+        for (n, column) in stream.columns().iter().enumerate() {
+            let cell = stream.cell(RowFormat::Binary, n);
             let cell = cell.map_err(|e| conn.broken(e))?;
             row.push(match ParamRef::of_cell(column, cell) {
                 ParamRef::Int(n) => Some(n.to_string().into_bytes()),
@@ -263,8 +263,5 @@ async fn with_values(
         }
         rows.push(row);
     }
-    match stream.end() {
-        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-        _ => Ok((stream.columns().to_vec(), rows)),
-    }
+    Ok((stream.columns().to_vec(), rows))
 }

@@ -6,7 +6,7 @@ use crate::model::moving_table::MovingTable;
 use crate::model::row_placement::{Destination, RowPlacer};
 use crate::server::connections::ShardConns;
 use catalog::ShardId;
-use shard::{Batch, RowStream, ServerConn, ShardError, StreamEnd};
+use shard::{Batch, RowStream, ServerConn};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use wire::reply::OkPacket;
@@ -30,7 +30,7 @@ pub(crate) async fn copy(
             needs_verification.set(true);
         }
     };
-    while rows.next(source).await? {
+    while rows.next_row(source).await? {
         let shards = match placer.of(table, &rows)? {
             Destination::To(shards) if shards.iter().any(|s| table.stays_on(*s)) => continue,
             Destination::To(shards) => shards,
@@ -52,10 +52,6 @@ pub(crate) async fn copy(
                 batch.send(conn).await?;
             }
         }
-    }
-    if let Some(StreamEnd::Err(err)) = rows.end() {
-        let (shard, err) = (source.shard.to_string(), err.clone());
-        return Err(ShardError::Server { shard, err }.into());
     }
     for (shard, batch) in &mut batches {
         let conn = writers.on(*shard).await?;

@@ -8,7 +8,7 @@
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
-use shard::{RowStream, ServerConn, ShardError, StreamEnd};
+use shard::{RowStream, ServerConn};
 use std::collections::BTreeSet;
 use wire::column::decode_text_row;
 
@@ -58,16 +58,12 @@ impl RowLocker<'_> {
         self.conn.query(sql.as_bytes()).await?;
         self.conn.flush().await?;
         let (mut rows, mut keys) = (RowStream::new(self.conn, KEY_BYTES_MAX), Keys::new());
-        while rows.next(self.conn).await? {
+        while rows.next_row(self.conn).await? {
             let cells = decode_text_row(rows.row(), rows.columns().len())?.into_iter();
             let text = |cell: Option<Vec<u8>>| {
                 String::from_utf8_lossy(&cell.unwrap_or_default()).into_owned()
             };
             keys.insert(key.condition_of(&key.literals(&Vec::from_iter(cells.map(text)))));
-        }
-        if let Some(StreamEnd::Err(err)) = rows.end() {
-            let (shard, err) = (self.conn.shard.to_string(), err.clone());
-            return Err(ShardError::Server { shard, err }.into());
         }
         Ok(keys)
     }

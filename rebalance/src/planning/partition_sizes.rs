@@ -10,11 +10,10 @@ use catalog::{FunctionKind, JobId, Sharding, Table};
 use futures_util::future::try_join_all;
 use meta_client::MetaService;
 use schema::size::table_size;
-use shard::{RowStream, ServerConn, ShardDirectory, ShardError, StreamEnd};
+use shard::{RowStream, ServerConn, ShardDirectory};
 use sql::ident::quote_name;
 use std::sync::Arc;
 use std::time::Duration;
-use wire::command::execute::ParamList;
 
 /// Keys sampled per table and shard, which gives each share to within about one percent.
 const SAMPLE_ROWS: usize = 10_000;
@@ -72,16 +71,8 @@ async fn on_shard(
     let key: Vec<_> = sharding.key.iter().map(|c| quote_name(&c.name)).collect();
     let (key, name) = (key.join(", "), quoted(&table.name));
     let sql = format!("SELECT {key} FROM {name} ORDER BY RAND() LIMIT {SAMPLE_ROWS}");
-    let none = (&ParamList::default(), &[][..]);
-    let mut rows = RowStream::select(conn, sql.as_bytes(), none).await?;
-    let mut sample = Vec::new();
-    while rows.next(conn).await? {
-        sample.push(rows.row().to_vec());
-    }
-    if let Some(StreamEnd::Err(err)) = rows.end() {
-        let (shard, err) = (conn.shard.to_string(), err.clone());
-        return Err(ShardError::Server { shard, err }.into());
-    }
+    let mut rows = RowStream::select(conn, &sql).await?;
+    let sample = rows.read_all(conn).await?;
     let mut out = vec![0; sharding.group.partitions().len()];
     for some in sample.chunks(PLACED_AT_ONCE) {
         // The first pass collects the strings whose collation weights must be fetched.

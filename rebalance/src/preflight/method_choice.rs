@@ -15,11 +15,10 @@ use crate::server::privileges::has_table_privilege;
 use catalog::reshard::{NewReshard, ROW_MOVE_ROWS_MAX, Reshard, ReshardMethod, ReshardPhase};
 use catalog::{Catalog, JobId, Placement, ShardId};
 use meta_client::MetaService;
-use shard::{RowStream, ServerConn, ShardDirectory, ShardError, StreamEnd};
+use shard::{RowStream, ServerConn, ShardDirectory};
 use sql::ident::quote_name;
 use std::sync::Arc;
 use std::time::Duration;
-use wire::command::execute::ParamList;
 
 /// Time limit for counting the rows of all tables. Rows of hash slots are found only by a scan.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -207,17 +206,12 @@ async fn may_move_undecided_keys(
     let key: Vec<_> = to.key.iter().map(|c| quote_name(&c.name)).collect();
     let (key, name, limit) = (key.join(", "), quoted(&table.name), UNDECIDED_KEYS_MAX + 1);
     let sql = format!("SELECT DISTINCT {key} FROM {name} WHERE {undecided} LIMIT {limit}");
-    let none = (&ParamList::default(), &[][..]);
-    let mut rows = RowStream::select(conn, sql.as_bytes(), none).await?;
+    let mut rows = RowStream::select(conn, &sql).await?;
     let (mut keys, placer) = (Vec::new(), RowPlacer::default());
-    while rows.next(conn).await? {
+    while rows.next_row(conn).await? {
         // This collects the strings whose collation weights must be fetched.
         placer.partition(to, (rows.columns(), rows.row()))?;
         keys.push(rows.row().to_vec());
-    }
-    if let Some(StreamEnd::Err(err)) = rows.end() {
-        let (shard, err) = (conn.shard.to_string(), err.clone());
-        return Err(ShardError::Server { shard, err }.into());
     }
     placer.learn(conn).await?;
     for key in &keys {

@@ -147,11 +147,10 @@ impl Dialect {
                 .map(|column| format!(", {}", column.mysql_item())),
         );
         let conn = self.copying(restore);
-        conn.query(format!("SELECT {ROW_NUMBER}{items} FROM {}", name.quoted()).as_bytes())
-            .await?;
-        conn.flush().await?;
-        let (mut stream, mut rows, mut unfit) =
-            (RowStream::new(conn, COPIED_ROW_BYTES_MAX), Vec::new(), None);
+        let select = format!("SELECT {ROW_NUMBER}{items} FROM {}", name.quoted());
+        let mut stream = RowStream::query(conn, select.as_bytes()).await?;
+        let mut rows = Vec::new();
+        let mut unfit = None;
         while stream.next(conn).await? {
             let mut cells = decode_text_row(stream.row(), columns.len() + 1)?.into_iter();
             let number = cells

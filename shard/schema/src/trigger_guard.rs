@@ -12,7 +12,6 @@ use sql::cursor::Cursor;
 use sql::ident::{quote_name, quote_qualified, quote_string};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, NonAscii};
-use wire::framer::Expect;
 
 const SAVE_SETTINGS: &str = "SET @shardwright_mode = @@sql_mode, \
     @shardwright_client = @@character_set_client, @shardwright_results = @@character_set_results, \
@@ -139,13 +138,7 @@ async fn replace(
     );
     conn.run(&settings).await?;
     conn.query(&guarded).await?;
-    match conn.read_response(Expect::Result).await?.err {
-        Some(err) => Err(ShardError::Server {
-            shard: conn.shard.to_string(),
-            err,
-        }),
-        None => Ok(()),
-    }
+    conn.read_result().await.map(drop)
 }
 
 impl UnguardedTrigger {

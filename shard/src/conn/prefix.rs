@@ -283,8 +283,7 @@ impl ServerConn {
         self.dirty = true;
         while self.due.0.pop_front().is_some_and(|e| e.more) {}
         crate::account::mask_account(&mut err);
-        let shard = self.shard.to_string();
-        ShardError::Server { shard, err }
+        self.server_error(err)
     }
 }
 

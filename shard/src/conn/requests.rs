@@ -197,6 +197,12 @@ impl ServerConn {
         }
     }
 
+    /// Prepares an internal statement and returns its id, which the caller must close.
+    pub async fn prepare_internal(&mut self, text: &[u8]) -> Result<u32, ShardError> {
+        let prepared = self.prepare(text).await?;
+        Ok(prepared.map_err(|err| self.server_error(err))?.id)
+    }
+
     async fn prepare_once(
         &mut self,
         text: &[u8],

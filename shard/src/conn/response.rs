@@ -180,16 +180,19 @@ impl ServerConn {
         self.check_response(response)
     }
 
+    /// Returns the error for an ERR packet from this connection's server.
+    pub(crate) fn server_error(&self, err: ErrPacket) -> ShardError {
+        let shard = self.shard.to_string();
+        ShardError::Server { shard, err }
+    }
+
     /// Converts an ERR response into `ShardError::Server`.
     pub(crate) fn check_response(
         &self,
         response: ServerResponse,
     ) -> Result<ServerResponse, ShardError> {
         match response.err {
-            Some(err) => Err(ShardError::Server {
-                shard: self.shard.to_string(),
-                err,
-            }),
+            Some(err) => Err(self.server_error(err)),
             None => Ok(response),
         }
     }

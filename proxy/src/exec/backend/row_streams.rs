@@ -43,11 +43,7 @@ impl Streams {
 
     /// Returns the total warning count of the streams that have ended.
     pub(crate) fn warnings(&self) -> u32 {
-        let ends = self.all.iter().filter_map(|(_, s)| match s.end() {
-            Some(StreamEnd::Rows(end)) => Some(u32::from(end.warnings)),
-            _ => None,
-        });
-        ends.sum()
+        self.all.iter().map(|(_, s)| u32::from(s.warnings())).sum()
     }
 
     /// Reads the column definitions of stream `n`.

@@ -23,7 +23,7 @@ use crate::exec::backend::relay::{Part, RelayOptions, relay};
 use crate::exec::read::gather::connection::{GatherConn, copy_settings};
 use crate::exec::read::gather::final_query::run_request;
 use crate::exec::read::gather::source::run_steps;
-use crate::exec::read::gather::temp_tables::{read_table_ddl, target_definition};
+use crate::exec::read::gather::temp_tables::create_target;
 use crate::exec::read::gather::{request, row_copy};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
@@ -252,7 +252,6 @@ async fn prepare_tables(
     let staged = &route.staged;
     let gather_route = &route.gather;
     let mut gathered = row_copy::copy(s, gather, (gather_route, Some(staged)), run).await?;
-    let flavor = s.worker.flavor.get();
     run_steps(s, gather.thread(), async |mut sources| {
         for table in &staged.targets {
             let name = &table.name;
@@ -260,9 +259,7 @@ async fn prepare_tables(
                 continue;
             }
             let shard = shard_with(table, gather_route.gather_shard);
-            let create = read_table_ddl(&mut sources, shard, name).await?;
-            let target = target_definition((&create, flavor), name, staged)?;
-            gather.create(name, &target.columns, &target.create).await?;
+            let target = create_target(&mut sources, gather, shard, name, staged).await?;
             gathered.targets.push((name.clone(), target));
         }
         let mut changing = Vec::new();
@@ -360,23 +357,19 @@ async fn run_statement(
     let reading = async {
         // RETURNING rows are read again once the shards have applied the change.
         let mut count = 0;
-        while rows.next(conn).await? {
+        while rows.next_row(conn).await? {
             count += 1;
         }
         Ok::<_, ShardError>(count)
     };
     let affected_rows = ending.wait(&s.io, &s.client.info, reading).await?;
-    match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-        Some(StreamEnd::Ok(ok)) => with_diagnostics(conn, Some(ok.clone())).await,
-        Some(StreamEnd::Rows(end)) => {
-            let ok = OkPacket {
-                affected_rows,
-                warnings: end.warnings,
-                ..OkPacket::default()
-            };
-            with_diagnostics(conn, Some(ok)).await
-        }
-        None => Ok(Default::default()),
-    }
+    let ok = match rows.end() {
+        Some(StreamEnd::Ok(ok)) => ok.clone(),
+        _ => OkPacket {
+            affected_rows,
+            warnings: rows.warnings(),
+            ..OkPacket::default()
+        },
+    };
+    with_diagnostics(conn, Some(ok)).await
 }

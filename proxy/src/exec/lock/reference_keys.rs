@@ -5,7 +5,6 @@
 //! would, and then the reference rows on the first shard, where sessions queue. This only avoids deadlocks.
 
 use crate::exec::Run;
-use crate::exec::read::gather::reference_locks::for_each_row;
 use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::read::gather::source::{Sources, run_steps};
 use crate::exec::read::scatter;
@@ -15,9 +14,7 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
 use router::plan::locking::key_locks::KeyLockRoute;
-use shard::RowStream;
 use std::collections::{BTreeMap, BTreeSet};
-use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
 /// The rows to lock in one table.
@@ -84,34 +81,22 @@ fn replicate_keys(rows: &KeysByTable, shards: impl Iterator<Item = ShardId>) -> 
 }
 
 /// Predicts the rows with a read outside the session's transaction, whose snapshot it would otherwise
-/// establish. Stops silently at the first failure.
+/// establish. Predicts nothing after a failure.
 async fn expected_rows(
     s: &mut Session,
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
     let (isolation, time) = (isolation_variable(s), time_of(s, run));
-    let wait = s.worker.shared.pool.probe_wait_ms.millis();
     run_steps(s, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
-        let (select, mut found) = (route.expected(), KeysByTable::new());
-        for &shard in &route.shards {
-            // The sessions that hold the connections may all be waiting for one more.
-            if !matches!(
-                tokio::time::timeout(wait, sources.conn(shard)).await,
-                Ok(Ok(_))
-            ) {
-                break;
-            }
-            let query = (&select[..], time.as_deref());
-            match read_keys(&mut sources, (route, shard), query, run).await {
-                Ok(rows) => found.extend(rows),
-                // The statement itself will report any server error.
-                Err(_) => break,
-            }
+        if !sources.try_acquire(&route.shards).await {
+            return Ok(KeysByTable::new());
         }
+        let found = read_keys(&mut sources, route, &route.expected(), time, run).await;
         sources.abandon().await;
-        Ok(found)
+        // The statement itself will report any server error.
+        Ok(found.unwrap_or_default())
     })
     .await
 }
@@ -125,11 +110,7 @@ async fn used_rows(
     let time = time_of(s, run);
     run_steps(s, None, async |sources| {
         let mut sources = sources.for_client_text();
-        let (select, mut found) = (route.used(), KeysByTable::new());
-        for &shard in &route.shards {
-            let query = (&select[..], time.as_deref());
-            found.extend(read_keys(&mut sources, (route, shard), query, run).await?);
-        }
+        let mut found = read_keys(&mut sources, route, &route.used(), time, run).await?;
         found.retain(|(_, n), _| route.tables[*n].is_reference);
         Ok(found)
     })
@@ -140,26 +121,28 @@ fn time_of(s: &Session, run: Run<'_>) -> Option<String> {
     cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock)
 }
 
-/// Runs one of the route's key queries on a shard and collects the keys.
+/// Runs one of the route's key queries on its shards and collects the keys.
 async fn read_keys(
     sources: &mut Sources<'_>,
-    (route, shard): (&KeyLockRoute, ShardId),
-    (select, time): (&[u8], Option<&str>),
+    route: &KeyLockRoute,
+    select: &[u8],
+    time: Option<String>,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
     let query = ShardQuery {
-        time,
-        ..ShardQuery::plain(select, route.params())
+        time: time.as_deref(),
+        ..ShardQuery::new(&route.shards, select).with_params(route.params(), run.bound)
     };
     let max = sources.worker.shared.pool.gather_keys_max;
-    let mut found = vec![RowKeys::Listed(BTreeSet::new()); route.tables.len()];
-    let note = |stream: &RowStream| {
-        let (columns, format) = (stream.columns(), RowFormat::Binary);
-        for (n, rows) in found.iter_mut().enumerate() {
+    let mut found = KeysByTable::new();
+    let reading = query.read(sources, async |shard, stream| {
+        for n in 0..route.tables.len() {
+            let rows = found.entry((shard, n));
+            let rows = rows.or_insert(RowKeys::Listed(BTreeSet::new()));
             let RowKeys::Listed(keys) = rows else {
                 continue;
             };
-            let key = match (RowShape { columns, format }).cell(stream.row(), n) {
+            let key = match stream.cell(RowFormat::Binary, n) {
                 // The outer join matched no row of this table.
                 Ok(Some([])) => continue,
                 cell => cell.ok().flatten().and_then(KeyLiterals::checked),
@@ -169,9 +152,10 @@ async fn read_keys(
                 None => *rows = RowKeys::WholeTable,
             }
         }
-    };
-    for_each_row(sources, shard, (&query, run.bound), note).await?;
-    Ok((0..).map(|n| (shard, n)).zip(found).collect())
+        Ok(())
+    });
+    reading.await?;
+    Ok(found)
 }
 
 /// Locks the rows one shard at a time, starting with the first shard. Locks the whole table where the keys
@@ -191,8 +175,8 @@ async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Resu
                 }
             };
             for select in selects {
-                let query = ShardQuery::plain(&select, &[]);
-                for_each_row(&mut sources, *shard, (&query, None), |_| {}).await?;
+                let query = ShardQuery::new(std::slice::from_ref(shard), &select);
+                query.read(&mut sources, async |_, _| Ok(())).await?;
             }
         }
         Ok(())

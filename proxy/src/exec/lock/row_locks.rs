@@ -6,8 +6,7 @@ use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::args::ParamRef;
 use router::row_key::key_of;
-use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
-use wire::cells::RowShape;
+use shard::RowStream;
 use wire::resultset::RowFormat;
 
 /// Runs a locking read whose leading columns are the sharding key, and returns the key of each row. A key
@@ -25,17 +24,10 @@ pub(crate) async fn lock(
             sources = sources.writing();
         }
         let conn = sources.conn(shard).await?;
-        // The text protocol saves the round trip of a prepare.
-        conn.query(locking).await?;
-        conn.flush().await?;
-        let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
+        let mut rows = RowStream::query(conn, locking).await?;
         let mut keys = Vec::new();
-        while rows.next(conn).await? {
-            let shape = RowShape {
-                columns: rows.columns(),
-                format: RowFormat::Text,
-            };
-            let value = |n: usize| match shape.cell(rows.row(), n) {
+        while rows.next_row(conn).await? {
+            let value = |n: usize| match rows.cell(RowFormat::Text, n) {
                 Ok(Some(bytes)) => ParamRef::Bytes(bytes),
                 Ok(None) => ParamRef::Null,
                 Err(_) => ParamRef::Opaque,
@@ -45,10 +37,7 @@ pub(crate) async fn lock(
                 .and_then(|sharding| key_of(sharding, text_keys, value).ok());
             keys.push(key.unwrap_or_default().into_vec());
         }
-        match rows.end() {
-            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-            _ => Ok(keys),
-        }
+        Ok(keys)
     })
     .await;
     if matches!(done, Err(ExecError::Server(_) | ExecError::Error(_))) {

@@ -7,22 +7,19 @@
 
 use super::gather::connection::{GatherConn, check_binlog_format};
 use super::gather::source::{Sources, run_steps};
+use super::gather::table_sink::TableSink;
 use super::operator::{Attempt, NoResult};
 use super::{gather, merge, partial_aggregate, scatter};
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::backend::row_streams::ServerConns;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
-use errors::{AvailabilityError, ReadError};
 use futures_util::future::join_all;
 use router::Operator;
 use router::plan::explain::kind_and_shards;
 use router::plan::select::broadcast::BroadcastRoute;
-use router::plan::select::gather::GatherTable;
-use shard::{Batch, RowStream, ShardError, StreamEnd};
+use shard::{RowStream, ServerConn, ShardError};
 use std::cell::RefCell;
-use wire::command::execute::ParamList;
 
 /// Copies the small tables to the shards, and runs the statement there.
 pub(crate) async fn run(s: &mut Session, route: &BroadcastRoute, run: Run<'_>) -> Attempt {
@@ -101,24 +98,19 @@ async fn copy_tables(
     route: &BroadcastRoute,
 ) -> Result<(), ExecError> {
     run_steps(s, source.thread(), async |mut targets| {
-        let profile = &targets.client.statement.profile;
+        let statement = &targets.client.statement;
         for table in route.gather.tables.iter().map(|t| &t.table) {
-            let columns = source.shadow_of(&table.name).unwrap_or_default().1;
-            let mut batches = Vec::new();
-            for &shard in &route.shards {
-                targets.conn(shard).await?;
-                batches.push((shard, Batch::new(&table.name, &columns)));
-            }
-            let profiled = profile.enter("broadcast", table.name.to_string().as_bytes());
-            let mut copied = copy_rows(source, (table, &columns), &mut targets, &mut batches).await;
-            // Even after an error, no response may stay pending on a connection that is reused.
-            for (shard, batch) in &mut batches {
-                let conn = targets.server_conn(*shard)?;
-                let finished = batch.finish(conn).await;
-                batch.close(conn);
-                copied = copied.and_then(|size| Ok(finished.map(|_| size)?));
-            }
-            profile.leave(profiled, &route.shards, copied?);
+            let name = &table.name;
+            let columns = source.shadow_of(name).unwrap_or_default().1;
+            let conns = targets.conns(&route.shards).await?;
+            let mut sink = TableSink::new(conns, name, &columns, &statement.steps);
+            let profiled = statement
+                .profile
+                .enter("broadcast", name.to_string().as_bytes());
+            let copied =
+                copy_rows(source.conn()?, &table.select_gathered(&columns), &mut sink).await;
+            let size = sink.finish(copied).await?;
+            statement.profile.leave(profiled, &route.shards, size);
         }
         Ok(())
     })
@@ -127,39 +119,15 @@ async fn copy_tables(
 
 /// Streams a gathered table to all shards in parallel. Returns its rows and bytes.
 async fn copy_rows(
-    source: &mut GatherConn,
-    (table, columns): (&GatherTable, &[String]),
-    targets: &mut Sources<'_>,
-    batches: &mut [(ShardId, Batch)],
+    conn: &mut ServerConn,
+    select: &str,
+    sink: &mut TableSink<'_>,
 ) -> Result<(u64, usize), ExecError> {
-    let (select, conn) = (table.select_gathered(columns), source.conn()?);
-    let mut rows = RowStream::select(conn, select.as_bytes(), (&ParamList::default(), &[])).await?;
+    let mut rows = RowStream::select(conn, select).await?;
     let mut count = 0;
-    while rows.next(conn).await? {
+    while rows.next_row(conn).await? {
         count += 1;
-        for (shard, batch) in &mut *batches {
-            batch
-                .add(rows.columns(), rows.row())
-                .map_err(|e| conn.broken(e))?;
-            if let Some(why) = batch.inexact() {
-                return Err(ReadError::InexactJson { why }.into());
-            }
-            if batch.may_be_full() && batch.is_full_for(targets.server_conn(*shard)?).await? {
-                targets.check_interruption()?;
-                batch.send(targets.server_conn(*shard)?).await?;
-            }
-        }
-    }
-    match rows.end() {
-        Some(StreamEnd::Rows(_)) => {}
-        Some(StreamEnd::Err(err)) => return Err(ExecError::Server(err.clone())),
-        _ => {
-            let what = "the input of a broadcast join is not a result set";
-            return Err(AvailabilityError::UnexpectedState { what }.into());
-        }
-    }
-    for (shard, batch) in batches {
-        batch.send(targets.server_conn(*shard)?).await?;
+        sink.copy_row(&rows).await?;
     }
     Ok((count, rows.bytes()))
 }

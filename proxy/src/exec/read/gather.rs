@@ -17,7 +17,7 @@ mod pass;
 pub(crate) mod pinned_connection;
 pub(crate) mod probe;
 pub(crate) mod pushdown_error;
-pub(crate) mod reference_locks;
+mod reference_locks;
 pub(crate) mod request;
 pub(crate) mod result_metadata;
 pub(crate) mod row_copy;
@@ -25,6 +25,7 @@ mod semi_join;
 pub(crate) mod shard_query;
 pub(crate) mod source;
 pub(crate) mod table_estimates;
+pub(crate) mod table_sink;
 pub(crate) mod temp_tables;
 mod view_collation;
 

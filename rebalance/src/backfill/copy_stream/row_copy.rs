@@ -11,7 +11,6 @@ use catalog::ShardId;
 use shard::{RowStream, ServerConn};
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use wire::command::execute::ParamList;
 
 /// Limit on the attempts of one statement.
 const TRIES: u32 = 20;
@@ -157,8 +156,7 @@ impl CopyStream {
             }
         };
         let sql = format!("SELECT {} FROM {from}", table.selected);
-        let none = (&ParamList::default(), &[][..]);
-        let rows = RowStream::select(conn, sql.as_bytes(), none).await?;
+        let rows = RowStream::select(conn, &sql).await?;
         let to = (table, &shared.placer, &shared.needs_verification);
         let copied = batch_writer::copy(&mut self.writers, to, (conn, rows), self.verb).await;
         copied.map_err(|e| match table.conversion {

@@ -10,7 +10,6 @@ use crate::exec::dml::global_keys::{KeyContext, claim, duplicates};
 use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::dml::{auto_increment, last_insert_id};
 use crate::exec::read::gather::connection::GatherConn;
-use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::exec::transaction::cross_shard_write::{Duplicates, add_info, common_time};
 use crate::session::{ExecError, Session};
@@ -21,7 +20,7 @@ use router::global_keys::GlobalKeys;
 use router::plan::dml::insert::DuplicateHandling;
 use router::plan::dml::staged_write::{Added, ROW_COLUMN, RowStatement, StagingTable};
 use router::statement_flags::StatementFlags;
-use shard::StreamEnd;
+use shard::RowStream;
 use sql::TokenRange;
 use sql::insert::InsertVerb;
 use sql::splice::excerpt;
@@ -315,9 +314,9 @@ async fn rows(
     let columns = &staging.target.columns;
     let mut placed = placed.iter();
     let conn = gather.conn()?;
-    let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+    let mut rows = RowStream::select(conn, select).await?;
     let mut id_column = None;
-    while rows.next(conn).await? {
+    while rows.next_row(conn).await? {
         let mut cells = cells(&rows).map_err(|e| conn.broken(e))?;
         let id = ids
             .as_mut()
@@ -338,10 +337,7 @@ async fn rows(
             writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
         }
     }
-    match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 /// Returns the column definition for ids that the proxy generates.

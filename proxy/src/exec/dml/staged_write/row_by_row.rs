@@ -8,7 +8,6 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::exec::read::gather::connection::GatherConn;
-use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::exec::transaction::cross_shard_write::{common_time, info_number};
 use crate::session::{ExecError, Session};
@@ -16,7 +15,7 @@ use catalog::SameName;
 use errors::WriteError;
 use router::Refusal;
 use router::plan::dml::staged_write::{ROW_COLUMN, RowByRow, StagingTable, UPDATE_ORDER_COLUMN};
-use shard::StreamEnd;
+use shard::RowStream;
 use sql::Lexed;
 
 /// Rewrites the request for the temporary tables so that it numbers the rows in update order.
@@ -112,8 +111,8 @@ async fn update_rows(
     let (select, locator_columns) = (plan.rows(staging), RowByRow::locator_columns(staging));
     let assigned = plan.assigned.len();
     let conn = gather.conn()?;
-    let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
-    while rows.next(conn).await? {
+    let mut rows = RowStream::select(conn, &select).await?;
+    while rows.next_row(conn).await? {
         writer.check_interruption()?;
         let cells = cells(&rows).map_err(|e| conn.broken(e))?;
         let cell = |name: &str| {
@@ -127,8 +126,5 @@ async fn update_rows(
         // The first row that a trigger rejects ends the statement.
         writer.flush().await?;
     }
-    match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-        _ => Ok(()),
-    }
+    Ok(())
 }

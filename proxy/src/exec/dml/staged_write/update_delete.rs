@@ -5,7 +5,6 @@ use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Writer, counted};
 use crate::exec::Run;
 use crate::exec::read::gather::connection::GatherConn;
-use crate::exec::read::gather::shard_query::start;
 use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
@@ -15,7 +14,7 @@ use router::plan::dml::insert::explicit_id_refusal;
 use router::plan::dml::staged_write::{
     ChangeOrder, RowStatement, StagedWrite, StagingDefinition, StagingTable,
 };
-use shard::{Batch, StreamEnd};
+use shard::{Batch, RowStream};
 use smallvec::SmallVec;
 use sql::insert::InsertVerb;
 
@@ -221,24 +220,21 @@ impl Applier<'_, '_> {
     async fn add_new(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
         let select = self.staging.new_rows();
         let conn = gather.conn()?;
-        let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
-        while rows.next(conn).await? {
+        let mut rows = RowStream::select(conn, &select).await?;
+        while rows.next_row(conn).await? {
             let cells = cells(&rows).map_err(|e| conn.broken(e))?;
             self.put(INSERT, &cells).await?;
         }
-        match rows.end() {
-            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Scans the differences and sends the deletes and updates or, with `reinsert`, the moved rows.
     async fn pass(&mut self, gather: &mut GatherConn, reinsert: bool) -> Result<(), ExecError> {
         let select = self.staging.differences(self.order);
         let conn = gather.conn()?;
-        let mut rows = start(conn, select.as_bytes(), (&[], None)).await?;
+        let mut rows = RowStream::select(conn, &select).await?;
         let width = self.classifier.target.columns.len();
-        while rows.next(conn).await? {
+        while rows.next_row(conn).await? {
             self.writer.check_interruption()?;
             let cells = cells(&rows).map_err(|e| conn.broken(e))?;
             let (old, rest) = cells.split_at(width.min(cells.len()));
@@ -272,10 +268,7 @@ impl Applier<'_, '_> {
                 (ChangeKind::Moved, true) => self.put(INSERT, new).await?,
             }
         }
-        match rows.end() {
-            Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Advances the sequence past an explicitly assigned id, as a single server does.

@@ -11,8 +11,10 @@ use crate::session::ExecError;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
 use catalog::{Catalog, Placement, ShardId, Table};
+use futures_util::future::join_all;
 use router::plan::dml::staged_write::RowStatement;
-use shard::{Batch, ShardError};
+use shard::{Batch, ServerConn, ShardError};
+use std::ops::Range;
 use wire::reply::OkPacket;
 
 fn batch_of(statement: &RowStatement) -> Batch {
@@ -57,6 +59,30 @@ struct ShardQueue {
     failed: Option<ExecError>,
     /// The LAST_INSERT_ID() value that has yet to be set on the connection.
     insert_id: Option<u64>,
+}
+
+impl ShardQueue {
+    async fn send(
+        &mut self,
+        conn: &mut ServerConn,
+        kind: usize,
+        options: &Options<'_>,
+    ) -> Result<(), ShardError> {
+        let batch = &mut self.batches[kind];
+        if let Some((bound, first)) = options.tail_params {
+            bound.copy_params_from(first, batch.params());
+        }
+        if let Some(clock) = &options.clock {
+            conn.plan_clock(clock);
+        }
+        if let Some(id) = self.insert_id.take() {
+            conn.plan_last_insert_id(id);
+        }
+        batch.send(conn).await?;
+        // Staged writes refuse triggers that could change session state.
+        conn.expect_code(false);
+        Ok(())
+    }
 }
 
 /// Options of a [`Writer`].
@@ -174,36 +200,34 @@ impl<'s> Writer<'s> {
         self.wait_for(at).await?;
         let conn = self.sources.conn(shard).await?;
         if self.queues[at].batches[kind].is_full_for(conn).await? {
-            self.send(at, kind).await
+            self.send(at..at + 1, kind).await
         } else {
             Ok(())
         }
     }
 
-    /// Sends a batch, after the shard's previous batch has completed.
-    async fn send(&mut self, at: usize, kind: usize) -> Result<(), ExecError> {
-        self.wait_for(at).await?;
-        let queue = &mut self.queues[at];
-        let batch = &mut queue.batches[kind];
-        if batch.rows() == 0 {
+    /// Sends the batches of a range of queues in parallel, after their previous batches have completed.
+    async fn send(&mut self, range: Range<usize>, kind: usize) -> Result<(), ExecError> {
+        for at in range.clone() {
+            self.wait_for(at).await?;
+        }
+        let rows = |queue: &ShardQueue| queue.batches[kind].rows() as u64;
+        let mut queues = Vec::from_iter(&mut self.queues[range]);
+        queues.retain(|queue| rows(queue) > 0);
+        if queues.is_empty() {
             return Ok(());
         }
-        if let Some((bound, first)) = self.options.tail_params {
-            bound.copy_params_from(first, batch.params());
-        }
-        self.rows += batch.rows() as u64;
+        self.rows += queues.iter().map(|queue| rows(queue)).sum::<u64>();
         self.sources.show_progress(self.rows);
-        let conn = self.sources.conn(queue.shard).await?;
-        if let Some(clock) = &self.options.clock {
-            conn.plan_clock(clock);
+        let shards = Vec::from_iter(queues.iter().map(|queue| queue.shard));
+        let targets = queues.into_iter().zip(self.sources.conns(&shards).await?);
+        let sending = targets.map(|(queue, conn)| queue.send(conn, kind, &self.options));
+        for sent in join_all(sending).await {
+            sent?;
         }
-        if let Some(id) = queue.insert_id.take() {
-            conn.plan_last_insert_id(id);
-        }
-        batch.send(conn).await?;
-        // Staged writes refuse triggers that could change session state.
-        conn.expect_code(false);
-        if self.options.counted == Some(queue.shard) {
+        if let Some(at) = self.counted_queue()
+            && shards.contains(&self.queues[at].shard)
+        {
             // Sessions queue for a reference row on the first shard, and hold no locks elsewhere meanwhile.
             match self.wait_for(at).await {
                 // A non-transactional table keeps the rows before the error, so every shard must get as far.
@@ -214,6 +238,11 @@ impl<'s> Writer<'s> {
             }
         }
         Ok(())
+    }
+
+    fn counted_queue(&self) -> Option<usize> {
+        let counted = self.options.counted?;
+        self.queues.iter().position(|queue| queue.shard == counted)
     }
 
     /// Waits for a shard's in-flight batches and adds up their responses.
@@ -255,10 +284,10 @@ impl<'s> Writer<'s> {
 
     /// Sends the remaining rows and waits for all shards.
     pub(super) async fn flush(&mut self) -> Result<(), ExecError> {
+        let others = self.counted_queue().map_or(0, |at| at + 1);
         for kind in 0..self.statements.len() {
-            for at in 0..self.queues.len() {
-                self.send(at, kind).await?;
-            }
+            self.send(0..others, kind).await?;
+            self.send(others..self.queues.len(), kind).await?;
         }
         for at in 0..self.queues.len() {
             self.wait_for(at).await?;

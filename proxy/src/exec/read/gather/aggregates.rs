@@ -12,7 +12,6 @@ use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::Catalog;
 use router::plan::select::partial_aggregation::PartialRoute;
-use shard::Batch;
 
 /// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
 /// tables that the statement needs, all from one read view. Returns the bytes copied, or `None` if a shard
@@ -36,17 +35,10 @@ pub(in crate::exec) async fn load_aggregates(
         }
         for part in &route.parts {
             let query = ShardQuery {
-                order: &[],
-                shards: &part.shards,
-                select: &part.select,
-                per_shard: &[],
-                params: &part.params,
                 time,
-                reads_view: false,
+                ..ShardQuery::new(&part.shards, &part.select).with_params(&part.params, bound)
             };
-            let batch = Batch::new(&part.table, &part.columns);
-            if copy_from_shards(&mut sources, gather, batch, (query, bound), &mut budget).await? > 0
-            {
+            if copy_from_shards(&mut sources, gather, &part.table, query, &mut budget).await? > 0 {
                 return Ok::<_, ExecError>(false);
             }
         }

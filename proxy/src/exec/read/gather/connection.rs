@@ -1,9 +1,10 @@
 //! The connection to the gather shard, which holds the temporary tables.
 
+use super::table_sink::TableSink;
 use crate::session::branch::Branch;
 use crate::session::cancellation::kill_abandoned;
 use crate::session::client_state::ClientState;
-use crate::session::multi_step::ServerThread;
+use crate::session::multi_step::{ServerThread, Steps};
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
@@ -269,6 +270,16 @@ impl GatherConn {
         table
             .map(|t| (&t.columns[..], t.order.clone()))
             .unwrap_or_default()
+    }
+
+    /// Returns the sink that loads the temporary table `name`.
+    pub(in crate::exec) fn sink<'c>(
+        &'c mut self,
+        name: &TableName,
+        steps: &'c Steps,
+    ) -> Result<TableSink<'c>, ShardError> {
+        let columns = self.loaded_columns(name).0.to_vec();
+        Ok(TableSink::new(vec![self.conn()?], name, &columns, steps))
     }
 
     /// Returns the CREATE statement and the loaded columns of the temporary table that hides `name`.

@@ -19,7 +19,6 @@ use router::plan::select::gather::locking_limit::FirstRowsRead;
 use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
 use router::plan::select::gather::schedule::{FetchSchedule, FetchStep, TableRead};
 use schema::indexes::indexes;
-use shard::Batch;
 
 /// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards yet.
 const NO_SUCH_INDEX: u16 = 1176;
@@ -226,31 +225,35 @@ impl<'r> Fetcher<'r> {
             select: &select,
             per_shard: &per_shard,
             params: &read.params(),
+            bound,
             order: &order,
             time,
             reads_view: table.is_view,
         };
         if is_estimate {
-            let estimate = semi_join::estimate(sources, (query, bound)).await?;
+            let estimate = semi_join::estimate(sources, query).await?;
             if let Some((cache, key)) = self.estimates.zip(read.estimate_key()) {
                 cache.insert(key, estimate);
             }
             self.schedule.record_estimate(estimate);
             return Ok(0);
         }
-        let batch = Batch::new(&table.name, columns);
-        let warnings = copy_from_shards(sources, gather, batch, (query, bound), budget).await?;
+        let warnings = copy_from_shards(sources, gather, &table.name, query, budget).await?;
         if locks && claimed.is_none() && !read.copied.also_locked_on.is_empty() {
             // With LIMIT, another shard could lock different rows.
             let (columns, _) = gather.loaded_columns(&table.name);
             let select = &with_lock(read.without_limit().select(columns, &[], &known));
-            let query = ShardQuery { select, ..query };
-            reference_locks::repeat_on_shards(
-                sources,
-                &read.copied.also_locked_on,
-                (&query, bound),
-            )
-            .await?;
+            // One shard at a time, in lock order.
+            for shards in read.copied.also_locked_on.chunks(1) {
+                let query = ShardQuery {
+                    shards,
+                    select,
+                    per_shard: &[],
+                    order: &[],
+                    ..query
+                };
+                query.read(sources, async |_, _| Ok(())).await?;
+            }
         }
         Ok(warnings)
     }

@@ -8,7 +8,6 @@ use shard::RowStream;
 use smallvec::SmallVec;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use wire::cells::RowShape;
 use wire::resultset::RowFormat;
 
 type Key = SmallVec<[i128; 2]>;
@@ -59,10 +58,9 @@ impl<'k> KeyOrderMerge<'k> {
     }
 
     fn key(&self, stream: &RowStream) -> Option<Key> {
-        let (columns, format) = (stream.columns(), RowFormat::Binary);
         let number = |n: &usize| {
-            let cell = RowShape { columns, format }.cell(stream.row(), *n).ok()?;
-            match ParamRef::of_cell(columns.get(*n)?, cell) {
+            let cell = stream.cell(RowFormat::Binary, *n).ok()?;
+            match ParamRef::of_cell(stream.columns().get(*n)?, cell) {
                 ParamRef::Int(number) => Some(number),
                 _ => None,
             }

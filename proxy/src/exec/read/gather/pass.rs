@@ -65,12 +65,9 @@ pub(super) async fn run(
             match &progress {
                 Progress::Done => sources.close().await?,
                 Progress::PushdownFailed(_) => sources.abandon().await,
-                Progress::FirstRows(_) => {
-                    // As above: the merged read would acquire its connections for reading only.
-                    for shard in fetcher.next_shards().iter().filter(|_| writes) {
-                        sources.conn(*shard).await?;
-                    }
-                }
+                // As above: the merged read would acquire its connections for reading only.
+                Progress::FirstRows(_) if writes => sources.acquire(fetcher.next_shards()).await?,
+                Progress::FirstRows(_) => {}
             }
             Ok::<_, ExecError>(Some(progress))
         };
@@ -105,17 +102,9 @@ fn reads_table_or_parent(route: &GatherRoute, target: &Table) -> bool {
     names.any(|name| *name == target.name || keys.iter().any(|key| key.table == *name))
 }
 
-/// Acquires a dry run's connections with a timeout, because all holders of pooled connections may be waiting
-/// for one more. Returns false on failure.
+/// Tries to acquire the connections to all shards that a route reads.
 pub(super) async fn connect(sources: &mut Sources<'_>, route: &GatherRoute) -> bool {
-    let wait = sources.worker.shared.pool.probe_wait_ms.millis();
-    let all = async {
-        let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards));
-        shards.sort_unstable();
-        for &shard in shards {
-            sources.conn(shard).await?;
-        }
-        Ok::<_, ExecError>(())
-    };
-    matches!(tokio::time::timeout(wait, all).await, Ok(Ok(())))
+    let mut shards = Vec::from_iter(route.tables.iter().flat_map(|t| &t.shards).copied());
+    shards.sort_unstable();
+    sources.try_acquire(&shards).await
 }

@@ -1,13 +1,13 @@
 //! Small queries on the temporary tables that check whether the statement can run on them.
 
 use super::connection::{GatherConn, copy_settings};
-use super::shard_query::start;
+use super::shard_query::ShardQuery;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, Session};
 use catalog::TableName;
 use router::plan::select::gather::GatherRoute;
-use shard::{RowStream, ServerConn, ShardError, StreamEnd};
+use shard::ShardError;
 
 /// Finds a table whose pushed-down LIMIT or DISTINCT dropped rows in favor of one that the temporary table
 /// may reject, because its TIMESTAMP is in a repeated daylight saving hour.
@@ -43,24 +43,16 @@ pub(super) async fn query_rows(
     let (_, login) = gather.pool_and_login()?;
     let conn = gather.conn()?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
-    let started = start(conn, select, (params, bound));
-    let rows = match s.cancellable(started).await? {
-        Err(ExecError::Server(_)) => return Ok(None),
+    let query = ShardQuery::new(&[], select).with_params(params, bound);
+    let mut rows = match s.cancellable(query.start(conn)).await? {
+        Err(ShardError::Server { .. }) => return Ok(None),
         rows => rows?,
     };
-    Ok(ending
-        .wait(&s.io, &s.client.info, rows_unless_warned(conn, rows))
-        .await?)
-}
-
-async fn rows_unless_warned(
-    conn: &mut ServerConn,
-    mut rows: RowStream,
-) -> Result<Option<Vec<Vec<u8>>>, ShardError> {
-    let mut all = Vec::new();
-    while rows.next(conn).await? {
-        all.push(rows.row().to_vec());
+    match ending
+        .wait(&s.io, &s.client.info, rows.read_all(conn))
+        .await
+    {
+        Err(ShardError::Server { .. }) => Ok(None),
+        all => Ok(Some(all?).filter(|_| rows.warnings() == 0)),
     }
-    let has_no_warnings = matches!(rows.end(), Some(StreamEnd::Rows(end)) if end.warnings == 0);
-    Ok(has_no_warnings.then_some(all))
 }

@@ -3,7 +3,7 @@
 
 use super::connection::GatherConn;
 use super::source::{Sources, run_steps};
-use super::temp_tables::{create_tables, read_table_ddl, target_definition};
+use super::temp_tables::{create_tables, create_target};
 use super::view_collation;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
@@ -95,9 +95,7 @@ pub(crate) async fn prepare_statement(
             let (name, shard) = (&table.name, shards_of(catalog, table).first().copied());
             added = Some(name);
             if let Some(shard) = shard.filter(|_| targets.is_empty()) {
-                let create = read_table_ddl(&mut sources, shard, name).await?;
-                let target = target_definition((&create, worker.flavor.get()), name, staged)?;
-                gather.create(name, &target.columns, &target.create).await?;
+                create_target(&mut sources, &mut gather, shard, name, staged).await?;
             }
         }
         sources.close().await?;

@@ -3,7 +3,6 @@
 use super::connection::{GatherConn, copy_settings};
 use super::shard_query::ShardQuery;
 use super::source::Sources;
-use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
@@ -13,8 +12,7 @@ use router::plan::select::gather::GatherTableRoute;
 use router::plan::select::gather::estimate::ReadEstimate;
 use router::plan::select::gather::key_set::KeySet;
 use router::plan::select::gather::schedule::KEY_SET_BYTES_MAX;
-use shard::{COPIED_ROW_BYTES_MAX, RowStream, StreamEnd};
-use wire::cells::RowShape;
+use shard::RowStream;
 use wire::resultset::RowFormat;
 
 /// Returns the values of a join column in the temporary table of `source`, or `None` if there are too many.
@@ -31,21 +29,16 @@ pub(super) async fn keys(
     settings.set("sql_mode", mode.unwrap_or("DEFAULT"));
     let conn = gather.conn()?;
     conn.plan_session(&worker.intern(settings), None);
-    conn.query(select.as_bytes()).await?;
-    conn.flush().await?;
-    let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
+    let mut rows = RowStream::query(conn, select.as_bytes()).await?;
     let (mut values, mut bytes) = (Vec::new(), 0);
-    while rows.next(conn).await? {
-        let (columns, format) = (rows.columns(), RowFormat::Text);
-        let value = RowShape { columns, format }.cell(rows.row(), 0);
-        let value = value.map_err(|e| conn.broken(e))?;
+    while rows.next_row(conn).await? {
+        let value = rows.cell(RowFormat::Text, 0).map_err(|e| conn.broken(e))?;
         bytes += rows.row().len();
         if bytes <= KEY_SET_BYTES_MAX {
             values.push(value.map(<[u8]>::to_vec));
         }
     }
     conn.plan_session(&copy_settings(worker), None);
-    check_end(&rows)?;
     let are_all = values.len() <= max && bytes <= KEY_SET_BYTES_MAX;
     let values = values.into_iter().flatten().collect();
     Ok(KeySet::new(link.kind, values).filter(|_| are_all))
@@ -54,29 +47,36 @@ pub(super) async fn keys(
 /// Estimates the rows that a SELECT returns on all its shards, from EXPLAIN on the first and the last shard.
 pub(super) async fn estimate(
     sources: &mut Sources<'_>,
-    (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
+    query: ShardQuery<'_>,
 ) -> Result<ReadEstimate, ExecError> {
-    let explain = ReadEstimate::explain_sql(query.select);
     let shards = query.shards;
-    let mut largest = ReadEstimate::default();
-    for shard in shards.iter().step_by(shards.len().saturating_sub(1).max(1)) {
-        let conn = sources.conn(*shard).await?;
-        let mut rows = query.start(conn, &explain, bound).await?;
-        while rows.next(conn).await? {
-            largest = std::cmp::max_by_key(largest, read_estimate(&rows), |e| e.rows());
-        }
-        check_end(&rows)?;
-    }
+    let step = shards.len().saturating_sub(1).max(1);
+    let explain = ShardQuery {
+        shards: &Vec::from_iter(shards.iter().copied().step_by(step)),
+        select: &ReadEstimate::explain_sql(query.select),
+        per_shard: &[],
+        order: &[],
+        time: None,
+        ..query
+    };
+    let mut all = Vec::new();
+    let reading = explain.read(sources, async |shard, plan| {
+        all.push((shard, read_estimate(plan)));
+        Ok(())
+    });
+    reading.await?;
+    let largest = all.into_iter().max_by_key(|(shard, e)| (e.rows(), *shard));
+    let mut largest = largest.map(|(_, estimate)| estimate).unwrap_or_default();
     largest.read = largest.read.saturating_mul(shards.len() as u64);
     Ok(largest)
 }
 
 /// Reads the estimate in the current row of an EXPLAIN result.
 fn read_estimate(plan: &RowStream) -> ReadEstimate {
-    let (columns, format) = (plan.columns(), RowFormat::Binary);
+    let columns = plan.columns();
     let cell = |name: &str| {
         let n = columns.iter().position(|c| c.name == name)?;
-        let value = RowShape { columns, format }.cell(plan.row(), n).ok()?;
+        let value = plan.cell(RowFormat::Binary, n).ok()?;
         Some(ParamRef::of_cell(&columns[n], value))
     };
     let text = |name: &str| match cell(name) {
@@ -94,12 +94,5 @@ fn read_estimate(plan: &RowStream) -> ReadEstimate {
         filters: text("Extra").contains("Using where"),
         is_typical: matches!(text("type"), "ALL" | "index" | "ref" | "const"),
         sorts: text("Extra").contains("Using filesort"),
-    }
-}
-
-fn check_end(rows: &RowStream) -> Result<(), ExecError> {
-    match rows.end() {
-        Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),
-        _ => Ok(()),
     }
 }

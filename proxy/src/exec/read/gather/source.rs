@@ -12,8 +12,10 @@ use crate::worker::Worker;
 use crate::worker::definition_cache::DefinitionKey;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
+use futures_util::future::try_join_all;
 use router::args::time_zone::SessionZone;
 use shard::{ACTIVE_ROLE, Begin, ServerConn, Settings};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -27,6 +29,10 @@ const HIDING_MODES: [&str; 7] = [
     "NO_FIELD_OPTIONS",
     "NO_TABLE_OPTIONS",
 ];
+
+const NO_CONNECTION: AvailabilityError = AvailabilityError::UnexpectedState {
+    what: "a source shard has no connection",
+};
 
 /// The shard connections from which a statement reads its rows.
 pub(in crate::exec) struct Sources<'s> {
@@ -287,66 +293,90 @@ impl<'s> Sources<'s> {
         &mut self,
         shard: ShardId,
     ) -> Result<&mut ServerConn, ExecError> {
-        if self.in_session {
-            self.check_interruption()?;
-            let branches = &self.branches;
-            if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
-                // The server would not report this error, because this shard holds no table locks.
-                return Err(WriteError::NotLocked.into());
-            }
-            let (worker, client, variables) = (self.worker, self.client, self.variables);
-            if self.writes {
-                self.branches
-                    .acquire(worker, client, shard, variables)
-                    .await?
-            } else {
-                let reads = self
-                    .branches
-                    .acquire_to_read(worker, client, shard, variables);
-                reads.await?
-            };
-            let (session, database) = (self.client.info.id, self.database());
-            self.branches
-                .follow_lock_waits(&self.worker.lock_waits, session);
-            let branch = self.branches.held_for(&client.statement.steps, shard)?;
-            let conn = branch.conn()?;
-            let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
-            conn.plan_session(settings, database);
-            if self.writes && self.worker.flavor.get().mariadb {
-                conn.plan_no_bulk(settings);
-            }
-            // Staged writes send absolute values, even if the statement's assignments are relative.
-            conn.plan_relative_updates(false);
-            return Ok(conn);
-        }
-        if !self.leases.iter().any(|(s, _)| *s == shard) {
-            self.lease(shard).await?;
-        }
-        let settings = self
-            .override_settings
-            .as_ref()
-            .unwrap_or(&self.settings)
-            .clone();
-        let conn = self.open(shard)?;
-        if !Rc::ptr_eq(&conn.settings, &settings) {
-            conn.use_session(&settings, None).await?;
-        }
-        Ok(conn)
+        self.acquire(&[shard]).await?;
+        self.server_conn(shard)
     }
 
-    /// Returns a connection that was acquired earlier.
-    fn open(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
-        if self.in_session {
-            return Ok(self.branches.held(shard)?.conn()?);
-        }
-        let lease = self.leases.iter_mut().find(|(s, _)| *s == shard);
-        match lease {
-            Some((_, lease)) => Ok(lease.conn()?),
-            None => {
-                let what = "a source shard has no connection";
-                Err(AvailabilityError::UnexpectedState { what }.into())
+    /// Returns the connections to distinct `shards`, in that order, for use in parallel.
+    pub(in crate::exec) async fn conns(
+        &mut self,
+        shards: &[ShardId],
+    ) -> Result<Vec<&mut ServerConn>, ExecError> {
+        self.acquire(shards).await?;
+        let mut leases: BTreeMap<_, _> = if self.in_session {
+            self.branches
+                .iter_mut()
+                .map(|b| (b.shard, &mut b.lease))
+                .collect()
+        } else {
+            self.leases
+                .iter_mut()
+                .map(|(s, l)| (*s, &mut l.0))
+                .collect()
+        };
+        let take = |shard| Ok(leases.remove(shard).ok_or(NO_CONNECTION)?.conn()?);
+        shards.iter().map(take).collect()
+    }
+
+    /// Acquires the connections of an optional read with a timeout, because all holders of pooled connections
+    /// may be waiting for one more. Returns false on failure.
+    pub(in crate::exec) async fn try_acquire(&mut self, shards: &[ShardId]) -> bool {
+        let wait = self.worker.shared.pool.probe_wait_ms.millis();
+        let acquired = tokio::time::timeout(wait, self.acquire(shards)).await;
+        matches!(acquired, Ok(Ok(())))
+    }
+
+    /// Acquires the connections to `shards`, and plans the settings of their next requests.
+    pub(in crate::exec) async fn acquire(&mut self, shards: &[ShardId]) -> Result<(), ExecError> {
+        let known = self.leases.len();
+        for &shard in shards {
+            if self.in_session {
+                self.acquire_branch(shard).await?;
+            } else if !self.leases.iter().any(|(s, _)| *s == shard) {
+                self.lease(shard).await?;
             }
         }
+        // The read views begin before the session's settings can change their isolation level.
+        let new = self.leases[known..].iter_mut();
+        try_join_all(new.map(|(_, lease)| async { lease.conn()?.confirm().await })).await?;
+        let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
+        for (_, lease) in self.leases.iter_mut().filter(|(s, _)| shards.contains(s)) {
+            lease.conn()?.plan_session(settings, None);
+        }
+        Ok(())
+    }
+
+    async fn acquire_branch(&mut self, shard: ShardId) -> Result<(), ExecError> {
+        self.check_interruption()?;
+        let branches = &self.branches;
+        if branches.locked().next().is_some() && branches.locked().all(|s| s != shard) {
+            // The server would not report this error, because this shard holds no table locks.
+            return Err(WriteError::NotLocked.into());
+        }
+        let (worker, client, variables) = (self.worker, self.client, self.variables);
+        if self.writes {
+            self.branches
+                .acquire(worker, client, shard, variables)
+                .await?
+        } else {
+            let reads = self
+                .branches
+                .acquire_to_read(worker, client, shard, variables);
+            reads.await?
+        };
+        let (session, database) = (self.client.info.id, self.database());
+        self.branches
+            .follow_lock_waits(&self.worker.lock_waits, session);
+        let branch = self.branches.held_for(&client.statement.steps, shard)?;
+        let conn = branch.conn()?;
+        let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
+        conn.plan_session(settings, database);
+        if self.writes && self.worker.flavor.get().mariadb {
+            conn.plan_no_bulk(settings);
+        }
+        // Staged writes send absolute values, even if the statement's assignments are relative.
+        conn.plan_relative_updates(false);
+        Ok(())
     }
 
     async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
@@ -371,7 +401,6 @@ impl<'s> Sources<'s> {
             };
             conn.plan_transaction(None, Some(begin), &[]);
         }
-        conn.confirm().await?;
         self.leases.push((shard, lease));
         Ok(())
     }
@@ -402,6 +431,10 @@ impl<'s> Sources<'s> {
 
 impl ServerConns for Sources<'_> {
     fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
-        self.open(shard)
+        if self.in_session {
+            return Ok(self.branches.held(shard)?.conn()?);
+        }
+        let lease = self.leases.iter_mut().find(|(s, _)| *s == shard);
+        Ok(lease.ok_or(NO_CONNECTION)?.1.conn()?)
     }
 }

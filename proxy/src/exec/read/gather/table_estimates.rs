@@ -53,11 +53,8 @@ async fn of_table(
 ) -> Result<RowEstimate, ExecError> {
     let mut rows_of = async |read: &TableRead<'_>, is_filtered: bool| {
         let (select, params) = read.estimate_select(is_filtered);
-        let query = ShardQuery {
-            shards: &read.shards,
-            ..ShardQuery::plain(&select, &params)
-        };
-        Ok::<_, ExecError>(estimate(sources, (query, run.bound)).await?.rows())
+        let query = ShardQuery::new(&read.shards, &select).with_params(&params, run.bound);
+        Ok::<_, ExecError>(estimate(sources, query).await?.rows())
     };
     let mut out = RowEstimate::default();
     for (n, fetch) in table.fetches.iter().enumerate() {

@@ -3,17 +3,13 @@
 use super::connection::GatherConn;
 use super::exact_definition;
 use super::exact_definition::InexactDdl;
-use super::key_order::KeyOrderMerge;
-use super::pushdown_error::is_expression_error;
 use super::shard_query::ShardQuery;
 use super::source::Sources;
-use crate::exec::backend::bound_statement::BoundStatement;
-use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::session::ExecError;
 use crate::session::multi_step::Steps;
 use crate::worker::Worker;
 use catalog::{ShardId, TableName};
-use errors::{AvailabilityError, ReadError};
+use errors::ReadError;
 use router::Refusal;
 use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition};
 use router::plan::select::gather::full_text::RELEVANCE_COLUMN;
@@ -22,14 +18,11 @@ use schema::staging::{StagingMode, staging_table};
 use schema::temp_table::{
     TempTableDefinition, ViewColumns, temp_table_for_table, temp_table_for_view,
 };
-use shard::{Batch, ServerConn, ShardError, StreamEnd};
-use sql::Flavor;
+use shard::{ServerConn, ShardError};
 use std::time::Duration;
 
-/// ER_BAD_FIELD_ERROR.
-const UNKNOWN_COLUMN: u16 = 1054;
-
 /// The row and byte limits of a gather, and the amounts used so far.
+#[derive(Clone, Copy)]
 pub(super) struct Budget {
     bytes_max: usize,
     rows_max: u64,
@@ -96,9 +89,7 @@ pub(super) async fn create_tables(
         // The scale of a division in a view depends on a session setting.
         sources.use_session_settings(table.is_view);
         if let Some(staged) = staged.filter(|s| s.changes(name)) {
-            let create = read_table_ddl(sources, *first, name).await?;
-            let target = target_definition((&create, flavor), name, staged)?;
-            gather.create(name, &target.columns, &target.create).await?;
+            let target = create_target(sources, gather, *first, name, staged).await?;
             targets.push((name.clone(), target));
         } else {
             let mut shadow = read_only_definition(sources, *first, table).await?;
@@ -124,33 +115,28 @@ fn temp_table_error(name: &TableName, why: impl ToString) -> ExecError {
     Refusal::from(ReadError::GatherDefinition { table, why }).into()
 }
 
-/// Derives the temporary table definition for a table that the statement modifies.
-pub(in crate::exec) fn target_definition(
-    create: (&str, Flavor),
+/// Creates the temporary table for a table that the statement modifies, from its definition on `shard`.
+pub(in crate::exec) async fn create_target(
+    sources: &mut Sources<'_>,
+    gather: &mut GatherConn,
+    shard: ShardId,
     name: &TableName,
     staged: &StagedWrite,
 ) -> Result<StagingDefinition, ExecError> {
+    let mut create = sources.definition(shard, name).await?;
+    if schema::exact_definition::may_be_inexact(&create) {
+        create = exact_ddl(sources, shard, name, &create).await?;
+    }
     let change = match staged.effect {
         StagedEffect::Changed if staged.row_by_row.is_some() => StagingMode::UpdateRowByRow,
         StagedEffect::Changed => StagingMode::Update,
         StagedEffect::Added(_) => StagingMode::Insert,
     };
-    staging_table(create, &name.database, &name.table, change)
-        .map_err(|why| temp_table_error(name, why))
-}
-
-/// Returns a table's CREATE TABLE statement, including characters that SHOW CREATE TABLE cannot show.
-pub(in crate::exec) async fn read_table_ddl(
-    sources: &mut Sources<'_>,
-    shard: ShardId,
-    name: &TableName,
-) -> Result<String, ExecError> {
-    let shown = sources.definition(shard, name).await?;
-    if schema::exact_definition::may_be_inexact(&shown) {
-        exact_ddl(sources, shard, name, &shown).await
-    } else {
-        Ok(shown)
-    }
+    let flavor = sources.worker.flavor.get();
+    let target = staging_table((&create, flavor), &name.database, &name.table, change)
+        .map_err(|why| temp_table_error(name, why))?;
+    gather.create(name, &target.columns, &target.create).await?;
+    Ok(target)
 }
 
 /// Returns the exact CREATE TABLE statement of a table for which SHOW CREATE TABLE returned `shown`.
@@ -259,117 +245,21 @@ async fn read_only_definition(
 pub(super) async fn copy_from_shards(
     sources: &mut Sources<'_>,
     gather: &mut GatherConn,
-    batch: Batch,
-    (query, bound): (ShardQuery<'_>, Option<&BoundStatement<'_>>),
+    table: &TableName,
+    query: ShardQuery<'_>,
     budget: &mut Budget,
 ) -> Result<u32, ExecError> {
-    let (mut streams, profile) = (Streams::default(), &sources.client.statement.profile);
-    let (profiled, before) = (
-        profile.enter("fetch", query.select),
-        (budget.rows, budget.bytes),
-    );
-    // Acquire all connections first, so that a failure does not leave queries running on other shards.
-    for &shard in query.shards {
-        sources.conn(shard).await?;
-    }
-    let work = async {
-        for &shard in query.shards {
-            let conn = sources.conn(shard).await?;
-            if let Some(time) = query.time {
-                conn.plan_clock(time);
-            }
-            let per_shard = query.per_shard.iter().find(|(of, _)| *of == shard);
-            let select = per_shard.map_or(query.select, |(_, select)| select);
-            let stream = query.start(conn, select, bound).await?;
-            streams.add(shard, stream);
-        }
-        copy(sources, (&mut streams, query.order), gather, batch, budget).await
-    };
-    let copied: Result<(), ExecError> = work.await;
-    profile.leave(
-        profiled,
-        query.shards,
-        (budget.rows - before.0, budget.bytes - before.1),
-    );
-    let copied = copied.map_err(|error| map_schema_mismatch(sources.worker, &streams, error));
-    if copied.is_err() && sources.uses_session_conns() {
-        // A transaction survives a statement error, so no response may stay pending on its connections.
-        for n in 0..streams.len() {
-            streams.drain(n, sources).await?;
-        }
-        // The copy can be retried after some errors, but not if another shard has reported a deadlock.
-        let mut errors = (0..streams.len()).filter_map(|n| match streams.get(n).1.end() {
-            Some(StreamEnd::Err(err)) => Some(ExecError::Server(err.clone())),
-            _ => None,
-        });
-        let may_be_replaced = |error: &ExecError| {
-            !matches!(error, ExecError::Server(_)) || is_expression_error(error)
-        };
-        if copied.as_ref().is_err_and(may_be_replaced)
-            && let Some(worse) = errors.find(|e| !is_expression_error(e))
-        {
-            return Err(worse);
-        }
-    }
-    copied?;
-    Ok(streams.warnings())
-}
-
-/// Turns an unknown-column error into a schema mismatch. The column list comes from the first shard, not from
-/// the client, so a shard that lacks a column has not applied an ALTER TABLE yet.
-fn map_schema_mismatch(worker: &Worker, streams: &Streams, error: ExecError) -> ExecError {
-    let is_ours = |text: &str| text.ends_with("in 'SELECT'") || text.ends_with("in 'field list'");
-    match &error {
-        ExecError::Server(err) if err.code == UNKNOWN_COLUMN && is_ours(&err.message) => {}
-        _ => return error,
-    }
-    let failed = |n: &usize| matches!(streams.get(*n).1.end(), Some(StreamEnd::Err(_)));
-    let Some(n) = (0..streams.len()).find(failed) else {
-        return error;
-    };
-    let shard = worker.catalog().shard_name(streams.get(n).0).to_string();
-    AvailabilityError::SchemaMismatch { shard }.into()
-}
-
-async fn copy(
-    sources: &mut Sources<'_>,
-    streams: (&mut Streams, &[usize]),
-    gather: &mut GatherConn,
-    mut batch: Batch,
-    budget: &mut Budget,
-) -> Result<(), ExecError> {
-    let copied = insert_rows(sources, streams, gather, &mut batch, budget).await;
-    // Even after an error, no response may stay pending on a connection that is reused.
-    let finished = batch.finish(gather.conn()?).await;
-    // A server holds megabytes for a prepared statement with this many parameters.
-    batch.close(gather.conn()?);
-    copied?;
-    finished?;
-    Ok(())
-}
-
-async fn insert_rows(
-    sources: &mut Sources<'_>,
-    (streams, order): (&mut Streams, &[usize]),
-    gather: &mut GatherConn,
-    batch: &mut Batch,
-    budget: &mut Budget,
-) -> Result<(), ExecError> {
-    let mut merge = KeyOrderMerge::new(order, streams);
-    while let Some(n) = merge.next(streams, sources).await? {
-        let (shard, stream) = streams.get(n);
-        let row = stream.row();
-        budget.spend(row.len())?;
-        if let Err(e) = batch.add(stream.columns(), row) {
-            return Err(sources.server_conn(shard)?.broken(e).into());
-        }
-        if let Some(why) = batch.inexact() {
-            return Err(ReadError::InexactJson { why }.into());
-        }
-        if batch.may_be_full() && batch.is_full_for(gather.conn()?).await? {
-            sources.check_interruption()?;
-            batch.send(gather.conn()?).await?;
-        }
-    }
-    Ok(batch.send(gather.conn()?).await?)
+    let statement = &sources.client.statement;
+    let profiled = statement.profile.enter("fetch", query.select);
+    let before = *budget;
+    let mut sink = gather.sink(table, &statement.steps)?;
+    let copying = query.read(sources, async |_, rows| {
+        budget.spend(rows.row().len())?;
+        sink.copy_row(rows).await
+    });
+    let copied = copying.await;
+    let warnings = sink.finish(copied).await;
+    let size = (budget.rows - before.rows, budget.bytes - before.bytes);
+    statement.profile.leave(profiled, query.shards, size);
+    warnings
 }
