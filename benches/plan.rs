@@ -69,7 +69,7 @@ fn bench(c: &mut Criterion) {
                 text,
                 tokens,
                 mode,
-                strings: router::args::StringEncoding::Utf8mb4,
+                strings: router::bind::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
                 context: Default::default(),

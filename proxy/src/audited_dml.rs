@@ -70,7 +70,7 @@ fn tables_of(catalog: &Catalog, planned: &PlannedStatement) -> BTreeSet<TableNam
     let named = planned.tables.iter().chain(&planned.routines.objects);
     let mut all = BTreeSet::new();
     for table in named.filter_map(|name| catalog.tables.get(name)) {
-        let behind = router::views::read_by(catalog, table);
+        let behind = router::analyze::views::read_by(catalog, table);
         all.extend(behind.iter().chain([table]).map(|t| t.name.clone()));
     }
     all

@@ -8,10 +8,10 @@ use crate::reader_accounts::Readers;
 use crate::resharded_tables::{ReshardState, ReshardedTables};
 use catalog::{Catalog, ShardId, Table, TableName};
 use peers::call::TableBits;
-use router::args::text_keys::TextKeyCache;
+use router::analyze::routine::StoredWrites;
+use router::bind::args::text_keys::TextKeyCache;
+use router::parse::statement_flags::StoredCalls;
 use router::plan::select::strategy::Strategies;
-use router::routine::StoredWrites;
-use router::stored_function::StoredCalls;
 use router::{
     IdentifierSet, Local, Offset, Ordinals, Plan, PlanContext, PlannedStatement, ReadDependencies,
     is_commutative_update,

@@ -1,8 +1,8 @@
 //! The row estimates that the shards gave for one plan. They affect only its speed, so they are reused for
 //! executions with other values, until they expire or turn out too low.
 
-use router::plan::select::gather::estimate::ReadEstimate;
-use router::plan::select::gather::schedule::EstimateKey;
+use router::bind::gather::estimate::ReadEstimate;
+use router::bind::gather::schedule::EstimateKey;
 use std::cell::{RefCell, RefMut};
 use std::time::{Duration, Instant};
 

@@ -4,7 +4,7 @@ use crate::catalog_diff::changed_tables;
 use catalog::reshard::named_locks;
 use catalog::{Catalog, Job, JobId, Reshard, Table, TableName, Tables};
 use router::IdentifierSet;
-use router::views::Views;
+use router::analyze::views::Views;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

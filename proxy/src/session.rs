@@ -158,7 +158,8 @@ impl Session {
 
     /// Sets the current database.
     pub(crate) fn use_database(&mut self, name: &str) -> Result<(), ExecError> {
-        let is_virtual = router::virtual_tables::is_own(&self.worker.catalog(), name);
+        let is_virtual =
+            router::analyze::system_tables::virtual_tables::is_own(&self.worker.catalog(), name);
         if is_virtual && self.branches.iter().next().is_some() {
             let database = VIRTUAL_DATABASE;
             return Err(NameError::VirtualDatabasePinned { database }.into());

@@ -1,4 +1,4 @@
-//! Semantic analysis of a statement: its queries and query blocks, the tables they use, the constraints on
+//! Phase 2: analyzes a statement's queries and query blocks, the tables they use, the constraints on
 //! sharding keys, and whether the results of several shards can be concatenated.
 //!
 //! One analysis serves all planning for the statement. Syntax that the parser is known to misparse yields no
@@ -11,6 +11,8 @@ mod colocation;
 pub mod column_origin;
 pub mod comparison;
 pub(crate) mod condition;
+pub(crate) mod context;
+pub mod create_select;
 mod derived_keys;
 pub mod distinct_pushdown;
 pub mod dml;
@@ -30,16 +32,26 @@ mod mixed_types;
 mod name_resolution;
 pub mod outline_text;
 pub mod predicate_pushdown;
+pub mod privileges;
+pub mod read_dependencies;
 mod relation;
+pub mod routine;
 pub mod scope;
 mod select_list_and_dml;
 pub mod semi_join;
 pub mod shard_local;
+pub mod stored_code;
+pub mod stored_function;
+pub mod stored_locks;
 mod subquery;
 pub(crate) mod subquery_join;
+pub mod system_tables;
+pub mod table_references;
 pub mod unknown_call;
+pub mod views;
 mod windows;
 
+use self::context::PlanContext;
 use crate::Refusal;
 use crate::analyze::block::{Block, Body, Query, QueryId, QueryPosition};
 use crate::analyze::builder::Builder;
@@ -47,7 +59,6 @@ use crate::analyze::calls::Call;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::key_constraints::KeyConstraints;
 use crate::analyze::shard_local::ShardLocal;
-use crate::plan::PlanContext;
 use catalog::{Placement, TableId};
 use errors::{Obstacle, ReadError};
 use sql::lexer::Token;

@@ -1,43 +1,46 @@
-//! Builds the plan of a statement.
-//!
-//! A plan is built once per digest and cached; it is both what runs and what EXPLAIN SHARD prints. Where the
-//! shards depend on the values of an execution, [`QueryPlan::route`] and [`InsertPlan::route`] bind the
-//! values and turn the plan into an [`Operator`].
+//! Phase 3: builds the plan of a statement, once per digest. A plan knows where the statement's values are,
+//! but not what they are.
 
+pub mod accounts;
+pub mod cache;
 pub mod ddl;
 pub mod dml;
-pub mod explain;
+pub mod global_keys;
 pub mod locking;
-mod query_plan;
+pub(crate) mod query_plan;
 pub mod routing;
 pub mod select;
-pub(crate) mod utility;
+pub mod utility;
 
 use self::ddl::DdlPlan;
+use self::dml::view_dml::changed_through;
 use self::routing::routine_call::CalledRoutines;
 use crate::Refusal;
-use crate::account_tables;
+use crate::analyze::context::PlanContext;
+use crate::analyze::privileges::{self, RequiredPrivileges};
+use crate::analyze::routine::StoredWrites;
 use crate::analyze::scope::internal_database_in;
-use crate::privileges::{self, RequiredPrivileges};
-use crate::routine::StoredWrites;
-use crate::statement_flags::{StatementFlags, is_word};
-use crate::stored_function::StoredCalls;
-use crate::table_references::{ReferencedTables, referenced_tables};
-use crate::{limits, server_tables, stored_code, undo_trigger_filter, virtual_tables};
+use crate::analyze::stored_code;
+use crate::analyze::system_tables::{
+    account_tables, server_tables, undo_trigger_filter, virtual_tables,
+};
+use crate::analyze::table_references::{ReferencedTables, referenced_tables};
+use crate::analyze::views::is_cross_shard_view;
+use crate::parse::limits;
+use crate::parse::statement_flags::{StatementFlags, StoredCalls, has_currval};
+use crate::parse::tokens::is_word;
 use catalog::definition::ROW_ID;
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
-use catalog::{Catalog, SameName, ShardId, Table, TableName};
+use catalog::{SameName, ShardId, Table, TableName};
 use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
 use smallvec::SmallVec;
 use sql::budget::{self, BudgetExceeded};
 use sql::user_variable::user_variable_name;
-use sql::{Flavor, LexMode, Lexed, Op, Statement, Token, TokenKind};
+use sql::{Lexed, Op, Statement, Token, TokenKind};
 use std::sync::Arc;
 
-pub use dml::insert::{InsertPlan, InsertRoute, RowIds};
-pub use query_plan::{
-    Access, KeyedTable, Operator, Pin, QueryPlan, RouteContext, SessionFacts, Shards, Target,
-};
+pub use dml::insert::InsertPlan;
+pub use query_plan::{Access, KeyedTable, Pin, QueryPlan, Shards, Target};
 pub use routing::temporary_tables::TemporaryPlan;
 pub use utility::local::Local;
 pub use utility::show::shard_of_table;
@@ -139,21 +142,6 @@ pub struct PlannedStatement {
     pub statement: Statement,
 }
 
-/// The context in which a statement is planned.
-#[derive(Debug, Clone, Copy)]
-pub struct PlanContext<'a> {
-    /// The catalog snapshot.
-    pub catalog: &'a Catalog,
-    /// The current database, as set on the shards.
-    pub database: Option<&'a str>,
-    /// The current database is the virtual database `shardwright`, which no shard has.
-    pub in_virtual_database: bool,
-    /// The lexer settings of the session.
-    pub mode: LexMode,
-    /// The server flavor of the shards.
-    pub flavor: Flavor,
-}
-
 impl PlannedStatement {
     /// Classifies and plans one statement.
     pub fn of(ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) -> Self {
@@ -245,13 +233,12 @@ impl PlannedStatement {
             && !flags.stored_code
             && !StatementFlags::of(text, tokens).last_insert_id;
         let given_ids = is_for_ids_alone.then(|| dml::insert::ExplicitIds::of(&statement, names));
-        let view = crate::views::changed_through(planner, &statement);
+        let view = changed_through(planner, &statement);
         let only_reads = matches!(
             (&statement, &view),
             (Statement::Update | Statement::Delete, Ok(None))
         );
-        let is_read =
-            |t: &&Arc<Table>| only_reads && crate::views::is_cross_shard_view(ctx.catalog, t);
+        let is_read = |t: &&Arc<Table>| only_reads && is_cross_shard_view(ctx.catalog, t);
         let read_views = names.tables.iter().filter(is_read);
         let is_routed_call =
             matches!(&plan, Plan::Query(f) if matches!(f.target, Target::Routine(_)));
@@ -300,8 +287,7 @@ fn statement_flags(
     flags.stored_calls = calls;
     flags.clock |= calls != StoredCalls::Unknown;
     flags.non_deterministic |= calls == StoredCalls::GatherOnly;
-    flags.last_value |=
-        ctx.mode.oracle_grammar && crate::statement_flags::has_currval(text, tokens);
+    flags.last_value |= ctx.mode.oracle_grammar && has_currval(text, tokens);
     if ctx.in_virtual_database {
         // DATABASE() would return a different value on the shard connection.
         flags.session_values |= virtual_tables::reads_current_database(text, tokens);

@@ -100,7 +100,7 @@ fn routing_a_cached_plan_does_not_allocate() {
                 text,
                 tokens: &lexed.tokens,
                 mode,
-                strings: router::args::StringEncoding::Utf8mb4,
+                strings: router::bind::args::StringEncoding::Utf8mb4,
                 params: &[],
                 text_keys: &text_keys,
                 context: Default::default(),

@@ -11,9 +11,9 @@ use catalog::*;
 use router::analyze::Analysis;
 use router::analyze::block::BlockKind;
 use router::analyze::outline_text::outline_text;
-use router::args::{Args, ParamRef};
-use router::plan::explain::explain_tree;
-use router::{PlanContext, PlannedStatement, RouteContext, SessionFacts};
+use router::bind::args::ParamRef;
+use router::bind::explain::explain_tree;
+use router::{Args, PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 use std::fmt::Write;
 
@@ -248,12 +248,12 @@ fn show(catalog: &Catalog, sql: &str) -> String {
         text: sql.as_bytes(),
         tokens: &l.tokens,
         mode,
-        strings: router::args::StringEncoding::Utf8mb4,
+        strings: router::bind::args::StringEncoding::Utf8mb4,
         params: &params,
         text_keys: &Default::default(),
         // 2026-03-15 12:00:00 UTC on MySQL, in a session two hours east of UTC.
-        context: router::args::ValueContext {
-            zone: router::args::time_zone::SessionZone::parse("+02:00"),
+        context: router::bind::args::ValueContext {
+            zone: router::bind::args::time_zone::SessionZone::parse("+02:00"),
             mariadb: Some(false),
             now_s: Some(1_773_576_000),
         },

@@ -1,6 +1,7 @@
-//! The large crates have no import cycles, between files or between directories.
+//! The large crates have no import cycles, between files or between directories, and the router's phases
+//! import only earlier ones.
 
-use crate::source::sources;
+use crate::source::{Source, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A module's path within the crate.
@@ -83,17 +84,80 @@ fn module(path: &str) -> Module {
     path.split('/').map(String::from).collect()
 }
 
+/// The code of each module under `dir`, without its inline tests.
+fn modules(sources: &[Source], dir: &str) -> BTreeMap<Module, String> {
+    let mut files = BTreeMap::new();
+    for source in sources {
+        if let Ok(path) = source.path.with_extension("").strip_prefix(dir) {
+            let code = source.code.split("mod tests {").next().unwrap().to_string();
+            files.insert(module(&path.to_string_lossy()), code);
+        }
+    }
+    files
+}
+
+/// The router's phases, in order.
+const PHASES: [&str; 4] = ["parse", "analyze", "plan", "bind"];
+
+/// Lists the files that are in no phase, and the paths that lead to a later phase. The crate root re-exports
+/// items of every phase, so only its own `Refusal` may be taken from it.
+fn phase_violations(files: &BTreeMap<Module, String>) -> Vec<String> {
+    let phase = |module: &Module| {
+        PHASES
+            .iter()
+            .position(|p| module.first().is_some_and(|m| m == p))
+    };
+    let mut out = Vec::new();
+    for (module, code) in files {
+        let file = module.join("/");
+        if file == "lib" || file.ends_with("/tests") {
+            continue;
+        }
+        let Some(own) = phase(module) else {
+            out.push(format!("{file} is in no phase"));
+            continue;
+        };
+        for path in paths(code) {
+            let is_allowed = match phase(&resolve(&path, module, files)) {
+                Some(used) => used <= own,
+                None => path.starts_with("crate::Refusal"),
+            };
+            if !is_allowed {
+                out.push(format!("{file} uses {path}"));
+            }
+        }
+    }
+    out
+}
+
+#[test]
+fn the_phases_of_the_router_import_only_earlier_ones() {
+    let files = modules(&sources(), "router/src");
+    assert!(PHASES.iter().all(|p| files.contains_key(&module(p))));
+    assert_eq!(phase_violations(&files), Vec::<String>::new());
+}
+
+#[test]
+fn planted_phase_violations_are_found() {
+    let files = [
+        ("bind", "use crate::{Refusal, plan::Plan};"),
+        ("loose", ""),
+        ("plan", "use crate::Args; impl super::bind::Operator {}"),
+    ];
+    let files = files.map(|(path, code)| (module(path), code.to_string()));
+    let expected = [
+        "loose is in no phase",
+        "plan uses crate::Args",
+        "plan uses super::bind::Operator",
+    ];
+    assert_eq!(phase_violations(&files.into()), expected);
+}
+
 #[test]
 fn the_large_crates_have_no_import_cycle() {
     let sources = sources();
     for dir in ["proxy/src", "rebalance/src", "admin/control/src"] {
-        let mut files = BTreeMap::new();
-        for source in &sources {
-            if let Ok(path) = source.path.with_extension("").strip_prefix(dir) {
-                let code = source.code.split("mod tests").next().unwrap().to_string();
-                files.insert(module(&path.to_string_lossy()), code);
-            }
-        }
+        let files = modules(&sources, dir);
         assert!(imports(&files, 1).values().flatten().count() > 10, "{dir}");
         assert_eq!(find_cycle(imports(&files, 1)), None, "directories of {dir}");
         assert_eq!(

@@ -3,7 +3,7 @@
 use admin_types::job::JobRequest;
 use catalog::reshard::{ReshardLimits, ReshardStep};
 use catalog::{Catalog, Command, Job, JobId, JobTransition, Rejected, Reshard};
-use router::plan::ddl::create_select::is_filling;
+use router::analyze::create_select::is_filling;
 
 /// Returns the command that applies `request` to an unfinished job of any type.
 pub(crate) fn command(

@@ -104,7 +104,7 @@ impl ClientState {
                 }
                 .into());
             }
-            router::accounts::protect_superuser(&catalog, &privileges, key)?;
+            router::plan::accounts::protect_superuser(&catalog, &privileges, key)?;
         }
         Ok(Definer {
             user: key.to_string(),

@@ -201,7 +201,7 @@ fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(
     {
         return Err(Some(database_access_denied(user, database)));
     }
-    if router::scope::database_exists(&catalog, database) {
+    if router::analyze::scope::database_exists(&catalog, database) {
         return Ok(());
     }
     Err(Some(ClientError::unknown_database(database)))

@@ -130,7 +130,7 @@ pub(crate) fn may_use(catalog: &Catalog, grants: &Grants, database: &str) -> boo
     // Every user may use the virtual database, and sees their own rows there.
     grants.may_use(database)
         || database.eq_ignore_ascii_case("information_schema")
-        || router::virtual_tables::is_own(catalog, database)
+        || router::analyze::system_tables::virtual_tables::is_own(catalog, database)
 }
 
 /// Builds the error for a database in which the user has no privilege.

@@ -9,7 +9,7 @@ use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
 use router::Refusal;
-use router::parameter_types::takes_values;
+use router::bind::parameter_types::takes_values;
 use sql::Lexed;
 use std::cell::{Cell, RefCell};
 use wire::cached_columns::SentColumns;

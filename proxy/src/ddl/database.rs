@@ -21,8 +21,8 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
-        let is_own = router::scope::is_reserved_database(name)
-            || router::virtual_tables::is_own(&catalog, name);
+        let is_own = router::analyze::scope::is_reserved_database(name)
+            || router::analyze::system_tables::virtual_tables::is_own(&catalog, name);
         if is_own || catalog.databases.contains_key(name) {
             let database = name.to_string();
             let exists = NameError::DatabaseExists { database };
@@ -98,7 +98,7 @@ impl DdlExecutor<'_> {
         if_exists: bool,
     ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
-        if router::scope::is_system_schema(name) {
+        if router::analyze::scope::is_system_schema(name) {
             let database = name.to_string();
             return Err(PrivilegeError::SystemDatabase { database }.into());
         }

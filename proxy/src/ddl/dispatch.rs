@@ -15,9 +15,9 @@ use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
+use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::analyze::unknown_call::stored_calls;
 use router::plan::Pin;
-use router::table_references::{CommonPlacement, referenced_tables};
 use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::PartitionAction;
@@ -94,7 +94,7 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     s.client.ddl.origin = Some(Box::new(origin));
     let mut tokens = run.lexed.tokens.iter();
     s.client.ddl.has_nowait =
-        tokens.any(|token| router::statement_flags::is_word(run.text, *token, b"NOWAIT"));
+        tokens.any(|token| router::parse::tokens::is_word(run.text, *token, b"NOWAIT"));
     s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
         s.put_ok(OkPacket::default(), run.more);
@@ -246,7 +246,11 @@ async fn temporary_table(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Exec
     let database = s.client.database.name();
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
     let owner = default_shard(s, run.catalog)?;
-    router::stored_locks::check_temporary(run.catalog, database, (run.text, &run.lexed.tokens))?;
+    router::analyze::stored_locks::check_temporary(
+        run.catalog,
+        database,
+        (run.text, &run.lexed.tokens),
+    )?;
     match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => {}
         CommonPlacement::OneShard(shard) if shard == owner => {}

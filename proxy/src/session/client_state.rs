@@ -16,8 +16,8 @@ use crate::users::LoginUser;
 use crate::worker::Worker;
 use catalog::{Catalog, ReadPreference};
 use errors::ClientError;
-use router::args::ParamRef;
-use router::args::text_keys::TextKeyCache;
+use router::bind::args::ParamRef;
+use router::bind::args::text_keys::TextKeyCache;
 use router::{Args, PlanContext};
 use shard::ConnClass;
 use stats::trace::TraceContext;
@@ -174,7 +174,7 @@ impl ClientState {
         let catalog = worker.catalog();
         let name = &*sql::name_case::stored_name(name, catalog.lower_case_names);
         self.authorize_database(&catalog, name)?;
-        if !router::scope::database_exists(&catalog, name) {
+        if !router::analyze::scope::database_exists(&catalog, name) {
             return Err(ClientError::unknown_database(name).into());
         }
         self.database = CurrentDatabase::of(worker, &catalog, name);

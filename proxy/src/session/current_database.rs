@@ -17,7 +17,7 @@ impl CurrentDatabase {
     /// Creates the value for an existing database.
     pub(crate) fn of(worker: &Worker, catalog: &Catalog, name: &str) -> Self {
         let name = worker.database_name(name);
-        let is_virtual = router::virtual_tables::is_own(catalog, &name);
+        let is_virtual = router::analyze::system_tables::virtual_tables::is_own(catalog, &name);
         Self {
             on_servers: (!is_virtual).then(|| name.clone()),
             name: Some(name),

@@ -2,8 +2,8 @@
 
 use crate::worker::Worker;
 use errors::SettingError;
-use router::args::time_zone::SessionZone;
-use router::args::{StringEncoding, ValueContext};
+use router::bind::args::time_zone::SessionZone;
+use router::bind::args::{StringEncoding, ValueContext};
 use shard::Settings;
 use sql::{LexMode, NonAscii};
 use std::rc::Rc;

@@ -11,8 +11,8 @@ use crate::worker::Worker;
 use catalog::{Catalog, ShardId, Table, TableName};
 use errors::TransactionError;
 use router::IdentifierSet;
+use router::analyze::routine::{StoredProgram, StoredWrites};
 use router::plan::ddl::steps::shards_of;
-use router::routine::{StoredProgram, StoredWrites};
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 

@@ -7,7 +7,7 @@ use crate::exec::backend::leased;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
-use router::trigger_guard::strip_bytes;
+use router::parse::trigger_guard::strip_bytes;
 use shard::{ServerConn, ShardError};
 use wire::framer::Expect;
 use wire::resultset::ResultSet;

@@ -9,7 +9,7 @@ use crate::exec::backend::request::Request;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecResult, Outcome, Session};
 use catalog::ShardId;
-use router::listing;
+use router::plan::utility::listing;
 use sql::cursor::Cursor;
 
 /// Runs the statement on `shard` with an added visibility filter.

@@ -4,7 +4,7 @@ use crate::exec::Run;
 use crate::session::diagnostics::fetch;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::ReadError;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use sql::show::Diagnostics as DiagnosticsKind;
 use wire::column::ResultColumn;
 use wire::framer::Expect;

@@ -4,7 +4,7 @@ use crate::exec::Run;
 use crate::session::{ExecResult, Session};
 use catalog::global_index::{IndexState, Uniqueness};
 use errors::ClientError;
-use router::plan::explain::placement_text;
+use router::bind::explain::placement_text;
 use wire::resultset::ResultSet;
 
 /// Lists the unique keys that have or need a global index, in one database or in all that the user may see.

@@ -6,7 +6,7 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, Privilege, UserName};
 use errors::PrivilegeError;
-use router::accounts::{account_name, chosen_roles, show_grants};
+use router::plan::accounts::{account_name, chosen_roles, show_grants};
 use sql::account::{NamedUser, RoleChoice};
 use wire::resultset::ResultSet;
 

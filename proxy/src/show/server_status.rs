@@ -9,7 +9,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
-use router::listing;
+use router::plan::utility::listing;
 use shard::ShardError;
 use shard::commands::status::{Scope, StatusVariables};
 use sql::cursor::Cursor;

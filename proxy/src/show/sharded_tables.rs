@@ -2,7 +2,7 @@
 
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
-use router::plan::explain::placement_text;
+use router::bind::explain::placement_text;
 use wire::resultset::ResultSet;
 
 /// Lists the tables in the catalog that the user may see, with their placement.

@@ -2,8 +2,7 @@
 //! cheaper plan.
 
 use catalog::{Catalog, Placement, Table, TableName};
-use router::plan::PlanContext;
-use router::{Plan, PlannedStatement, RouteContext};
+use router::{Plan, PlanContext, PlannedStatement, RouteContext};
 use schema::global_index::check_indexed_keys;
 use schema::hypothetical::{PlanCost, sharded_by};
 use sql::Lexed;

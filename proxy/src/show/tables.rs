@@ -9,7 +9,7 @@ use catalog::global_index::is_index_table;
 use catalog::{ShardId, TableName};
 use errors::{Cause, ReadError};
 use router::ListPlan;
-use router::table_sizes::{SIZE_COLUMNS, SizedObject};
+use router::analyze::system_tables::table_sizes::{SIZE_COLUMNS, SizedObject};
 use std::collections::BTreeMap;
 use txn::undo::is_undo_trigger;
 use wire::resultset::ResultSet;
@@ -80,7 +80,7 @@ async fn filter_and_send(
     });
     if list.of_triggers {
         for value in set.rows.iter_mut().flatten().flatten() {
-            *value = router::trigger_guard::strip(value);
+            *value = router::parse::trigger_guard::strip(value);
         }
     }
     if let Some(database) = &list.sizes_of {

@@ -6,8 +6,8 @@ use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::system::virtual_tables::columns;
 use crate::session::{ExecResult, Session};
 use catalog::user::VIRTUAL_DATABASE;
-use router::listing::{filtered, row};
-use router::virtual_tables::{VirtualListing, VirtualTable};
+use router::analyze::system_tables::virtual_tables::{VirtualListing, VirtualTable};
+use router::plan::utility::listing::{filtered, row};
 use sql::cursor::Cursor;
 use sql::ident::quote_string;
 

@@ -12,7 +12,7 @@ use crate::session::prepared_statements::{PreparedText, TextLocation};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::PrepareError;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use router::{Plan, PlannedStatement, Refusal, Target};
 use shard::ServerConn;
 use sql::cursor::Cursor;

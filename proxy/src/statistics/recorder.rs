@@ -6,7 +6,7 @@ use crate::cached_plan::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
 use catalog::{Catalog, GroupId, PartitionId, ShardId};
-use router::plan::routing::partitions::UsedPartitions;
+use router::bind::partitions::UsedPartitions;
 use router::{Local, Plan};
 use smallvec::SmallVec;
 use stats::audit::AuditEvent;

@@ -6,7 +6,7 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use catalog::{SameName, TableName};
 use router::IdentifierSet;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use sql::ddl::{AlterAction, Ddl};
 use sql::set::Set;
 use sql::{Flavor, LexMode, Lexed, ObjectName, Statement, classify};

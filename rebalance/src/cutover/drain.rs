@@ -5,7 +5,7 @@ use crate::server::connections::Servers;
 use catalog::TableName;
 use catalog::reshard::claims_on;
 use peers::{BarrierError, BarrierTarget, BarrierTimeouts, Peers};
-use router::views::Views;
+use router::analyze::views::Views;
 use tokio::time::Instant;
 
 /// Waits until every proxy has reached `epoch` and no statement on the tables that was planned earlier is

@@ -9,7 +9,7 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::SameName;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use shard::ServerConn;
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};

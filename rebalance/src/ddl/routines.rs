@@ -5,7 +5,7 @@ use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Command, Placement, TableName};
-use router::routine::{RoutineObstacle, routing};
+use router::analyze::routine::{RoutineObstacle, routing};
 use schema::dependents::{SearchScope, TableDistribution, dependents};
 use schema::routine::{RoutineSync, lock};
 

@@ -3,7 +3,7 @@
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use catalog::TableName;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use schema::foreign_key::without_foreign_keys;
 use shard::ServerConn;
 use sql::ident::quote_name;

@@ -5,7 +5,7 @@ use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::{Catalog, Command, DefinitionUpdate, Rejected, ShardId, Table, TableName};
 use meta_client::{MetaError, MetaService, Precondition};
-use router::views::views_naming;
+use router::analyze::views::views_naming;
 use shard::{ConnClass, ServerConn, ShardDirectory};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -15,7 +15,7 @@ use crate::backfill::throttle::Throttle;
 use crate::server::connections::{Role, Servers};
 use catalog::reshard::ReshardLimits;
 use catalog::{Catalog, ShardId, Table};
-use router::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey};
+use router::plan::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey};
 use shard::ServerConn;
 use std::sync::Arc;
 use std::time::Duration;

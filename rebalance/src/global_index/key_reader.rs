@@ -4,7 +4,9 @@ use super::error::IndexError;
 use crate::model::primary_key::{Literal, PrimaryKey};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
 use catalog::{Placement, ShardId};
-use router::global_keys::{GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
+use router::plan::global_keys::{
+    GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals,
+};
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_name;
 use std::sync::Arc;

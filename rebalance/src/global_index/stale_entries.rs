@@ -5,7 +5,7 @@ use super::error::IndexError;
 use super::key_access::KeyAccess;
 use super::key_reader::{BATCH_VALUES, Bound, CHUNK_ROWS};
 use catalog::ShardId;
-use router::global_keys::KeyTuple;
+use router::plan::global_keys::KeyTuple;
 use std::collections::HashSet;
 
 /// Reads the entries of an index chunk by chunk, without locks.

@@ -11,7 +11,7 @@ use crate::server::connections::Servers;
 use catalog::global_index::Uniqueness;
 use catalog::{Catalog, ShardId, Table};
 use meta_client::MetaService;
-use router::global_keys::{GlobalKeys, KeyEnforcement, KeyTuple, RowValues};
+use router::plan::global_keys::{GlobalKeys, KeyEnforcement, KeyTuple, RowValues};
 use shard::ShardDirectory;
 use std::collections::BTreeSet;
 use std::sync::Arc;

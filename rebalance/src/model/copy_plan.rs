@@ -8,7 +8,7 @@ use crate::model::row_move;
 use crate::model::table_names::{Layout, quoted};
 use catalog::reshard::{ReshardMethod, TableMove};
 use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
-use router::views::Views;
+use router::analyze::views::Views;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The tables that a job copies, with their sources and targets.

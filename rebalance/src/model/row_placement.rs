@@ -4,9 +4,9 @@
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use catalog::{Placement, ShardId, Sharding};
-use router::args::ParamRef;
-use router::args::text_keys::TextKeyCache;
-use router::row_key::key_of;
+use router::bind::args::ParamRef;
+use router::bind::args::text_keys::TextKeyCache;
+use router::bind::row_key::key_of;
 use schema::collation_weights::{WEIGHT_BATCH_MAX, canonical};
 use shard::{RowStream, ServerConn};
 use smallvec::SmallVec;

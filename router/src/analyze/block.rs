@@ -5,9 +5,8 @@
 
 use crate::analyze::calls::CallId;
 use crate::analyze::instance::TableInstanceId;
-use sql::TokenRange;
-use sql::budget;
 use sql::outline::{Clause, SelectClauses, TailClauses};
+use sql::{TokenRange, budget};
 use sqlparser::ast::{self, Expr, Ident};
 
 /// The index of a query in its statement. Inner queries have larger indexes.

@@ -3,16 +3,15 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::*;
+use crate::analyze::context::PlanContext;
 use crate::analyze::expr_children::{Part, window_parts};
 use crate::analyze::from::FromRanges;
 use crate::analyze::instance::TableInstanceId;
-use crate::plan::PlanContext;
 use catalog::Catalog;
 use errors::ReadError;
-use sql::budget;
 use sql::outline::{Clause, Outline, SelectClauses, TailClauses};
 use sql::parse::token_at;
-use sql::{Flavor, LexMode, Token, TokenRange};
+use sql::{Flavor, LexMode, Token, TokenRange, budget};
 use sqlparser::ast::{self, Expr, GroupByExpr, LimitClause, OrderByKind, SetExpr, TableFactor};
 
 /// Builds the analysis of one statement.

@@ -1,7 +1,7 @@
 //! The function calls of a statement, and whether shards can evaluate them independently.
 
 use crate::analyze::unknown_call::needs_no_space;
-use crate::functions::{self, RowScope};
+use crate::parse::functions::{self, RowScope};
 use errors::Obstacle;
 use sql::outline::Outline;
 use sql::parse::token_at;

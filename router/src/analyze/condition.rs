@@ -7,7 +7,7 @@ use crate::analyze::expr_children::{chain_operands, first_identifier};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::key_constraints::{Domain, KeyColumnRef, KeyConstraints, POINTS_MAX};
 use crate::analyze::key_expression::{clock_value, decode_call};
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use catalog::SameName;
 use smallvec::SmallVec;
 use sql::lexer::{Token, TokenKind};

@@ -6,9 +6,8 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind};
 use crate::analyze::instance::{HasColumn, TableInstance};
 use crate::analyze::scope::parts;
-use crate::statement_flags::StatementFlags;
-use catalog::Placement;
-use catalog::SameName;
+use crate::parse::statement_flags::StatementFlags;
+use catalog::{Placement, SameName};
 use errors::{Obstacle, WriteError};
 use sqlparser::ast::{
     Assignment, AssignmentTarget, Delete, Expr, FromTable, Ident, TableFactor, Update,

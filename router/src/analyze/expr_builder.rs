@@ -5,9 +5,8 @@ use crate::analyze::builder::Builder;
 use crate::analyze::calls::Call;
 use crate::analyze::expr_children::{Part, boolean_searches, chain_operands, parts};
 use crate::analyze::scope::parts as names_of;
-use sql::TokenRange;
-use sql::budget;
 use sql::parse::token_at;
+use sql::{TokenRange, budget};
 use sqlparser::ast::*;
 use sqlparser::tokenizer::Span;
 

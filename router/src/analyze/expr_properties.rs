@@ -2,7 +2,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Block, BlockId, Body};
-use crate::functions::Effects;
+use crate::parse::functions::Effects;
 
 /// The kinds of constructs that an expression contains.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -99,7 +99,7 @@ impl<'a> Analysis<'a> {
 mod tests {
     use crate::analyze::Analysis;
     use crate::analyze::block::ItemKind;
-    use crate::plan::PlanContext;
+    use crate::analyze::context::PlanContext;
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 

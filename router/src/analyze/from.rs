@@ -8,11 +8,10 @@ use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
 use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
 use errors::{Obstacle, ReadError};
-use sql::TokenRange;
-use sql::budget;
 use sql::ident::spelling_of;
 use sql::outline::FromParts;
 use sql::parse::token_at;
+use sql::{TokenRange, budget};
 use sqlparser::ast::*;
 use std::collections::VecDeque;
 

@@ -1,14 +1,11 @@
 //! Routes information_schema queries. Each shard's information_schema describes only the objects on that
 //! shard, so a query runs on a shard that has every object it may ask about, or is refused.
 
-use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::instance::{Relation, TableInstanceId};
 use crate::analyze::key_constraints::Domain;
-use crate::args::{Args, ParamRef, ValueSource};
-use catalog::{Catalog, Placement, ShardId, TableName};
-use errors::ReadError;
-use sql::lexer::TokenKind;
+use crate::parse::value_source::ValueSource;
+use catalog::ShardId;
 
 /// An information_schema table whose rows describe schema objects.
 #[derive(Debug, PartialEq, Eq)]
@@ -16,9 +13,9 @@ pub struct ObjectTable {
     /// The table name.
     pub name: &'static str,
     /// The column that holds the table name; `None` for routines and events.
-    table: Option<&'static str>,
+    pub(crate) table: Option<&'static str>,
     /// The columns that hold the database name.
-    databases: &'static [&'static str],
+    pub(crate) databases: &'static [&'static str],
 }
 
 impl ObjectTable {
@@ -82,22 +79,22 @@ pub(super) fn object_table(name: &str) -> Option<&'static ObjectTable> {
 /// The objects that a statement may look up in information_schema.
 #[derive(Debug, Clone)]
 pub struct SchemaLookup {
-    parts: Vec<TableFilter>,
+    pub(crate) parts: Vec<TableFilter>,
     /// The current database.
-    database: Option<String>,
+    pub(crate) database: Option<String>,
     /// The shard that the statement's other tables require.
-    within: Option<ShardId>,
+    pub(crate) within: Option<ShardId>,
 }
 
 /// One reference to an information_schema table with its name filters; `None` means unfiltered.
 #[derive(Debug, Clone, Default)]
-struct TableFilter {
-    databases: Option<Vec<ValueSource>>,
-    tables: Option<Vec<ValueSource>>,
+pub(crate) struct TableFilter {
+    pub(crate) databases: Option<Vec<ValueSource>>,
+    pub(crate) tables: Option<Vec<ValueSource>>,
     /// The table lists routines or events, which are stored on their database's default shard.
-    routines: bool,
+    pub(crate) routines: bool,
     /// The name of the table; `None` if it may be any.
-    name: Option<&'static str>,
+    pub(crate) name: Option<&'static str>,
 }
 
 /// The objects that a statement may select from one information_schema table; `None` means all.
@@ -105,14 +102,6 @@ struct TableFilter {
 pub(crate) struct NameFilter {
     pub databases: Option<Vec<String>>,
     pub tables: Option<Vec<String>>,
-}
-
-impl NameFilter {
-    /// True if the statement may select rows about the table.
-    pub(crate) fn admits(&self, name: &TableName) -> bool {
-        is_among(&name.database, self.databases.as_deref())
-            && is_among(&name.table, self.tables.as_deref())
-    }
 }
 
 impl SchemaLookup {
@@ -149,85 +138,6 @@ impl SchemaLookup {
             .iter()
             .any(|p| sources(&p.databases) || sources(&p.tables))
     }
-
-    /// Chooses a shard that has all objects selected by these values; returns a refusal if there is none.
-    pub fn shard(&self, catalog: &Catalog, args: &Args<'_>) -> Result<ShardId, Refusal> {
-        let mut candidates = catalog.native_shards();
-        let mut prefer = self.database.clone();
-        for table_filter in &self.parts {
-            let databases = table_filter
-                .databases
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
-            let tables = table_filter
-                .tables
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
-            if let Some([one]) = databases.as_deref() {
-                prefer = Some(one.clone());
-            }
-            if table_filter.routines {
-                narrow_to_databases(catalog, databases.as_deref(), &mut candidates)?;
-            } else {
-                narrow_to_tables(
-                    catalog,
-                    databases.as_deref(),
-                    tables.as_deref(),
-                    &mut candidates,
-                )?;
-            }
-        }
-        let fitting = match self.within {
-            Some(s) => candidates.contains(&s).then_some(s),
-            None => catalog
-                .default_shard(prefer.as_deref())
-                .filter(|s| candidates.contains(s))
-                .or_else(|| candidates.first().copied()),
-        };
-        fitting
-            .ok_or_else(|| split_error("the statement's other tables", "the objects it looks up"))
-    }
-
-    /// Combines the filters of all references to the information_schema table `name`; `None` if there are
-    /// no such references.
-    pub(crate) fn filter_on(&self, name: &str, args: &Args<'_>) -> Option<NameFilter> {
-        let reads = |p: &&TableFilter| !p.routines && p.name.is_none_or(|own| own == name);
-        let parts = Vec::from_iter(self.parts.iter().filter(reads));
-        let names = |of: fn(&TableFilter) -> Option<&[ValueSource]>| {
-            let lists = parts.iter().map(|p| self.texts(of(p)?, args));
-            Some(lists.collect::<Option<Vec<_>>>()?.concat())
-        };
-        (!parts.is_empty()).then(|| NameFilter {
-            databases: names(|p| p.databases.as_deref()),
-            tables: names(|p| p.tables.as_deref()),
-        })
-    }
-
-    /// The values as object names; `None` if any is not a plain ASCII string.
-    fn texts(&self, sources: &[ValueSource], args: &Args<'_>) -> Option<Vec<String>> {
-        sources.iter().map(|s| self.text(*s, args)).collect()
-    }
-
-    fn text(&self, source: ValueSource, args: &Args<'_>) -> Option<String> {
-        let bytes = match source {
-            ValueSource::Database => return Some(self.database.clone().unwrap_or_default()),
-            ValueSource::Param(n) => match args.params.get(usize::from(n))? {
-                ParamRef::Bytes(b) => b.to_vec(),
-                _ => return None,
-            },
-            ValueSource::Literal { token, .. } => {
-                let t = args
-                    .tokens
-                    .get(token as usize)
-                    .filter(|t| t.kind == TokenKind::Str)?;
-                sql::literal::unescape(args.text.get(t.range())?, args.mode)?.into_owned()
-            }
-            ValueSource::Null | ValueSource::Decoded(_) | ValueSource::Clock(_) => return None,
-        };
-        // The server's collation ignores accents and trailing spaces.
-        let text = String::from_utf8(bytes).ok().filter(|t| t.is_ascii())?;
-        Some(text.trim_end().to_string())
-    }
 }
 
 /// Unfiltered references to all tables and all routines of all databases.
@@ -260,67 +170,4 @@ fn table_filter(a: &Analysis<'_>, i: TableInstanceId) -> Option<TableFilter> {
         routines: !is_about_tables,
         name: Some(o.name),
     })
-}
-
-fn is_among(name: &str, list: Option<&[String]>) -> bool {
-    list.is_none_or(|l| l.iter().any(|n| n.eq_ignore_ascii_case(name)))
-}
-
-fn narrow_to_databases(
-    catalog: &Catalog,
-    wanted: Option<&[String]>,
-    candidates: &mut Vec<ShardId>,
-) -> Result<(), Refusal> {
-    let mut last = "";
-    for (name, database) in catalog
-        .databases
-        .iter()
-        .filter(|(n, _)| is_among(n, wanted))
-    {
-        candidates.retain(|s| *s == catalog.describing_shard(database.default_shard));
-        if candidates.is_empty() {
-            return Err(split_error(last, name));
-        }
-        last = name;
-    }
-    Ok(())
-}
-
-fn narrow_to_tables(
-    catalog: &Catalog,
-    databases: Option<&[String]>,
-    tables: Option<&[String]>,
-    candidates: &mut Vec<ShardId>,
-) -> Result<(), Refusal> {
-    let mut last: Option<&TableName> = None;
-    for (name, table) in catalog.tables.iter() {
-        let is_served = catalog.external_server_of(&table.placement).is_none();
-        if !is_served || !is_among(&name.database, databases) || !is_among(&name.table, tables) {
-            continue;
-        }
-        let before = candidates.len();
-        match &table.placement {
-            Placement::Single(s) | Placement::View(s) => {
-                candidates.retain(|l| *l == catalog.describing_shard(*s))
-            }
-            Placement::Sharded(sharding) => {
-                let has = sharding.shards();
-                candidates.retain(|l| has.iter().any(|s| catalog.describing_shard(*s) == *l));
-            }
-            Placement::Reference => {}
-        }
-        if candidates.is_empty() {
-            let other = last.map_or_else(|| "the other objects".to_string(), TableName::to_string);
-            return Err(split_error(&other, &name.to_string()));
-        }
-        if candidates.len() < before {
-            last = Some(name);
-        }
-    }
-    Ok(())
-}
-
-fn split_error(one: &str, other: &str) -> Refusal {
-    let (one, other) = (one.to_string(), other.to_string());
-    ReadError::InformationSchemaSplit { one, other }.into()
 }

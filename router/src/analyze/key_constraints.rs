@@ -1,7 +1,7 @@
 //! The constraints that a statement's conditions place on its sharding keys.
 
 use crate::analyze::instance::TableInstanceId;
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use smallvec::SmallVec;
 use sql::budget;
 use std::collections::BTreeMap;

@@ -1,8 +1,7 @@
 //! Recognizes the expressions, besides literals and parameters, by which a condition can select shards.
 
 use crate::analyze::scope::parts;
-use crate::args::ValueSource;
-use crate::args::clock::{ClockValue, IntervalUnit};
+use crate::parse::value_source::{ClockValue, IntervalUnit, ValueSource};
 use sql::LexMode;
 use sql::cursor::Cursor;
 use sql::decode_call::{ConstantArgument, DecodeCall, DecodeCallSite};

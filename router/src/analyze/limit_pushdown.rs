@@ -5,7 +5,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, OrderItem, Query};
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 
 /// The order and number of the rows needed from an instance, among those that satisfy its pushed predicates.

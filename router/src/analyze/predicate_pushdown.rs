@@ -12,7 +12,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, FromItem, Join, JoinKind};
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use sql::TokenRange;
 use sqlparser::ast::Expr;
 use type_check::TypeChecker;

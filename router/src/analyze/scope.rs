@@ -1,6 +1,6 @@
 //! Qualified names, and the databases that belong to the servers or the proxy.
 
-use crate::virtual_tables::is_own;
+use crate::analyze::system_tables::virtual_tables::is_own;
 use catalog::Catalog;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};

@@ -3,10 +3,9 @@
 use crate::analyze::block::*;
 use crate::analyze::builder::Builder;
 use crate::analyze::scope::parts;
-use sql::TokenKind;
-use sql::TokenRange;
 use sql::outline::{Clause, SelectClauses, TailClauses};
 use sql::parse::token_at;
+use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{
     self, AssignmentTarget, FromTable, SelectItem, SelectItemQualifiedWildcardKind,
 };

@@ -7,7 +7,7 @@ use crate::analyze::condition::source;
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::{Relation, TableInstanceId};
 use crate::analyze::semi_join::{JoinKeyType, operands};
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use catalog::definition::Column;
 use sql::TokenRange;
 use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator};

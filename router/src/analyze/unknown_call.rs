@@ -1,12 +1,11 @@
 //! Finds calls of functions that are not known to be built in. Works on tokens, so that it also covers syntax
 //! that the parser does not support.
 
-use crate::functions;
-use crate::statement_flags::is_word;
-use sql::budget;
+use crate::parse::functions;
+use crate::parse::tokens::{has_column_list, is_word};
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
-use sql::{Flavor, Op, Token, TokenKind};
+use sql::{Flavor, Op, Token, TokenKind, budget};
 
 /// Keywords that can precede a parenthesis without being a function call.
 const NON_CALL_KEYWORDS: [&str; 82] = [
@@ -291,7 +290,7 @@ fn find(
             !quoted && name.eq_ignore_ascii_case("OF") && follows_member(text, tokens, i);
         let keyword =
             keyword || is_member_of || may_be_grammar && is_grammar(text, tokens, i, &name);
-        let names_columns = crate::table_references::has_column_list(text, tokens, i)
+        let names_columns = has_column_list(text, tokens, i)
             || is_column_list(text, tokens, i)
             || is_alias(text, tokens, i);
         !(keyword || known || names_columns)
@@ -307,7 +306,7 @@ fn follows_member(text: &[u8], tokens: &[Token], at: usize) -> bool {
 /// True for `(SELECT ...) AS q (a, b)`, and for `SET a = 1 AS q (b)` of an INSERT.
 fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let before = |n: usize| at.checked_sub(n).and_then(|i| tokens.get(i));
-    let is_as = before(1).is_some_and(|t| crate::statement_flags::is_word(text, *t, b"AS"));
+    let is_as = before(1).is_some_and(|t| is_word(text, *t, b"AS"));
     let preceding = before(if is_as { 2 } else { 1 });
     let is_upsert = || {
         let mut rest = tokens
@@ -332,8 +331,6 @@ fn is_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
             return false;
         }
     }
-    let is_as = rest
-        .next()
-        .is_some_and(|t| crate::statement_flags::is_word(text, *t, b"AS"));
+    let is_as = rest.next().is_some_and(|t| is_word(text, *t, b"AS"));
     is_as && rest.next().is_some_and(|t| op(t, Op::LParen))
 }

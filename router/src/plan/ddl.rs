@@ -2,20 +2,20 @@
 
 pub mod alter;
 pub mod check;
-pub mod create_select;
 pub mod method;
 pub mod rename;
 pub mod steps;
 pub mod table_maintenance;
 pub mod text;
 pub mod validation;
+pub mod view;
 
 use self::rename::Renames;
 use self::steps::{JobStep, shards_by, shards_of};
 use crate::Refusal;
-use crate::plan::{PlannedStatement, Planner};
-use crate::table_references::CommonPlacement;
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use crate::analyze::table_references::CommonPlacement;
+use crate::plan::Planner;
+use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};
 use sql::ObjectName;
 use sql::ddl::{CreateTable, Ddl};
@@ -34,36 +34,6 @@ pub struct DdlPlan {
     /// Why the plan's catalog does not allow the statement. The checks are repeated at execution: the name
     /// may refer to a temporary table, or the table may have changed while the statement waited.
     pub refusal: Option<Refusal>,
-}
-
-/// Appends the EXPLAIN SHARD lines of a DDL statement.
-pub(super) fn explain(
-    plan: &DdlPlan,
-    planned: &PlannedStatement,
-    catalog: &Catalog,
-    out: &mut Vec<(String, String)>,
-) {
-    let mut put = |item: &str, value: String| out.push((item.to_string(), value));
-    put("kind", "ddl".to_string());
-    put("action", describe(&plan.ddl));
-    crate::plan::explain::tables(catalog, &planned.tables, out);
-    for step in &plan.steps {
-        let list = |names: Vec<String>| names.join(", ");
-        let objects = step.objects.iter().map(|o| {
-            if o.table.is_empty() {
-                format!("database {}", o.database)
-            } else {
-                o.to_string()
-            }
-        });
-        let shards = step
-            .shards
-            .iter()
-            .map(|s| catalog.shard_name(*s).to_string());
-        out.push(("locks".to_string(), list(objects.collect())));
-        out.push(("shards".to_string(), list(shards.collect())));
-        out.push(("sql".to_string(), step.sql.clone()));
-    }
 }
 
 impl Planner<'_> {
@@ -229,43 +199,5 @@ impl Planner<'_> {
     fn table(&self, name: &ObjectName) -> Option<&Table> {
         let table = self.ctx.catalog.tables.get(&self.full_name(name)?)?;
         Some(table)
-    }
-}
-
-fn describe(ddl: &Ddl) -> String {
-    let list = |names: &[sql::ObjectName]| {
-        let names: Vec<_> = names.iter().map(|n| n.to_string()).collect();
-        names.join(", ")
-    };
-    match ddl {
-        Ddl::CreateTable(t) if t.temporary => {
-            format!(
-                "create temporary table {} on the default shard of its database",
-                t.table
-            )
-        }
-        Ddl::CreateTable(t) => format!("create table {}", t.table),
-        Ddl::DropTable { tables, .. } => format!("drop {}", list(tables)),
-        Ddl::AlterTable { table, .. } => format!("alter {table}"),
-        Ddl::RenameTable { pairs, .. } => {
-            let pairs = pairs.iter().map(|(from, to)| format!("{from} to {to}"));
-            format!("rename {}", pairs.collect::<Vec<_>>().join(", "))
-        }
-        Ddl::Truncate(table) => format!("truncate {table}"),
-        Ddl::CreateIndex { table, .. } => format!("create an index on {table}"),
-        Ddl::DropIndex(table) => format!("drop an index on {table}"),
-        Ddl::CreateDatabase { name, .. } => format!("create database {name}"),
-        Ddl::DropDatabase { name, .. } => format!("drop database {name}"),
-        Ddl::AlterDatabase(name) => {
-            format!("alter database {}", name.as_deref().unwrap_or("(current)"))
-        }
-        Ddl::CreateView { view, .. } => format!("create view {view}"),
-        Ddl::DropView { views, .. } => format!("drop view {}", list(views)),
-        Ddl::Routine(name) => {
-            format!(
-                "define {name} on its database's default shard, or on the shards of a trigger's table"
-            )
-        }
-        Ddl::Maintain(list_of) => format!("run table maintenance on {}", list(list_of)),
     }
 }

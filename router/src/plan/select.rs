@@ -2,13 +2,12 @@
 
 pub mod broadcast;
 pub(crate) mod do_statement;
-pub mod filter;
 pub mod gather;
 mod join_advice;
 pub mod lookup_join;
 pub mod merge;
 pub mod partial_aggregation;
 pub mod read_plan;
-mod sql_template;
+pub(crate) mod sql_template;
 pub mod strategy;
 pub mod subquery;

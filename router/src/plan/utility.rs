@@ -1,5 +1,6 @@
 //! Plans utility statements: SET, SHOW, transaction control and server administration.
 
+pub mod listing;
 pub(crate) mod local;
 pub(crate) mod server_admin;
 pub(crate) mod set;

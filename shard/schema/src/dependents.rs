@@ -189,7 +189,7 @@ pub(crate) async fn search(
             out.push(StoredObject {
                 kind: text(0),
                 name: TableName::new(text(1), text(2)),
-                definition: field(3).as_deref().map(router::trigger_guard::strip),
+                definition: field(3).as_deref().map(router::parse::trigger_guard::strip),
                 mode: LexMode::from_sql_mode(&text(4)),
             });
         }

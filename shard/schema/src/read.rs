@@ -376,7 +376,7 @@ async fn triggers(
             let mut read = trigger::read(
                 row.text(1),
                 event,
-                &router::trigger_guard::strip(&row.text(4)),
+                &router::parse::trigger_guard::strip(&row.text(4)),
                 (flavor, mode_of(&row.text(6))),
             );
             if let Some(analysis) = &mut read.analysis {

@@ -10,8 +10,8 @@ use catalog::routine::{
 use catalog::{Catalog, ShardId};
 use errors::AvailabilityError;
 use futures_util::future::join_all;
-use router::routine::{calls, changes, has_dynamic_sql};
-use router::stored_locks::may_lock;
+use router::analyze::routine::{calls, changes, has_dynamic_sql};
+use router::analyze::stored_locks::may_lock;
 use shard::account::{Definer, ManagementConn, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
 use sql::cursor::Cursor;

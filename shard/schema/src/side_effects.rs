@@ -6,7 +6,7 @@ use crate::trigger::check_colocated;
 use catalog::definition::{Action, ForeignKey, TableDefinition, Trigger};
 use catalog::{Catalog, Placement, Sharding, TableName};
 use errors::RuleObstacle;
-use router::functions::effects;
+use router::parse::functions::effects;
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 

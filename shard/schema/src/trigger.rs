@@ -10,7 +10,7 @@ pub use sync::{definer_of, names, sync_triggers};
 
 use catalog::definition::{Trigger, TriggerAnalysis};
 use keywords::{CLAUSE_KEYWORDS, OPERATOR_KEYWORDS, PLAIN_KEYWORDS, SESSION_KEYWORDS, TYPES};
-use router::functions::{Effects, RowScope, find};
+use router::parse::functions::{Effects, RowScope, find};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 use statements::Statements;

@@ -1,12 +1,12 @@
 //! Wraps the users' triggers on a MariaDB server in the guard by which an undo skips them
-//! ([`router::trigger_guard`]). A guard stays until its trigger is dropped.
+//! ([`router::parse::trigger_guard`]). A guard stays until its trigger is dropped.
 //!
 //! Both functions need a connection with the session settings of an undo, and leave these unchanged.
 
 use crate::read::rows;
 use catalog::TableName;
 use errors::TransactionError;
-use router::trigger_guard::{END, START};
+use router::parse::trigger_guard::{END, START};
 use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
 use sql::ident::{quote_name, quote_qualified, quote_string};

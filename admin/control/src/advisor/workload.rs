@@ -2,8 +2,8 @@
 
 use admin_types::advice::{StatementForecast, WorkloadForecast};
 use catalog::{Catalog, TableName};
-use router::args::text_keys::TextKeyCache;
-use router::args::{ParamRef, StringEncoding};
+use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::{ParamRef, StringEncoding};
 use router::{
     Args, Operator, Plan, PlanContext, PlannedStatement, QueryPlan, RouteContext, SessionFacts,
     Target,

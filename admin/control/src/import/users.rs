@@ -6,7 +6,7 @@ use crate::connection::connect;
 use catalog::{ChangeResult, Command, GrantLevel, Grants, UserName, Verifiers};
 use meta_client::MetaError;
 use rebalance::matches_grant_pattern;
-use router::accounts::{AccountPlan, AccountSession, account_name};
+use router::plan::accounts::{AccountPlan, AccountSession, account_name};
 use shard::{Login, ServerConn, ShardError};
 use sql::account::{AccountStatement, GrantTarget, Secret, UserList};
 use sql::cursor::Cursor;

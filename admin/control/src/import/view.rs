@@ -2,7 +2,7 @@
 
 use catalog::{Catalog, Placement, ShardId, TableName};
 use router::StatementFlags;
-use router::table_references::referenced_tables;
+use router::analyze::table_references::referenced_tables;
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed};
 
@@ -25,9 +25,11 @@ pub(super) fn is_self_contained(
     );
     let needs_session =
         flags.named_locks || flags.last_insert_id || flags.session_values || flags.locking;
-    let functions = router::stored_function::called((text, tokens), Some(&view.database), flavor);
+    let functions =
+        router::analyze::stored_function::called((text, tokens), Some(&view.database), flavor);
     let is_outside = |name: String| {
-        missing.contains(&&*name) || name != view.database && router::scope::is_system_schema(&name)
+        missing.contains(&&*name)
+            || name != view.database && router::analyze::scope::is_system_schema(&name)
     };
     let is_here =
         |p: &Placement| matches!(p, Placement::Single(s) | Placement::View(s) if *s == shard);

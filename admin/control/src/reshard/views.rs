@@ -4,7 +4,8 @@
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Placement, Table, TableName};
 use router::PlanContext;
-use router::views::{ViewRows, Views, sharding};
+use router::analyze::views::{Views, sharding};
+use router::plan::ddl::view::ViewRows;
 use sql::{Flavor, LexMode};
 
 /// Adds the views that must move with the tables; those that block the move are `obstacles`. A view defined

@@ -9,7 +9,7 @@ use crate::statement;
 use crate::statement::parameter_conversion;
 use errors::PrepareError;
 use router::Refusal;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use sql::lexer::TokenKind;
 use sql::literal::quoted;
 use sql::parameters::ParameterValue;

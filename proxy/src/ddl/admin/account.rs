@@ -10,7 +10,7 @@ use catalog::routine::{RoutineId, RoutineKind};
 use catalog::user::{AccountAction, AccountChange};
 use catalog::{Command, GrantLevel, Verifiers};
 use errors::{LoginError, PrivilegeError};
-use router::accounts::{AccountPlan, AccountSession, chosen_roles};
+use router::plan::accounts::{AccountPlan, AccountSession, chosen_roles};
 use sql::ObjectName;
 use sql::account::{AccountStatement, RoleChoice, Secret};
 use sql::cursor::Cursor;

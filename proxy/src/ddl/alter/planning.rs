@@ -13,8 +13,8 @@ use catalog::{JobId, JobKind, Rejected, SameName, ShardId, Table, TableDefinitio
 use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::MetaError;
+use router::parse::tokens::is_word;
 use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
-use router::statement_flags::is_word;
 use schema::alter_probe::{ProbeOutcome, ProbedAlter, drop_copy, probe};
 use schema::definition_change::{DefinitionChange, retained_columns};
 use schema::size::current_table_size;

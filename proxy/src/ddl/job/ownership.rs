@@ -12,7 +12,7 @@ use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransit
 use errors::{Cause, DdlError};
 use jobs::JobError;
 use meta_client::{MetaError, Precondition};
-use router::plan::ddl::create_select::is_filling;
+use router::analyze::create_select::is_filling;
 use sql::ddl::Ddl;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

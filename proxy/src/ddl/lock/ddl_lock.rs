@@ -11,7 +11,7 @@ use crate::session::{ExecError, Session};
 use catalog::{Catalog, Job, JobId, JobState, Rejected, ShardId, TableName};
 use errors::MetadataError;
 use meta_client::MetaError;
-use router::plan::ddl::create_select::is_filling;
+use router::analyze::create_select::is_filling;
 use shard::account::AccountId;
 use shard::{ServerConn, ShardError};
 use std::cell::Cell;

@@ -7,7 +7,7 @@ use crate::exec::Run;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::{DdlError, WriteError};
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use sql::ddl::{AlterAction, Ddl};
 use sql::{Op, TokenKind};
 use std::slice::from_ref;

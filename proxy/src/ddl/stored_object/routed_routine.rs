@@ -12,8 +12,10 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::routine::{RoutineDefinition, RoutineId, StoredRoutine};
 use catalog::{Catalog, Command, ShardId, TableName};
 use errors::DdlError;
-use router::routine::{RoutineObstacle, calls, has_dynamic_sql, is_called, kind_of, routing};
-use router::table_references::referenced_tables;
+use router::analyze::routine::{
+    RoutineObstacle, calls, has_dynamic_sql, is_called, kind_of, routing,
+};
+use router::analyze::table_references::referenced_tables;
 use schema::routine::{RoutineSync, callees, lock, privileges_of};
 use sql::cursor::Cursor;
 use sql::{LexMode, ObjectName};

@@ -13,8 +13,8 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
 use errors::{ClientError, DdlError};
+use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::check_routine;
-use router::table_references::{CommonPlacement, referenced_tables};
 use sql::ObjectName;
 use std::sync::Arc;
 use wire::reply::ErrPacket;
@@ -25,7 +25,8 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     if let Some(done) = trigger::run(s, name, run).await {
         return done;
     }
-    if let Some(text) = router::routine::with_temporary_drops(run.text, &run.lexed.tokens) {
+    if let Some(text) = router::analyze::routine::with_temporary_drops(run.text, &run.lexed.tokens)
+    {
         let planned = PlannedText::new(s, run.catalog, &text)?;
         return Box::pin(self::run(s, name, planned.in_place_of(run))).await;
     }
@@ -41,7 +42,7 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     let mut reference_tables = names.tables.iter().filter(is_reference);
     // The routine would change only its own shard's copy of the reference table.
     let changes_copy = reference_tables
-        .any(|t| router::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
+        .any(|t| router::analyze::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
     let is_local = common == CommonPlacement::NoTables
         || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
     let routed = routed_routine::catalog_id(s, name, is_local, run);
@@ -50,7 +51,7 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
         return Err(DdlError::CrossShardRoutine { routine }.into());
     }
     check_routine(run.text, &run.lexed.tokens)?;
-    router::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
+    router::analyze::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
     // The routine would be created on a shard that is being removed.
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;

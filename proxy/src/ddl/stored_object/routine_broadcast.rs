@@ -8,9 +8,9 @@ use crate::session::ExecError;
 use catalog::ShardId;
 use catalog::routine::RoutineKind;
 use futures_util::future::join_all;
+use router::analyze::routine::kind_of;
+use router::parse::tokens::is_word;
 use router::plan::ddl::text::SchemaObject;
-use router::routine::kind_of;
-use router::statement_flags::is_word;
 use shard::ShardError;
 use sql::ObjectName;
 

@@ -10,10 +10,11 @@ use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId
 use errors::{DdlError, ErrorClass, NameError};
 use futures_util::future::join_all;
 use meta_client::MetaError;
+use router::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
+use router::analyze::views;
 use router::plan::ddl::steps;
 use router::plan::ddl::text::SchemaObject;
-use router::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
-use router::views::{self, ViewRows};
+use router::plan::ddl::view::ViewRows;
 use router::{PlanContext, StatementFlags};
 use sql::ObjectName;
 use std::sync::Arc;
@@ -153,7 +154,7 @@ impl DdlExecutor<'_> {
         if of_connection || flags.session_values {
             return Err(DdlError::SessionFunctionInView.into());
         }
-        router::stored_locks::check(&catalog, database, (run.text, tokens))?;
+        router::analyze::stored_locks::check(&catalog, database, (run.text, tokens))?;
         // A resharding job has placed only the views that existed when it started.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
         let checked = catalog.check_not_resharding(&tables);

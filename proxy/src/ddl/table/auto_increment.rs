@@ -13,7 +13,7 @@ use catalog::{Change as Proposal, Placement, ShardId, Table, TableId, TableName}
 use errors::{DdlError, InsertError};
 use futures_util::future::try_join_all;
 use meta_client::MetaError;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use sql::{Op, TokenKind};
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
-use router::plan::ddl::create_select::{filling, is_filling};
+use router::analyze::create_select::{filling, is_filling};
 use router::plan::ddl::text::SchemaObject;
 use sql::ddl::CreateTable;
 use txn::TransactionMode;

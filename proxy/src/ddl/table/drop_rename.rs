@@ -227,11 +227,12 @@ impl DdlExecutor<'_> {
             let mut sources = renames
                 .iter()
                 .filter_map(|(from, to)| self.find(from).filter(|_| to == name));
-            let spread = if sources.any(|table| router::views::needs_gather(&catalog, &table)) {
-                Some(TableDistribution::Sharded)
-            } else {
-                TableDistribution::of(&catalog, placement)
-            };
+            let spread =
+                if sources.any(|table| router::analyze::views::needs_gather(&catalog, &table)) {
+                    Some(TableDistribution::Sharded)
+                } else {
+                    TableDistribution::of(&catalog, placement)
+                };
             self.check_dependents(&job, name, spread, &step.shards)
                 .await?;
         }

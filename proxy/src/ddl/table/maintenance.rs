@@ -9,9 +9,9 @@ use crate::session::{ExecError, ExecResult, Session};
 use crate::show;
 use catalog::ShardId;
 use errors::{ClientError, DdlError};
-use router::plan::ddl::create_select::is_unfilled;
+use router::analyze::create_select::is_unfilled;
+use router::analyze::scope::is_system_schema;
 use router::plan::ddl::table_maintenance::TableList;
-use router::scope::is_system_schema;
 use sql::ObjectName;
 use std::collections::BTreeSet;
 use wire::column::ResultColumn;
@@ -39,8 +39,7 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         }
     }
     let first = run.lexed.tokens.first();
-    let checksum =
-        first.is_some_and(|t| router::statement_flags::is_word(run.text, *t, b"CHECKSUM"));
+    let checksum = first.is_some_and(|t| router::parse::tokens::is_word(run.text, *t, b"CHECKSUM"));
     // CHECKSUM TABLE only reads and causes no implicit commit.
     if !checksum {
         control::commit_all(s).await?;

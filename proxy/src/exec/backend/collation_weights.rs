@@ -4,8 +4,8 @@
 use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
-use router::args::text_keys::{CanonicalForm, CollatedText};
-use router::args::time_zone::SessionZone;
+use router::bind::args::text_keys::{CanonicalForm, CollatedText};
+use router::bind::args::time_zone::SessionZone;
 use schema::collation_weights;
 use schema::collation_weights::WEIGHT_BATCH_MAX;
 use std::collections::HashMap;

@@ -16,7 +16,7 @@ use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::ShardId;
 use errors::{AvailabilityError, Cause, ReadError};
-use router::plan::explain::kind_and_shards;
+use router::bind::explain::kind_and_shards;
 use router::plan::select::strategy::{PlanChoice, Strategy};
 use router::{Access, Operator, QueryPlan};
 use shard::TransactionEnd;

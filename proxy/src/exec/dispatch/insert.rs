@@ -17,10 +17,11 @@ use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{ShardId, Table};
-use router::global_keys::RowValues;
-use router::plan::dml::insert::{
-    GlobalInsert, InsertKeys, InsertPart, InsertRoute, PartSql, RowId,
-};
+use router::bind::insert::global_keys::InsertKeys;
+use router::bind::insert::split::{InsertPart, PartSql};
+use router::bind::insert::{InsertRoute, RowId};
+use router::plan::dml::insert::GlobalInsert;
+use router::plan::global_keys::RowValues;
 use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 

@@ -6,7 +6,7 @@ use crate::exec::read::gather::table_estimates;
 use crate::exec::transaction::snapshot;
 use crate::session::read_planning::PlanMode;
 use crate::session::{ExecError, Session};
-use router::plan::select::read_plan::CostLimits;
+use router::bind::read::CostLimits;
 use router::plan::select::strategy::{PlanChoice, Strategies, Strategy};
 use router::{Access, Operator, QueryPlan, RouteContext};
 use txn::TransactionMode;

@@ -9,7 +9,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId};
 use errors::ReadError;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use sql::Lexed;

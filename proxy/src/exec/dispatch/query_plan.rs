@@ -11,7 +11,7 @@ use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
 use errors::{Cause, ReadError};
-use router::plan::routing::lookup::LookupRoute;
+use router::bind::lookup::LookupRoute;
 use router::{Operator, QueryPlan, Refusal, Target};
 use std::pin::Pin;
 

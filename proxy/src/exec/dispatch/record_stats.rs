@@ -3,7 +3,7 @@
 use crate::exec::Run;
 use crate::session::Session;
 use crate::statistics::recorder::micros;
-use router::plan::explain::explain;
+use router::bind::explain::explain;
 use sql::digest::digest_text;
 use sql::{Flavor, LexMode, Lexed};
 use stats::{DISPLAY_BYTES_MAX, truncate_for_display};

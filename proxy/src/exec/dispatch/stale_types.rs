@@ -3,7 +3,7 @@
 
 use crate::exec::Run;
 use catalog::{Job, JobKind, JobState};
-use router::views::views_naming;
+use router::analyze::views::views_naming;
 
 /// The keywords of the ALTER TABLE clauses that can give a column name another type or collation.
 const RETYPING_KEYWORDS: [&str; 4] = ["MODIFY", "CHANGE", "CONVERT", "RENAME"];

@@ -15,12 +15,12 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::Refusal;
+use router::analyze::table_references::referenced_tables;
+use router::parse::tokens::is_word;
 use router::plan::TemporaryPlan;
 use router::plan::select::gather::{
     check_unlocked, gather_for_new_table, gather_for_temporary_insert,
 };
-use router::statement_flags::is_word;
-use router::table_references::referenced_tables;
 use shard::{ServerConn, ShardError, TextRow};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind};

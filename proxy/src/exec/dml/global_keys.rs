@@ -17,7 +17,7 @@ use super::auto_increment::reserve_explicit_ids;
 use crate::session::{ExecError, Session, err_packet};
 pub(super) use context::{KeyContext, VALUES_MAX};
 use owners::Candidate;
-use router::global_keys::{KeyTuple, KeyedRow, TrackedKey};
+use router::plan::global_keys::{KeyTuple, KeyedRow, TrackedKey};
 use search::SearchLock;
 use std::collections::HashSet;
 

@@ -5,7 +5,7 @@ use crate::exec::transaction::cross_shard_write::{Write, WriteResult};
 use crate::session::outcome::Path;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::AvailabilityError;
-use router::plan::dml::insert::RowId;
+use router::bind::insert::RowId;
 use shard::conn::ServerResponse;
 use std::collections::HashSet;
 use wire::Malformed;

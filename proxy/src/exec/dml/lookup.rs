@@ -16,8 +16,8 @@ use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::QueryPlan;
-use router::global_keys::OwnerHint;
-use router::plan::routing::lookup::LookupRoute;
+use router::bind::lookup::LookupRoute;
+use router::plan::global_keys::OwnerHint;
 
 /// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";

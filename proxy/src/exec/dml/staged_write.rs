@@ -34,9 +34,8 @@ use crate::session::settings::is_on;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
-use router::plan::dml::staged_write::{
-    CascadeHandling, StageRoute, StagedEffect, StagedWrite, StagingTable,
-};
+use router::bind::staged_write::StageRoute;
+use router::plan::dml::staged_write::{CascadeHandling, StagedEffect, StagedWrite, StagingTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 

@@ -12,8 +12,8 @@ use crate::exec::session_state::isolation::isolation_variable;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
+use router::bind::reference_locks::KeyLockRoute;
 use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
-use router::plan::locking::key_locks::KeyLockRoute;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::resultset::RowFormat;
 

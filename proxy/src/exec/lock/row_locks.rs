@@ -4,8 +4,8 @@
 use crate::exec::read::gather::source::run_steps;
 use crate::session::{ExecError, Session};
 use catalog::{KeyValue, ShardId, Table};
-use router::args::ParamRef;
-use router::row_key::key_of;
+use router::bind::args::ParamRef;
+use router::bind::row_key::key_of;
 use shard::RowStream;
 use wire::resultset::RowFormat;
 

@@ -16,8 +16,8 @@ use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
 use router::Operator;
-use router::plan::explain::kind_and_shards;
-use router::plan::select::broadcast::BroadcastRoute;
+use router::bind::broadcast::BroadcastRoute;
+use router::bind::explain::kind_and_shards;
 use shard::{RowStream, ServerConn, ShardError};
 use std::cell::RefCell;
 

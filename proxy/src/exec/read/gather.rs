@@ -36,7 +36,7 @@ use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::multi_step::Steps;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::SessionError;
-use router::plan::select::gather::GatherRoute;
+use router::bind::gather::GatherRoute;
 use std::time::Duration;
 
 /// Savepoint around a locking read inside a client's open transaction.

@@ -7,7 +7,7 @@ use super::internal_query;
 use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
 use crate::session::Session;
-use router::plan::select::subquery::SubqueriesRoute;
+use router::bind::subquery::SubqueriesRoute;
 use sql::splice::Splices;
 
 /// The maximum size of the keys of one subquery. Their literals must fit any `max_allowed_packet` in use.

@@ -3,7 +3,7 @@
 
 use crate::exec::Run;
 use crate::session::Session;
-use router::args::ParamRef;
+use router::bind::args::ParamRef;
 use sql::ident::name_of;
 use sql::{Op, TokenKind};
 

@@ -14,7 +14,7 @@ const BIG: u64 = 1_000_000_000_000;
 pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let client = &s.client;
     let mut splices = Splices::default();
-    for (range, with) in router::undo_trigger_filter::replaced(
+    for (range, with) in router::analyze::system_tables::undo_trigger_filter::replaced(
         client.database.name(),
         text,
         tokens,
@@ -22,9 +22,10 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     ) {
         splices.replace(range, with);
     }
-    let server_id_tokens = router::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
+    let server_id_tokens =
+        router::parse::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
     let keeps_conditions =
-        !s.worker.flavor.get().mariadb || !router::stored_code::opens_tables(text, tokens);
+        !s.worker.flavor.get().mariadb || !router::analyze::stored_code::opens_tables(text, tokens);
     for (i, t) in tokens.iter().enumerate() {
         let called = |n: usize, op| {
             tokens
@@ -33,7 +34,7 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
         };
         let before = i.checked_sub(1).map(|b| tokens[b]);
         let is_call = called(1, Op::LParen) && called(2, Op::RParen);
-        if is_call && router::table_references::has_column_list(text, tokens, i)
+        if is_call && router::parse::tokens::has_column_list(text, tokens, i)
             || before.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
             || server_id_tokens.contains(&(i as u32))
         {
@@ -111,7 +112,7 @@ fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
 fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Option<String> {
     let name = String::from_utf8_lossy(written).to_ascii_uppercase();
     let conditions = |n| Some(nullable_count(if keeps_conditions { n } else { 0 }));
-    match router::statement_flags::variable_name(&name) {
+    match router::parse::statement_flags::variable_name(&name) {
         // The name is spliced into the statement, so it must be a plain identifier.
         odd if !odd.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => None,
         own if own.starts_with("SESSION_TRACK_") => tracking(client, &name, own),

@@ -6,8 +6,8 @@ use crate::exec::Run;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
 use crate::session::{ExecError, Session};
+use router::parse::tokens::is_word;
 use router::plan::locking::subquery_locks::with_shared_subqueries;
-use router::statement_flags::is_word;
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
 

@@ -7,8 +7,8 @@ use crate::exec::Run;
 use crate::session::Session;
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
-use router::account_tables::{AccountTable, Accounts};
-use router::listing;
+use router::analyze::system_tables::account_tables::{AccountTable, Accounts};
+use router::plan::utility::listing;
 use sql::ident::quote_string;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.

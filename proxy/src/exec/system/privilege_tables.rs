@@ -2,7 +2,7 @@
 
 use super::text_row::{Row, row};
 use catalog::{GrantLevel, Grants, Privilege, UserName};
-use router::account_tables::Accounts;
+use router::analyze::system_tables::account_tables::Accounts;
 
 /// Returns an account's rows in one of these tables.
 pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<Row> {

@@ -7,7 +7,7 @@ use crate::exec::session_state::session_functions;
 use crate::session::{ExecResult, Session};
 use catalog::ShardId;
 use router::Refusal;
-use router::schema_tables::{SchemaTableEdit, rewrite};
+use router::bind::schema_tables::{SchemaTableEdit, rewrite};
 use sql::Lexed;
 
 /// Runs the query on `shard` with these corrections.

@@ -12,7 +12,7 @@ use crate::session::{ExecError, Session};
 use catalog::{Privilege, TableName};
 use errors::PrivilegeError;
 use peers::call::{SessionView, SessionsRequest};
-use router::server_tables::{ServerTable, ServerTableName, column_name};
+use router::analyze::system_tables::server_tables::{ServerTable, ServerTableName, column_name};
 use std::collections::BTreeMap;
 
 /// Returns the query with each table replaced by its rows, and adds the warnings for the client.

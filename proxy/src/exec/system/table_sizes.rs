@@ -4,7 +4,9 @@
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
-use router::table_sizes::{SIZE_COLUMNS, SizedObject, TotalSizes, partition_expression};
+use router::analyze::system_tables::table_sizes::{
+    SIZE_COLUMNS, SizedObject, TotalSizes, partition_expression,
+};
 use shard::commands::table_sizes::{SizeQuery, SizeRow};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;

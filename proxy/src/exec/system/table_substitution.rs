@@ -2,7 +2,7 @@
 //! query.
 
 use crate::exec::Run;
-use router::account_tables::NameRole;
+use router::analyze::system_tables::NameRole;
 use sql::ident::quote_name;
 use sql::splice::Splices;
 use std::ops::Range;

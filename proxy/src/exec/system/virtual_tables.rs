@@ -13,8 +13,8 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use errors::PrivilegeError;
 use peers::SessionScope;
-use router::listing;
-use router::virtual_tables::{VirtualName, VirtualTable};
+use router::analyze::system_tables::virtual_tables::{VirtualName, VirtualTable};
+use router::plan::utility::listing;
 use sql::ident::quote_string;
 
 /// Returns the query with each virtual table replaced by its rows, and adds the warnings for the client.

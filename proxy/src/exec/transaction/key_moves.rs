@@ -11,7 +11,7 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ShardId, TableName};
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
-use router::plan::select::gather::GatherRoute;
+use router::bind::gather::GatherRoute;
 use router::{Access, Operator, QueryPlan};
 use smallvec::SmallVec;
 use txn::key_moves::MoveStatus;

@@ -9,7 +9,7 @@ use catalog::{Placement, ShardId, TableName};
 use errors::NameError;
 use futures_util::future::join_all;
 use router::Refusal;
-use router::statement_flags::is_word;
+use router::parse::tokens::is_word;
 use shard::account::AccountId;
 use sql::lock_tables::{LockTables, LockedTable};
 use std::collections::{BTreeMap, BTreeSet};

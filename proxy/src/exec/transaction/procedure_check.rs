@@ -7,7 +7,7 @@ use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use router::Refusal;
-use router::routine::{called, may_end_transaction};
+use router::analyze::routine::{called, may_end_transaction};
 use shard::ShardError;
 use sql::ident::quote_qualified;
 use sql::{LexMode, Lexed, Token};

@@ -13,7 +13,7 @@ use crate::session::{ExecError, Session};
 use catalog::{ShardId, Table};
 use errors::TransactionError;
 use peers::call::TableBits;
-use router::stored_function::StoredCalls;
+use router::parse::statement_flags::StoredCalls;
 use router::{Access, Operator, QueryPlan};
 use shard::{Begin, Isolation, NextTransaction};
 use std::time::{Duration, Instant};

@@ -61,7 +61,7 @@ fn is_named_by_literal(item: &SelectedItem<'_>) -> bool {
 }
 
 /// The index of the item that `ORDER BY 2` refers to. Plans are not shared between statements whose ordinals
-/// differ ([`crate::Ordinals`]).
+/// differ (`crate::Ordinals`).
 fn ordinal(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Value(v) => match &v.value {

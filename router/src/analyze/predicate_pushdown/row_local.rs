@@ -5,7 +5,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, ColumnRef};
 use crate::analyze::calls::Call;
 use crate::analyze::expr_children::{Part, parts};
-use crate::functions::Effects;
+use crate::parse::functions::Effects;
 use catalog::Table;
 use sql::Op;
 use sqlparser::ast::Expr;

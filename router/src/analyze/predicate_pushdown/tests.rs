@@ -1,7 +1,7 @@
 //! Tests of which predicates are pushed down and which must not be.
 
 use crate::analyze::Analysis;
-use crate::plan::PlanContext;
+use crate::analyze::context::PlanContext;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{Catalog, Placement, ShardId, Table, TableId, TableName};
 use sql::{Flavor, LexMode, Lexed};

@@ -1,7 +1,8 @@
 //! Type-checks predicates that cannot fail or warn because they only compare values of the same type.
 
 use crate::analyze::condition::source;
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
+use ComparedKind::{DateTime, Number, Text};
 use catalog::definition::{Column, TableDefinition};
 use sql::Token;
 use sqlparser::ast::*;
@@ -16,8 +17,6 @@ pub enum ComparedKind {
     /// Dates and datetimes. A string value must be a valid calendar date.
     DateTime,
 }
-
-use ComparedKind::{DateTime, Number, Text};
 
 /// An operand of a comparison.
 enum Operand {

@@ -3,7 +3,7 @@
 use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
 use crate::Refusal;
-use crate::statement_flags::is_word;
+use crate::parse::tokens::is_word;
 use catalog::{Catalog, KeyType, Placement, SameName, Table, TableName};
 use errors::{DdlError, RuleObstacle};
 use sql::Token;

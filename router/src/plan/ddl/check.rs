@@ -1,8 +1,10 @@
 //! Refuses definitions that each shard would evaluate differently.
 
 use crate::Refusal;
-use crate::functions::{Effects, effects};
-use crate::statement_flags::{StatementFlags, is_word};
+use crate::analyze::routine;
+use crate::parse::functions::{Effects, effects};
+use crate::parse::statement_flags::{StatementFlags, uses_sequences};
+use crate::parse::tokens::is_word;
 use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{DdlError, PostgresError};
 use sql::ident::name_of;
@@ -66,7 +68,7 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
 
 /// Refuses sequences in the definition of a table on several shards: a sequence exists on only one of them.
 pub fn check_sequences(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
-    if crate::statement_flags::uses_sequences(text, tokens) {
+    if uses_sequences(text, tokens) {
         Err(DdlError::SequenceDefault.into())
     } else {
         Ok(())
@@ -79,7 +81,7 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     if !is(0, b"CREATE") && !is(0, b"ALTER") {
         return Ok(());
     }
-    crate::routine::check(text, tokens)?;
+    routine::check(text, tokens)?;
     if StatementFlags::of(text, tokens).named_locks {
         Err(DdlError::LockInRoutine.into())
     } else {

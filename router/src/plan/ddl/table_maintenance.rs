@@ -1,7 +1,7 @@
 //! The table list of CHECKSUM TABLE and other maintenance statements. Each shard receives only the tables
 //! that it has.
 
-use crate::statement_flags::is_word;
+use crate::parse::tokens::is_word;
 use sql::{ObjectName, Op, Token, TokenKind};
 use std::ops::Range;
 

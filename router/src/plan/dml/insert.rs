@@ -2,42 +2,38 @@
 //! generate.
 
 mod explicit_ids;
-mod global_keys;
-mod implicit_defaults;
-mod key_fallback;
 mod last_insert_id;
 mod not_null;
 mod on_duplicate;
-mod route;
 mod row_alias;
 mod source_columns;
-mod split;
 mod subqueries;
 
+use self::on_duplicate::may_give;
 use crate::Refusal;
+use crate::analyze::table_references::CommonPlacement;
 use crate::analyze::unknown_call::unknown_call;
+use crate::analyze::views;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
+use crate::parse::value_source::ValueSource;
+use crate::plan::global_keys::{GlobalKeys, KeyPart};
 use crate::plan::{Access, Plan, Planner, QueryPlan, Target};
-use crate::statement_flags::StatementFlags;
-use crate::table_references::CommonPlacement;
-use crate::views;
-use catalog::SameName;
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{KeyType, Placement, SameName, ShardId, Table, TableName};
 use errors::{InsertError, WriteError};
 use smallvec::SmallVec;
 use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource as Rows, Row, Value, ValueKind};
-use sql::lexer::Token;
+use sql::lexer::{Op, Token, TokenKind};
+use sql::{Flavor, LexMode, Lexed};
 use std::sync::Arc;
 
 pub use explicit_ids::ExplicitIds;
 pub(in crate::plan) use explicit_ids::gives_id;
-pub use global_keys::{GlobalInsert, InsertKeys, explicit_id_refusal};
 pub use last_insert_id::sets_id_row_by_row;
 pub(in crate::plan) use on_duplicate::check_on_duplicate;
 pub use on_duplicate::{DuplicateHandling, KeyAssignments};
-pub use route::{InsertRoute, RowId, RowIds};
 pub(in crate::plan) use source_columns::source_column_rewrites;
-pub use split::{InsertPart, Param, PartSql};
 
 /// The plan of an INSERT or REPLACE.
 #[derive(Debug, Clone)]
@@ -49,18 +45,18 @@ pub struct InsertPlan {
     /// The statement's requirements on the connection.
     pub flags: StatementFlags,
     /// The position of each sharding key column in a row; `None` if a generated id or a default fills it.
-    key: SmallVec<[Option<usize>; 2]>,
+    pub(crate) key: SmallVec<[Option<usize>; 2]>,
     /// The position of the AUTO_INCREMENT column in a row; `Some(None)` if the statement omits it.
-    auto: Option<Option<usize>>,
+    pub(crate) auto: Option<Option<usize>>,
     /// The number of values that each row must have.
-    width: usize,
-    nulls: Option<Box<not_null::NullFallback>>,
+    pub(crate) width: usize,
+    pub(crate) nulls: Option<Box<not_null::NullFallback>>,
     /// The staged plan for executions with a key that only a server can evaluate.
-    key_fallback: Option<Box<QueryPlan>>,
+    pub(crate) key_fallback: Option<Box<QueryPlan>>,
     /// Set if rows may have values that the proxy must check on other shards.
-    global: Option<Box<GlobalInsert>>,
+    pub(crate) global: Option<Box<GlobalInsert>>,
     /// The statement names a view of `table`.
-    is_through_view: bool,
+    pub(crate) is_through_view: bool,
 }
 
 /// Plans an INSERT or REPLACE.
@@ -173,17 +169,13 @@ fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableNam
 
 /// True if a subquery reads a table, even the target: each shard would read only its own rows.
 fn reads_rows(text: &[u8], tokens: &[Token]) -> bool {
-    let has = |w: &[u8]| {
-        tokens
-            .iter()
-            .any(|t| crate::statement_flags::is_word(text, *t, w))
-    };
+    let has = |w: &[u8]| tokens.iter().any(|t| is_word(text, *t, w));
     has(b"SELECT") && has(b"FROM") || has(b"TABLE")
 }
 
 /// The name of a function, in or after the rows, that may return a different value on each shard.
 fn unknown_in_rows(planner: Planner<'_>, insert: &Insert) -> Option<String> {
-    let is = |t: &Token, w: &[u8]| crate::statement_flags::is_word(planner.text, *t, w);
+    let is = |t: &Token, w: &[u8]| is_word(planner.text, *t, w);
     let words: [&[u8]; 3] = [b"VALUES", b"VALUE", b"SET"];
     let after = insert.columns_close.map_or(0, |at| at as usize);
     let tokens = planner.tokens.get(after..)?;
@@ -310,8 +302,7 @@ impl InsertPlan {
             };
             let default = self.table.definition.column(&column.name);
             let default = default.and_then(|c| c.default.as_deref());
-            default.is_some_and(|d| route::constant(d).is_none())
-                && (0..self.row_count()).any(is_default)
+            default.is_some_and(|d| constant(d).is_none()) && (0..self.row_count()).any(is_default)
         })
     }
 
@@ -354,4 +345,85 @@ impl InsertPlan {
     pub(crate) fn auto_value(&self, row: usize) -> Option<&Value> {
         self.values(row).get(self.auto.flatten()?)
     }
+
+    fn plan_global_keys(&self, planner: Planner<'_>) -> Result<Option<Box<GlobalInsert>>, Refusal> {
+        let (table, insert) = (&self.table, &self.insert);
+        let may_give_id = table
+            .sequence_key()
+            .is_some_and(|id| may_give(insert, table, id));
+        if self.is_through_view || !may_give_id && table.indexed_keys().next().is_none() {
+            return Ok(None);
+        }
+        let Some(keys) = GlobalKeys::of(planner.ctx.catalog, table)? else {
+            return Ok(None);
+        };
+        let position = |part: &KeyPart| match insert.columns.as_deref() {
+            None | Some([]) => table
+                .definition
+                .visible()
+                .position(|c| c.name == part.column.name),
+            Some(names) => names.iter().position(|c| c.is_name(&part.column.name)),
+        };
+        let staged = planner
+            .staged_insert(insert, table)
+            .and_then(|plan| match plan {
+                Plan::Query(staged) => Ok(staged),
+                _ => Err(crate::plan::no_shards()),
+            });
+        Ok(Some(Box::new(GlobalInsert {
+            handling: DuplicateHandling::of(planner, Some(&keys), insert)?,
+            positions: keys.columns.iter().map(position).collect(),
+            keys,
+            staged,
+        })))
+    }
+
+    /// The values that `row` gives for sharding key columns.
+    pub(super) fn given_keys(&self, row: usize) -> impl Iterator<Item = &Value> {
+        let places = self.key.iter().flatten();
+        places.filter_map(move |at| self.values(row).get(*at))
+    }
+
+    /// Plans a staged write for keys that the proxy may be unable to evaluate: NULL may become the current
+    /// time, and a local time may not exist. `None` if no key can need it.
+    pub(super) fn plan_key_fallback(&self, planner: Planner<'_>) -> Option<Box<QueryPlan>> {
+        // A staged write cannot insert through a view.
+        let sharding = self.table.sharding().filter(|_| !self.is_through_view)?;
+        let mut columns = sharding.key.iter();
+        let mut values = (0..self.row_count()).flat_map(|row| self.given_keys(row));
+        let may_need = columns.any(|k| matches!(k.kind, KeyType::Timestamp { .. }))
+            || values.any(|v| v.decode_call.is_some());
+        match may_need.then(|| planner.staged_insert(&self.insert, &self.table))? {
+            Ok(Plan::Query(staged)) => Some(Box::new(staged)),
+            _ => None,
+        }
+    }
+}
+
+/// The part of an INSERT's plan that concerns global keys.
+#[derive(Debug, Clone)]
+pub struct GlobalInsert {
+    /// The keys of the target table.
+    pub keys: Arc<GlobalKeys>,
+    /// What the statement does with duplicates.
+    pub handling: DuplicateHandling,
+    /// For each tracked column, its position in a row, if the statement lists it.
+    pub(crate) positions: Vec<Option<usize>>,
+    /// The plan for values that a server has to compute or convert.
+    pub(crate) staged: Result<QueryPlan, Refusal>,
+}
+
+/// Tokenizes a default that is a single literal, and locates the literal.
+pub(crate) fn constant(default: &str) -> Option<(Lexed, ValueSource)> {
+    // Servers display `?` for invalid bytes and for four-byte characters.
+    if default.contains(['?', char::REPLACEMENT_CHARACTER]) {
+        return None;
+    }
+    let lexed = Lexed::new(default.as_bytes(), LexMode::default(), Flavor::default()).ok()?;
+    let (token, negated) = match lexed.tokens.as_slice() {
+        [value] if value.is_literal() => (0, false),
+        [sign, _] if sign.kind == TokenKind::Op(Op::Minus) => (1, true),
+        _ => return None,
+    };
+    Some((lexed, ValueSource::Literal { token, negated }))
 }

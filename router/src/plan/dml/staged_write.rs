@@ -26,17 +26,17 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockKind, ColumnAssignment};
 use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
-use crate::global_keys::GlobalKeys;
+use crate::analyze::table_references::{ReferencedTables, referenced_tables};
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
 use crate::plan::dml::insert::{DuplicateHandling, source_column_rewrites};
+use crate::plan::global_keys::GlobalKeys;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::select::gather::reopen::subquery_reads_target;
-use crate::plan::select::gather::{GatherRoute, ResultUse, partition_refusal};
+use crate::plan::select::gather::{ResultUse, partition_refusal};
 use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
-use crate::statement_flags::{StatementFlags, is_word};
-use crate::table_references::{ReferencedTables, referenced_tables};
-use catalog::SameName;
 use catalog::definition::Column;
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use catalog::{Placement, SameName, Table, TableName};
 use errors::{Cause, ErrorClass, InsertError, Obstacle, ReadError, WriteError};
 use sql::TokenRange;
 use sql::insert::{Insert, InsertSource};
@@ -113,58 +113,6 @@ impl StagedWrite {
         } else {
             b"LOCK IN SHARE MODE"
         }
-    }
-}
-
-/// A staged write with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StageRoute {
-    /// The gather that fills the temporary tables.
-    pub gather: GatherRoute,
-    /// How the changes are applied.
-    pub staged: StagedWrite,
-}
-
-impl StageRoute {
-    /// This route, fetching all rows of the target tables: any row may conflict with a changed one.
-    pub fn with_whole_targets(&self) -> Self {
-        let mut whole = self.clone();
-        whole.gather.leading = None;
-        for copied in &mut whole.gather.tables {
-            let mut targets = self.staged.targets.iter();
-            let Some(table) = targets.find(|t| t.name == copied.table.name) else {
-                continue;
-            };
-            copied.fetch_all_rows();
-            if let Some(sharding) = table.sharding() {
-                copied.shards = sharding.shards().into();
-            }
-        }
-        whole
-    }
-
-    /// A shard that has all the statement's tables, so that it can be prepared there.
-    pub(crate) fn shard_to_prepare_on(&self, catalog: &Catalog) -> Option<ShardId> {
-        let copied = self.gather.tables.iter().map(|c| &c.table.name);
-        let names: Vec<&TableName> = copied
-            .chain(self.staged.targets.iter().map(|t| &t.name))
-            .collect();
-        let has = |shard: &ShardId, name: &TableName| {
-            let table = catalog.tables.get(name);
-            table.is_some_and(|t| match &t.placement {
-                Placement::Single(s) | Placement::View(s) => s == shard,
-                Placement::Reference => true,
-                Placement::Sharded(s) => s.shards().contains(shard),
-            })
-        };
-        // The statement's sequences are on the gather shard.
-        let mut shards = [&self.gather.gather_shard]
-            .into_iter()
-            .chain(catalog.shards.keys());
-        shards
-            .find(|s| names.iter().all(|n| has(s, n)))
-            .copied()
-            .or(Some(self.gather.gather_shard))
     }
 }
 

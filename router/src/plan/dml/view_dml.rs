@@ -3,13 +3,18 @@
 use super::insert;
 use crate::Refusal;
 use crate::analyze::Analysis;
+use crate::analyze::dml::changed_instances;
+use crate::analyze::views::is_cross_shard_view;
+use crate::analyze::views::updatable::{NEEDS_STAGING, USES_OTHERS, UpdatableView, refusal};
+use crate::plan::dml::insert::InsertPlan;
 use crate::plan::dml::staged_write::searched_write_refusal;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::{Plan, Planner, QueryPlan, Target};
-use crate::views::updatable::{NEEDS_STAGING, USES_OTHERS, UpdatableView, refusal};
+use catalog::Table;
 use errors::ErrorClass;
 use sql::Statement;
 use sql::insert::Insert;
+use std::sync::Arc;
 
 impl Planner<'_> {
     pub(crate) fn through_view(
@@ -68,5 +73,56 @@ impl Planner<'_> {
         };
         let cross_shard = refusal.map(|r| Box::new(CrossShardPlan::refused(r)));
         Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
+    }
+}
+
+/// The cross-shard view through which a statement may modify rows, if any.
+pub(crate) fn changed_through(
+    planner: Planner<'_>,
+    statement: &Statement,
+) -> Result<Option<UpdatableView>, Refusal> {
+    let (ctx, named) = (planner.ctx, &planner.names.tables);
+    let is_it = |t: &&Arc<Table>| is_cross_shard_view(ctx.catalog, t);
+    let is_known = |name: &sql::ObjectName| {
+        let database = name.database.as_deref().or(ctx.database);
+        database.is_some_and(|d| ctx.catalog.table(d, &name.name).is_some())
+    };
+    let view = match statement {
+        // A temporary table is not among the referenced catalog tables.
+        Statement::Insert(Some(insert)) if !is_known(&insert.table) => None,
+        // The target is named first; other tables are only read.
+        Statement::Insert(_) | Statement::Load(_) => named.first().filter(is_it).cloned(),
+        Statement::Update | Statement::Delete if named.iter().any(|t| is_it(&t)) => {
+            let changed = changed_tables(planner).unwrap_or_else(|| named.to_vec());
+            changed.iter().find(is_it).cloned()
+        }
+        _ => None,
+    };
+    view.map(|view| UpdatableView::of(ctx, &view)).transpose()
+}
+
+/// The tables that an UPDATE or DELETE modifies; `None` if it may modify any table that it references.
+fn changed_tables(planner: Planner<'_>) -> Option<Vec<Arc<Table>>> {
+    let parsed = sql::parse::parse(planner.text, planner.tokens, planner.ctx.mode).ok()?;
+    let a = Analysis::of(planner.ctx, planner.text, planner.tokens, &parsed);
+    let changed = changed_instances(&a)?.into_iter();
+    changed.map(|i| i.table().cloned()).collect()
+}
+
+impl UpdatableView {
+    /// Refuses an INSERT that may need a staged write.
+    pub(crate) fn check_insert(&self, plan: Option<&InsertPlan>) -> Result<(), Refusal> {
+        if plan.is_some_and(|p| p.is_empty_row(0)) {
+            // MariaDB rejects an empty row through a view, but would not notice once an id is added.
+            return Err(refusal(&self.view, "it has a row without values"));
+        }
+        if plan.is_some_and(InsertPlan::needs_no_staging) {
+            Ok(())
+        } else {
+            Err(refusal(
+                &self.view,
+                "a server has to compute or read its rows",
+            ))
+        }
     }
 }

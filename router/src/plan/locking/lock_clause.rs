@@ -3,8 +3,8 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockId;
+use crate::parse::tokens::is_word;
 use crate::plan::Planner;
-use crate::statement_flags::is_word;
 use sql::ident::name_of;
 use sql::splice::excerpt;
 use sql::{Op, Token, TokenKind, TokenRange};

@@ -4,12 +4,11 @@
 use super::key_locks::KeyLocks;
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::plan::query_plan::{CrossShardPlan, check_write};
+use crate::analyze::views::reads_reference_table;
+use crate::parse::tokens::is_word;
+use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::routing::query_planner::keyed;
-use crate::plan::select::strategy::Strategy;
-use crate::plan::{Operator, Plan, Planner, QueryPlan, RouteContext, Target};
-use crate::statement_flags::is_word;
-use crate::views::reads_reference_table;
+use crate::plan::{Plan, Planner, QueryPlan, Target};
 use catalog::{Placement, Table};
 use errors::{Cause, ErrorClass, ReadError};
 use sql::Statement;
@@ -144,61 +143,18 @@ impl<'a> Planner<'a> {
 #[derive(Debug, Clone)]
 pub(crate) struct DirectLockPlan {
     /// The statement's plan without the locks on other shards.
-    on_shards: QueryPlan,
+    pub(crate) on_shards: QueryPlan,
     /// The statement uses only reference tables, so every shard can run it to take the locks.
-    is_reference_only: bool,
-    by_keys: Option<KeyLocks>,
-    has_limit: bool,
-    repeatability: Repeatability,
+    pub(crate) is_reference_only: bool,
+    pub(crate) by_keys: Option<KeyLocks>,
+    pub(crate) has_limit: bool,
+    pub(crate) repeatability: Repeatability,
 }
 
 /// When a second search finds the rows of the result again, and locks no more rows than the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Repeatability {
+pub(crate) enum Repeatability {
     Always,
     WithGapLocks,
     Uncertain,
-}
-
-impl DirectLockPlan {
-    /// Returns `None` if the statement must run as a gather, or fail with the gather's refusal.
-    fn route(&self, cx: &RouteContext<'_>, may_gather: bool) -> Option<Operator> {
-        let has_select_limit = cx.session.select_limit.is_some();
-        let is_exact = match self.repeatability {
-            Repeatability::Always => !has_select_limit,
-            Repeatability::WithGapLocks => !has_select_limit && !cx.session.no_gap_locks,
-            Repeatability::Uncertain => false,
-        };
-        let everywhere = || Operator::LockAllShards(cx.catalog.shards.keys().copied().collect());
-        if is_exact && self.is_reference_only {
-            return Some(everywhere());
-        }
-        let shards = match self.on_shards.route(cx) {
-            Ok(Operator::One(shard)) if is_exact || !may_gather => Some([shard][..].into()),
-            Ok(Operator::Scatter(shards)) if !may_gather => Some(shards),
-            _ => None,
-        };
-        if let Some((keys, shards)) = self.by_keys.as_ref().zip(shards) {
-            return Some(Operator::LockByKeys(Box::new(keys.route(shards, &cx.args))));
-        }
-        let has_choice = self.has_limit || has_select_limit;
-        (self.is_reference_only && !may_gather && !has_choice).then(everywhere)
-    }
-}
-
-impl QueryPlan {
-    /// The operator for a FOR UPDATE on reference tables, if this execution needs no gather.
-    pub(crate) fn direct_lock_operator(
-        &self,
-        cx: &RouteContext<'_>,
-    ) -> Option<Result<Operator, Refusal>> {
-        let cross_shard = self.cross_shard.as_ref()?;
-        let may_gather = cross_shard.gather.is_ok() && cx.session.choice.allows(Strategy::Gather);
-        let direct_locks = cross_shard.direct_locks.as_ref()?;
-        if cx.session.cursor {
-            return Some(Err(ReadError::Cursor.into()));
-        }
-        let operator = direct_locks.route(cx, may_gather)?;
-        Some(check_write(self.flags, cx.session).map(|()| operator))
-    }
 }

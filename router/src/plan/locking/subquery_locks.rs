@@ -1,7 +1,7 @@
 //! A server reads the subqueries of a SET with shared locks. This adds those locks to the SELECT that
 //! evaluates them instead.
 
-use crate::statement_flags::is_word;
+use crate::parse::tokens::is_word;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind};
 

@@ -3,9 +3,8 @@
 use crate::analyze::Analysis;
 use crate::analyze::block::{Block, Body, QueryPosition};
 use crate::analyze::condition::source;
-use crate::args::{Args, ValueSource};
-use crate::statement_flags::StatementFlags;
-use sql::TokenKind;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::value_source::ValueSource;
 use sqlparser::ast::{BinaryOperator, Expr, Value};
 
 /// A constant condition that may exclude all rows.
@@ -47,30 +46,6 @@ impl ImpossibleCondition {
             .filter_map(|expression| condition(a, expression.expr))
             .chain(limit.map(ImpossibleCondition::IfNoRows))
             .collect()
-    }
-
-    /// True if no row matches with these values.
-    pub(crate) fn holds(self, args: &Args<'_>) -> bool {
-        let number = |source| match source {
-            ValueSource::Literal {
-                token,
-                negated: false,
-            } => {
-                let token = args.tokens.get(token as usize)?;
-                let raw = args.text.get(token.range())?;
-                let is_int = token.kind == TokenKind::Int;
-                is_int.then(|| std::str::from_utf8(raw).ok()?.parse::<u64>().ok())?
-            }
-            _ => None,
-        };
-        match self {
-            ImpossibleCondition::Always => true,
-            ImpossibleCondition::IfDifferent(a, b) => {
-                number(a).zip(number(b)).is_some_and(|(a, b)| a != b)
-            }
-            ImpossibleCondition::IfNoRows(rows) => args.count(rows) == Some(0),
-            ImpossibleCondition::IfZero(a) => number(a) == Some(0),
-        }
     }
 }
 

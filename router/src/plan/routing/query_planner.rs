@@ -1,19 +1,22 @@
 //! Plans queries and DML: chooses the target shards from the tables that a statement references.
 
-use super::trailing_clauses::body;
 use crate::Refusal;
 use crate::analyze::block::BlockKind;
 use crate::analyze::calls::Call;
 use crate::analyze::information_schema::SchemaLookup;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
-use crate::analyze::{Analysis, dml};
+use crate::analyze::stored_code::is_compound;
+use crate::analyze::table_references::{CommonPlacement, ReferencedTables};
+use crate::analyze::{Analysis, dml, routine};
+use crate::parse::is_used_lock::compared_ids;
+use crate::parse::statement_flags::{StatementFlags, StoredCalls};
+use crate::parse::tokens::is_word;
+use crate::parse::trailing_clauses::body;
 use crate::plan::dml::insert;
 use crate::plan::dml::staged_write::writes_reference;
+use crate::plan::dml::view_dml::changed_through;
 use crate::plan::query_plan::{CrossShardPlan, ImpossibleConditions};
 use crate::plan::{Access, KeyedTable, Local, Plan, Planner, QueryPlan, Target, no_shards};
-use crate::statement_flags::{StatementFlags, is_word};
-use crate::stored_function::StoredCalls;
-use crate::table_references::{CommonPlacement, ReferencedTables};
 use catalog::{Placement, ShardId, TableName};
 use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
@@ -24,9 +27,9 @@ impl Planner<'_> {
     /// Plans a statement that reads or modifies rows, or that can run on any shard.
     pub(crate) fn rows(self, statement: &Statement) -> Result<Plan, Refusal> {
         self.check_tables_exist()?;
-        let view = crate::views::changed_through(self, statement)?;
+        let view = changed_through(self, statement)?;
         if self.is_compound(statement) {
-            crate::routine::check(self.text, self.tokens)?;
+            routine::check(self.text, self.tokens)?;
         }
         let common = self.names.common_placement();
         let body = body(self.text, self.tokens);
@@ -178,7 +181,7 @@ impl Planner<'_> {
                 .shard_of_sequences()
                 .map_or_else(|| self.default_shard(), Ok);
         }
-        let called = crate::routine::called(self.text, self.tokens);
+        let called = routine::called(self.text, self.tokens);
         let database = called.first().and_then(|(database, _)| database.as_deref());
         let shard = self
             .ctx
@@ -196,7 +199,7 @@ impl Planner<'_> {
     }
 
     fn is_compound(self, statement: &Statement) -> bool {
-        *statement == Statement::Other && crate::stored_code::is_compound(self.text, self.tokens)
+        *statement == Statement::Other && is_compound(self.text, self.tokens)
     }
 
     fn forward(self, statement: &Statement, target: Target) -> Plan {
@@ -286,7 +289,7 @@ impl Planner<'_> {
         plan: Plan,
         analysis: Option<&Analysis<'_>>,
     ) -> Result<Plan, Refusal> {
-        if crate::is_used_lock::compared_ids(self.text, self.tokens).is_none() {
+        if compared_ids(self.text, self.tokens).is_none() {
             return Err(ReadError::IsUsedLock.into());
         }
         let keeper = self.ctx.catalog.named_lock_shard();

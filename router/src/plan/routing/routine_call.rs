@@ -1,16 +1,17 @@
 //! Routes CALL, and queries that call stored functions, by the arguments that give the sharding key.
 
 use crate::Refusal;
-use crate::analyze::unknown_call::stored_calls;
-use crate::args::{Args, ParamRef, StringEncoding, ValueSource};
-use crate::plan::{KeyedTable, Plan, Planner, QueryPlan, Shards, Target};
-use crate::routine::{
-    KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting, StoredWrites,
+use crate::analyze::routine::{
+    KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting, StoredWrites, calls,
+    kind_of, routing,
 };
-use crate::routine::{calls, kind_of, routing};
+use crate::analyze::stored_code::views_call;
+use crate::analyze::unknown_call::stored_calls;
+use crate::parse::value_source::ValueSource;
+use crate::plan::{KeyedTable, Plan, Planner, QueryPlan, Target};
 use catalog::routine::RoutineId;
-use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, TableName, Unroutable};
-use errors::{InsertError, ReadError};
+use catalog::{SameName, TableName, Unroutable};
+use errors::ReadError;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use sql::decode_call::{DecodeCall, DecodeCallSite};
@@ -39,30 +40,27 @@ pub struct CalledRoutines {
 #[derive(Debug, Clone)]
 pub struct RoutineTarget {
     /// The first routine with a sharding key, for messages.
-    routine: RoutineId,
+    pub(crate) routine: RoutineId,
     /// The statement's own sharded tables.
-    tables: Vec<KeyedTable>,
-    calls: Vec<KeyedCall>,
+    pub(crate) tables: Vec<KeyedTable>,
+    pub(crate) calls: Vec<KeyedCall>,
 }
 
 /// A call whose key is given by values.
 #[derive(Debug, Clone)]
-struct KeyedCall {
-    id: RoutineId,
-    key: RoutineKey,
+pub(crate) struct KeyedCall {
+    pub(crate) id: RoutineId,
+    pub(crate) key: RoutineKey,
     /// The value of each of the key's arguments.
-    values: Vec<ArgumentValue>,
+    pub(crate) values: Vec<ArgumentValue>,
 }
 
 #[derive(Debug, Clone)]
-enum ArgumentValue {
+pub(crate) enum ArgumentValue {
     Constant(ValueSource),
     /// A user variable, by its name with the `@`.
     Variable(String),
 }
-
-/// Returns the literal that reproduces a user variable, or `None` if only a server knows its value.
-pub type UserVariables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Planner<'_> {
     /// Adjusts a plan to the routines in the catalog that the statement calls.
@@ -114,7 +112,7 @@ impl Planner<'_> {
             .unwrap_or_else(Plan::Refuse);
         if let ([(_, only)], true) = (&routed[..], self.has_one_call(statement))
             && only.key.is_some()
-            && !crate::stored_code::views_call(ctx, self.names)
+            && !views_call(ctx, self.names)
         {
             effects.written = (!only.may_bypass_undo).then(|| only.written.clone());
             effects.preserves_session = !only.may_change_session;
@@ -293,119 +291,11 @@ impl Planner<'_> {
     }
 }
 
-impl RoutineTarget {
-    /// The shard of this execution. Fails unless the calls and the statement's own rows are all on it.
-    pub fn shard(&self, args: &Args<'_>, variables: UserVariables<'_>) -> Result<ShardId, Refusal> {
-        let mut shards = Shards::new();
-        for table in &self.tables {
-            shards.extend(table.at_least_one(args));
-        }
-        for call in &self.calls {
-            shards.push(call.shard(args, variables)?);
-        }
-        let only = shards
-            .first()
-            .filter(|first| shards.iter().all(|s| s == *first));
-        only.copied().ok_or_else(|| not_local(&self.routine))
-    }
-}
-
-impl KeyedCall {
-    fn shard(&self, args: &Args<'_>, variables: UserVariables<'_>) -> Result<ShardId, Refusal> {
-        let mut key = Vec::new();
-        for (argument, value) in self.key.arguments.iter().zip(&self.values) {
-            let value = match value {
-                ArgumentValue::Constant(source) => converted(args, *source, argument),
-                ArgumentValue::Variable(name) => variables(name)
-                    .ok_or(Unroutable("only a shard knows the value of the variable"))
-                    .and_then(|literal| of_variable(args, &literal, argument)),
-            };
-            let value = value.and_then(|value| match value {
-                KeyValue::Null if self.key.inserts => Err(Unroutable("it is NULL")),
-                value => Ok(value),
-            });
-            key.push(value.map_err(|why| argument_error(&self.id, argument, why))?);
-        }
-        if self.key.inserts {
-            crate::row_key::check_write_fence(&self.key.table, &key)?;
-        }
-        let sharding = self.key.table.sharding();
-        // No row has a key without a partition, so any shard finds none.
-        let any = sharding.and_then(|s| s.shards().first().copied());
-        let shard = sharding.and_then(|s| s.shard(&key).ok());
-        shard.or(any.filter(|_| !self.key.inserts)).ok_or_else(|| {
-            let shown = |value: &ArgumentValue| match value {
-                ArgumentValue::Constant(source) => args.show(*source),
-                ArgumentValue::Variable(name) => name.clone(),
-            };
-            let values = self.values.iter().map(shown).collect();
-            let table = self.key.table.name.to_string();
-            InsertError::NoPartition { table, values }.into()
-        })
-    }
-}
-
-/// The value that the parameter receives, if no later conversion changes it.
-fn converted(
-    args: &Args<'_>,
-    source: ValueSource,
+pub(crate) fn argument_error(
+    routine: &RoutineId,
     argument: &KeyArgument,
-) -> Result<KeyValue, Unroutable> {
-    let changed = Unroutable("the routine would round, pad or truncate it");
-    let mut first = None;
-    for kind in &argument.types {
-        let value = args.key_value(source, kind, KeyUsage::Store)?;
-        // The routine has its own sql_mode, which decides how fractional seconds are rounded.
-        let is_rounded = matches!(kind, KeyType::DateTime { .. })
-            && args.key_value(source, kind, KeyUsage::Compare)? != value;
-        if is_rounded || *first.get_or_insert_with(|| value.clone()) != value {
-            return Err(changed);
-        }
-    }
-    first.ok_or(changed)
-}
-
-/// Like [`converted`], for the literal with which a session restores a user variable.
-fn of_variable(
-    args: &Args<'_>,
-    literal: &str,
-    argument: &KeyArgument,
-) -> Result<KeyValue, Unroutable> {
-    let unknown = Unroutable("the variable has an unsupported type or character set");
-    let words: Vec<&str> = literal.split([' ', '(', '\'']).collect();
-    let bytes: Vec<u8>;
-    let param = match words[..] {
-        ["NULL"] | ["CAST" | "CONVERT", "NULL", ..] => ParamRef::Null,
-        [number] | ["CAST", number, "AS", _] => match number.parse() {
-            Ok(integer) => ParamRef::Int(integer),
-            Err(_) if number.contains('e') => {
-                ParamRef::Double(number.parse().map_err(|_| unknown)?)
-            }
-            Err(_) => ParamRef::Decimal(number.as_bytes()),
-        },
-        [charset, "x", hex, ..] => {
-            let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-            let decoded: Option<Vec<u8>> = (0..hex.len()).step_by(2).map(byte).collect();
-            bytes = decoded.ok_or(unknown)?;
-            match charset {
-                "_binary" => ParamRef::Binary(&bytes),
-                "_utf8mb4" | "_utf8mb3" | "_utf8" => ParamRef::Bytes(&bytes),
-                "_latin1" | "_ascii" if bytes.is_ascii() => ParamRef::Bytes(&bytes),
-                _ => return Err(unknown),
-            }
-        }
-        _ => return Err(unknown),
-    };
-    let params = [param];
-    let args = Args {
-        params: &params,
-        strings: StringEncoding::Utf8mb4,
-        ..*args
-    };
-    converted(&args, ValueSource::Param(0), argument)
-}
-
-fn argument_error(routine: &RoutineId, argument: &KeyArgument, why: Unroutable) -> Refusal {
+    why: Unroutable,
+) -> Refusal {
     ReadError::RoutineArgument {
         routine: routine.to_string(),
         parameter: argument.name.clone(),
@@ -414,7 +304,7 @@ fn argument_error(routine: &RoutineId, argument: &KeyArgument, why: Unroutable) 
     .into()
 }
 
-fn not_local(routine: &RoutineId) -> Refusal {
+pub(crate) fn not_local(routine: &RoutineId) -> Refusal {
     let routine = routine.to_string();
     ReadError::RoutineNotLocal { routine }.into()
 }

@@ -2,9 +2,9 @@
 //! statement without tables runs there; new rows that use its values are computed there in a temporary table
 //! and then sent to their shards.
 
+use crate::parse::statement_flags::{sequence_uses, uses_sequences};
 use crate::plan::Planner;
 use crate::plan::ddl::steps::shards_of;
-use crate::statement_flags::{sequence_uses, uses_sequences};
 use catalog::{ShardId, Table};
 use sql::cursor::Cursor;
 use sql::insert::Insert;

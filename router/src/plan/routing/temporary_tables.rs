@@ -2,8 +2,10 @@
 //! only a session's connection knows whether it has a temporary table of that name.
 
 use crate::Refusal;
-use crate::plan::{Plan, PlanContext, Planner};
-use crate::statement_flags::{StatementFlags, is_word};
+use crate::analyze::context::PlanContext;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
+use crate::plan::{Plan, Planner};
 use catalog::TableName;
 use errors::{Cause, NameError};
 use sql::insert::InsertSource;

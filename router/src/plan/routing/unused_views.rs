@@ -1,12 +1,11 @@
 //! A column or alias may have the same name as a cross-shard view. Such a statement does not read the view,
 //! and is planned as if the view did not exist.
 
-use super::trailing_clauses::body;
-use crate::analyze::Analysis;
-use crate::plan::PlanContext;
-use crate::statement_flags::is_word;
-use crate::table_references::ReferencedTables;
-use crate::views;
+use crate::analyze::context::PlanContext;
+use crate::analyze::table_references::ReferencedTables;
+use crate::analyze::{Analysis, views};
+use crate::parse::tokens::is_word;
+use crate::parse::trailing_clauses::body;
 use catalog::Table;
 use sql::{Statement, Token};
 

@@ -4,12 +4,12 @@
 //! The check for shard locality decides which tables may be copied. It rejects the preserved side of an outer
 //! join, and the outer table of a semi-join or anti-join, whose rows every shard would return.
 
-use super::gather::{Gather, GatherRoute, GatherTable};
+use super::gather::{Gather, GatherTable};
 use super::merge::Merge;
 use super::partial_aggregation::Partial;
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstance;
-use crate::plan::{KeyedTable, Operator, Planner, RouteContext, Shards};
+use crate::plan::{KeyedTable, Planner};
 use catalog::{Placement, Table, TableId};
 use std::sync::Arc;
 
@@ -18,26 +18,15 @@ const TABLES_MAX: usize = 12;
 
 /// A broadcast join to the shards of some co-located tables.
 #[derive(Debug, Clone)]
-pub(super) struct Broadcast {
+pub(crate) struct Broadcast {
     /// The references to the tables that stay where they are.
-    local: Vec<KeyedTable>,
+    pub(crate) local: Vec<KeyedTable>,
     /// The gather of the tables to copy.
-    gather: Gather,
+    pub(crate) gather: Gather,
     /// The shards' rows only need to be concatenated.
-    is_scatter: bool,
-    merge: Option<Merge>,
-    partial: Option<Partial>,
-}
-
-/// A broadcast join with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BroadcastRoute {
-    /// The shards that receive the tables and run the statement.
-    pub shards: Shards,
-    /// Collects the tables on one of these shards, from where they are copied to all of them.
-    pub gather: GatherRoute,
-    /// The operators that may run the statement then, in order of preference; never empty.
-    pub then: Vec<Operator>,
+    pub(crate) is_scatter: bool,
+    pub(crate) merge: Option<Merge>,
+    pub(crate) partial: Option<Partial>,
 }
 
 /// The distinct sharded base tables of a statement.
@@ -136,39 +125,7 @@ impl GatherTable {
 
 impl Broadcast {
     /// True if `table` stays on its shards.
-    pub(super) fn is_local(&self, table: TableId) -> bool {
+    pub(crate) fn is_local(&self, table: TableId) -> bool {
         self.local.iter().any(|k| k.table.id == table)
-    }
-
-    /// True if `table` is copied.
-    pub(super) fn sends(&self, table: &GatherTable) -> bool {
-        self.gather.tables.iter().any(|t| t.name == table.name)
-    }
-
-    /// Routes the join with the values of one execution; `None` if they or the session rule it out.
-    pub(super) fn route(&self, cx: &RouteContext<'_>) -> Option<BroadcastRoute> {
-        let shards = KeyedTable::shards_of_all(&self.local, &cx.args);
-        let mut gather = self.gather.route(cx).ok()?;
-        gather.gather_shard = *shards.first()?;
-        let then = match shards[..] {
-            [one] => vec![Operator::One(one)],
-            _ if self.is_scatter && cx.session.select_limit.is_none() => {
-                vec![Operator::Scatter(shards.clone())]
-            }
-            _ => {
-                let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));
-                let partial = self.partial.as_ref().and_then(|p| p.route(cx));
-                merge
-                    .map(|m| Operator::Merge(Box::new(m)))
-                    .into_iter()
-                    .chain(partial)
-                    .collect()
-            }
-        };
-        (!then.is_empty()).then_some(BroadcastRoute {
-            shards,
-            gather,
-            then,
-        })
     }
 }

@@ -1,42 +1,35 @@
 //! Plans gathers, the general strategy for cross-shard statements: the rows that a statement may need are
 //! fetched into temporary tables on one shard (the gather shard), and the statement runs there.
 
-mod ambiguous_timestamp;
 mod column_pruning;
-pub mod cost;
-pub mod estimate;
 pub mod fetch;
 pub mod full_text;
-pub mod key_set;
 pub mod leading_table;
-mod locking;
-pub mod locking_limit;
-pub mod reference_row_locks;
+pub(crate) mod locking;
 pub mod reopen;
-mod route;
-pub mod schedule;
 pub mod tie_breakers;
 pub mod transfer_encoding;
 mod view_locks;
 mod view_precision;
 mod view_predicates;
 
-pub use route::{GatherRoute, GatherTableRoute};
 pub(in crate::plan) use view_precision::ResultUse;
 
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::Block;
+use crate::analyze::context::PlanContext;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::scope::is_system_schema;
+use crate::analyze::stored_code::views_call;
+use crate::analyze::table_references::referenced_tables;
 use crate::analyze::unknown_call::stored_call;
+use crate::analyze::views::{self, ViewDependency};
+use crate::parse::statement_flags::{StatementFlags, StoredCalls};
+use crate::parse::tokens::is_word;
 use crate::plan::ddl::steps::shards_of;
 use crate::plan::locking::lock_clause::TableLock;
-use crate::plan::{KeyedTable, PlanContext, Planner};
-use crate::statement_flags::{StatementFlags, is_word};
-use crate::stored_function::StoredCalls;
-use crate::table_references::referenced_tables;
-use crate::views::{self, ViewDependency};
+use crate::plan::{KeyedTable, Planner};
 use catalog::{Placement, ShardId, Sharding, Table, TableId, TableName};
 use column_pruning::UsedNames;
 use errors::ReadError;
@@ -65,13 +58,13 @@ pub struct Gather {
     /// The statement's full-text predicates.
     pub searches: FullTextPredicates,
     /// The leading table of a join with LIMIT, which determines the sort order.
-    pub(in crate::plan) leading: Option<LeadingPlan>,
+    pub(crate) leading: Option<LeadingPlan>,
     /// The columns that complete the order of a join with LIMIT.
-    tie_breakers: Option<TieBreakers>,
+    pub(crate) tie_breakers: Option<TieBreakers>,
     /// A SELECT has both LIMIT and SKIP LOCKED: other sessions would skip any excess rows that are fetched.
     pub(crate) skips_to_limit: bool,
     /// The statement uses sequences, which are on the shard in `place`.
-    uses_sequences: bool,
+    pub(crate) uses_sequences: bool,
 }
 
 /// A table to be gathered into a temporary table.
@@ -80,16 +73,16 @@ pub struct GatherTable {
     /// The table's name.
     pub name: TableName,
     /// The columns that the statement may reference; `None` for all.
-    columns: Option<UsedNames>,
+    pub(crate) columns: Option<UsedNames>,
     /// How the columns are encoded for the transfer.
     pub encoding: TransferEncoding,
-    rows: RowLocation,
+    pub(crate) rows: RowLocation,
     /// The rows that each reference to the table needs; `None` for all rows.
-    uses: Option<TableUses>,
+    pub(crate) uses: Option<TableUses>,
     /// The statement's locking clause, if it applies to this table.
-    lock: Option<TableLock>,
+    pub(crate) lock: Option<TableLock>,
     /// The rows are locked exclusively, by that clause or because they are modified.
-    is_exclusive: bool,
+    pub(crate) is_exclusive: bool,
     /// The table is a view, so its definition does not list the columns.
     pub is_view: bool,
     /// The table is a view whose rows are locked on the shards, which requires the MERGE algorithm.
@@ -97,7 +90,7 @@ pub struct GatherTable {
     /// Column defaults are observable: through `DEFAULT(column)`, or in a table created from this one.
     pub shows_defaults: bool,
     /// The rows are read with shared locks although the statement has no locking clause.
-    is_shared: bool,
+    pub(crate) is_shared: bool,
     /// Shards compute columns at read time, so their values may depend on session settings.
     pub has_computed_columns: bool,
     /// The temporary table needs no indexes: the statement scans it once and exposes no key metadata.
@@ -106,7 +99,7 @@ pub struct GatherTable {
 
 /// The location of a table's rows.
 #[derive(Debug, Clone)]
-enum RowLocation {
+pub(crate) enum RowLocation {
     /// On the given shard.
     Fixed(ShardId),
     /// Identical on every shard.
@@ -145,14 +138,14 @@ impl GatherTable {
     }
 
     /// The table's id, if it is sharded.
-    pub(super) fn sharded_id(&self) -> Option<TableId> {
+    pub(crate) fn sharded_id(&self) -> Option<TableId> {
         match &self.rows {
             RowLocation::Keyed(keyed) => Some(keyed.table.id),
             _ => None,
         }
     }
 
-    fn sharding(&self) -> Option<&Sharding> {
+    pub(crate) fn sharding(&self) -> Option<&Sharding> {
         match &self.rows {
             RowLocation::Keyed(keyed) => keyed.table.sharding(),
             _ => None,
@@ -424,7 +417,7 @@ impl Planner<'_> {
             "it writes a file"
         } else if self.names.information_schema || self.names_system_schema() {
             "it also reads a system schema"
-        } else if crate::stored_code::views_call(self.ctx, self.names) {
+        } else if views_call(self.ctx, self.names) {
             "a view calls a stored function"
         } else if flags.stored_calls == StoredCalls::Unknown {
             let called = stored_call(self.text, self.tokens, self.ctx.flavor)?;

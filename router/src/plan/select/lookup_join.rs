@@ -6,18 +6,9 @@
 mod fragments;
 mod planner;
 
-use super::filter::FilterText;
-use super::gather::key_set::KeySet;
 use super::sql_template::SqlTemplate;
 use crate::analyze::semi_join::JoinKeyType;
-use crate::args::ValueSource;
-use crate::plan::{RouteContext, Shards};
-use catalog::ShardId;
-use sql::splice::without_version_delimiters;
-use std::borrow::Cow;
-
-/// The minimum number of driver rows for a page, if other inputs may remove some.
-const DRIVER_ROWS_MIN: u64 = 16;
+use crate::parse::value_source::ValueSource;
 
 /// How the rows of an input combine with those joined so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,11 +75,11 @@ pub struct JoinInput<Sql> {
     pub width: usize,
     /// The join condition; empty for the driver.
     pub keys: Vec<LookupKey>,
-    items: Sql,
+    pub(crate) items: Sql,
     /// FROM and WHERE.
-    source: Sql,
+    pub(crate) source: Sql,
     /// ORDER BY, or nothing.
-    order: Sql,
+    pub(crate) order: Sql,
 }
 
 /// A sort column that the proxy compares, because it is not the driver's.
@@ -104,147 +95,12 @@ pub struct JoinSortKey {
 
 /// A planned lookup join.
 #[derive(Debug, Clone)]
-pub(super) struct LookupJoin {
-    inputs: Vec<JoinInput<SqlTemplate>>,
-    output: Vec<InputColumn>,
-    sort: Vec<JoinSortKey>,
-    limit: Option<ValueSource>,
-    offset: Option<ValueSource>,
+pub(crate) struct LookupJoin {
+    pub(crate) inputs: Vec<JoinInput<SqlTemplate>>,
+    pub(crate) output: Vec<InputColumn>,
+    pub(crate) sort: Vec<JoinSortKey>,
+    pub(crate) limit: Option<ValueSource>,
+    pub(crate) offset: Option<ValueSource>,
     /// The LIMITs of EXISTS subqueries, which must not be zero.
-    subquery_limits: Vec<ValueSource>,
-}
-
-/// A lookup join with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LookupJoinRoute {
-    /// All shards that the statement may read.
-    pub shards: Shards,
-    /// The inputs in join order, starting with the driver.
-    pub inputs: Vec<JoinInput<FilterText>>,
-    /// The source of each result column.
-    pub output: Vec<InputColumn>,
-    /// The order of the result; empty if it is that of the driver.
-    pub sort: Vec<JoinSortKey>,
-    /// The number of rows to skip.
-    pub offset: u64,
-    /// The number of rows to return; `None` for all.
-    pub limit: Option<u64>,
-}
-
-impl LookupJoin {
-    /// Routes the join with the values of one execution; `None` if they rule it out.
-    pub(super) fn route(
-        &self,
-        cx: &RouteContext<'_>,
-        shards: &[ShardId],
-    ) -> Option<LookupJoinRoute> {
-        let args = &cx.args;
-        // Versioned comments are part of the names of result columns.
-        let has_comments = matches!(
-            without_version_delimiters(args.text, args.tokens),
-            Cow::Owned(_)
-        );
-        if has_comments
-            || self
-                .subquery_limits
-                .iter()
-                .any(|n| args.count(*n) <= Some(0))
-        {
-            return None;
-        }
-        let input = |input: &JoinInput<SqlTemplate>| JoinInput {
-            role: input.role,
-            width: input.width,
-            keys: input.keys.clone(),
-            items: input.items.render(args),
-            source: input.source.render(args),
-            order: input.order.render(args),
-        };
-        Some(LookupJoinRoute {
-            shards: shards.into(),
-            inputs: self.inputs.iter().map(input).collect(),
-            output: self.output.clone(),
-            sort: self.sort.clone(),
-            offset: self.offset.map_or(Some(0), |n| args.count(n))?,
-            limit: match self.limit {
-                Some(rows) => Some(args.count(rows)?),
-                None => cx.session.select_limit,
-            },
-        })
-    }
-}
-
-impl LookupJoinRoute {
-    /// The number of joined rows after which the join can stop; `None` if it needs all.
-    pub fn wanted(&self) -> Option<u64> {
-        let limit = self.limit.filter(|_| self.sort.is_empty());
-        limit.map(|limit| limit.saturating_add(self.offset))
-    }
-
-    /// True if no input from index `first` on can remove a row.
-    pub fn keeps_rows_from(&self, first: usize) -> bool {
-        self.inputs
-            .iter()
-            .skip(first)
-            .all(|input| input.role == InputRole::Left)
-    }
-
-    /// The number of driver rows for the first attempt. `rows_max + 1` shows whether there are too many.
-    pub fn first_driver_rows(&self, rows_max: u64) -> u64 {
-        let guess = match self.wanted() {
-            Some(wanted) if self.keeps_rows_from(1) => wanted.max(1),
-            Some(wanted) => wanted.saturating_mul(2).max(DRIVER_ROWS_MIN),
-            None => u64::MAX,
-        };
-        guess.min(rows_max + 1)
-    }
-}
-
-impl JoinInput<FilterText> {
-    /// The query for the first `limit` rows that have one of `values` in each key column.
-    pub fn query(&self, values: &[KeySet], limit: u64) -> FilterText {
-        self.query_with(
-            &Vec::from_iter(values.iter().map(KeySet::padded_list)),
-            limit,
-        )
-    }
-
-    /// The query with a placeholder for each list of values, for EXPLAIN.
-    pub fn query_for_any_keys(&self, limit: u64) -> FilterText {
-        self.query_with(&vec![Some("?".to_string()); self.keys.len()], limit)
-    }
-
-    fn query_with(&self, lists: &[Option<String>], limit: u64) -> FilterText {
-        let is_test = matches!(self.role, InputRole::Semi | InputRole::Anti);
-        let mut sql = FilterText::plain(if is_test {
-            "SELECT DISTINCT "
-        } else {
-            "SELECT "
-        });
-        sql.push(&self.items);
-        let (mut items, mut conditions) = (Vec::new(), String::new());
-        for (key, list) in self.keys.iter().zip(lists) {
-            let column = &key.inner;
-            conditions += &list.as_ref().map_or(" AND FALSE".to_string(), |l| {
-                format!(" AND {column} IN ({l})")
-            });
-            match list.as_ref().filter(|_| key.has_collation()) {
-                Some(list) => {
-                    // The literals contain no commas.
-                    let reversed = Vec::from_iter(list.rsplit(',')).join(",");
-                    items.extend([list, &reversed].map(|l| format!("FIELD({column}, {l})")));
-                }
-                None => items.push(column.clone()),
-            }
-        }
-        for (n, item) in items.iter().enumerate() {
-            let comma = if n + self.width > 0 { ", " } else { "" };
-            sql.push_str(&format!("{comma}{item} AS `__shardwright_match_{n}`"));
-        }
-        sql.push(&self.source);
-        sql.push_str(&conditions);
-        sql.push(&self.order);
-        sql.push_str(&format!(" LIMIT {limit}"));
-        sql
-    }
+    pub(crate) subquery_limits: Vec<ValueSource>,
 }

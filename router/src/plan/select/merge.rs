@@ -3,58 +3,54 @@
 
 mod derived_values;
 mod distinct;
-mod fold;
+pub(crate) mod fold;
 mod group;
 mod having;
 mod local_groups;
-mod lock_probe;
-mod locking_read;
+pub(crate) mod locking_read;
 pub(super) mod planner;
-mod route;
 mod sort_expressions;
 mod union;
 
 use crate::analyze::Analysis;
 use crate::analyze::comparison::Comparison;
-use crate::args::ValueSource;
+use crate::parse::value_source::ValueSource;
 use crate::plan::Planner;
 use sql::TokenRange;
 
-pub use fold::{FoldRoute, FoldedConcat, FoldedDouble, Statistic};
-pub use lock_probe::LockProbe;
-pub use locking_read::{LockingRead, SortedColumn};
-pub use route::{ColumnAt, HavingCondition, MergeRoute, SortKey};
+pub use fold::{FoldedConcat, FoldedDouble, Statistic};
+pub use locking_read::SortedColumn;
 
 /// A merge plan: how to rewrite a query for the shards and combine their results.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Merge {
     /// The last token of the select list; hidden columns are added after it.
-    last_item: u32,
+    pub(crate) last_item: u32,
     /// The hidden columns.
-    hidden: Vec<Hidden>,
+    pub(crate) hidden: Vec<Hidden>,
     /// `last_item` and `hidden` for each further branch of a UNION ALL.
-    other_parts: Vec<(u32, Vec<Hidden>)>,
+    pub(crate) other_parts: Vec<(u32, Vec<Hidden>)>,
     /// The order in which each shard returns rows and the merge emits them; true for DESC.
-    keys: Vec<(Key, bool)>,
+    pub(crate) keys: Vec<(Key, bool)>,
     /// The rewrite of the client's ORDER BY and LIMIT.
-    tail: Tail,
+    pub(crate) tail: Tail,
     /// The LIMIT clause.
-    limit: Option<Limit>,
+    pub(crate) limit: Option<Limit>,
     /// Set if rows with equal leading keys are combined into groups.
-    groups: Option<GroupMerge>,
+    pub(crate) groups: Option<GroupMerge>,
     /// Set if the shards send the rows of each group individually.
-    fold: Option<Box<fold::Fold>>,
+    pub(crate) fold: Option<Box<fold::Fold>>,
     /// Pairs of literal tokens that must be equal: the plan is reused for texts with other values.
-    equal: Vec<(u32, u32)>,
+    pub(crate) equal: Vec<(u32, u32)>,
     /// The query is a locking read, and a non-locking probe may locate its rows first.
-    probes_first: bool,
+    pub(crate) probes_first: bool,
     /// The query's clauses, if it may be probed and reads a single table.
-    locked: Option<Box<locking_read::LockedClauses>>,
+    pub(crate) locked: Option<Box<locking_read::LockedClauses>>,
 }
 
 /// A column that is added to the select list and not returned to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Hidden {
+pub(crate) enum Hidden {
     /// The sort value of one of the statement's expressions.
     Of(Comparison, TokenRange),
     /// A column or value that does not appear in the statement.
@@ -67,7 +63,7 @@ enum Hidden {
 
 /// A planned sort key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Key {
+pub(crate) enum Key {
     /// A hidden column.
     Hidden(usize, Comparison),
     /// A select item.
@@ -76,31 +72,31 @@ enum Key {
 
 /// The rewrite of the query's trailing clauses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Tail {
+pub(crate) struct Tail {
     /// The last token of the clause that precedes ORDER BY.
-    after_token: u32,
+    pub(crate) after_token: u32,
     /// The client's ORDER BY, if the shards get a different one.
-    order_by: Option<TokenRange>,
+    pub(crate) order_by: Option<TokenRange>,
     /// The shards' sort order, which replaces it.
-    sort: Vec<(TokenRange, bool)>,
+    pub(crate) sort: Vec<(TokenRange, bool)>,
     /// Expressions appended to `sort`. They do not change the order, but make the column metadata match that
     /// of a statement sorted by them.
-    sort_also: Option<TokenRange>,
+    pub(crate) sort_also: Option<TokenRange>,
     /// The client's HAVING, which the shards cannot evaluate: the whole clause, and its condition.
-    having: Option<(TokenRange, TokenRange)>,
+    pub(crate) having: Option<(TokenRange, TokenRange)>,
     /// The client's LIMIT clause.
-    limit: Option<TokenRange>,
+    pub(crate) limit: Option<TokenRange>,
     /// An extra GROUP BY expression for the shards, and the token after which it is inserted.
-    group_also: Option<(u32, TokenRange)>,
+    pub(crate) group_also: Option<(u32, TokenRange)>,
 }
 
 /// The operands of LIMIT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Limit {
-    rows: ValueSource,
-    offset: Option<ValueSource>,
+pub(crate) struct Limit {
+    pub(crate) rows: ValueSource,
+    pub(crate) offset: Option<ValueSource>,
     /// The limit is pushed down: no shard needs to return more rows.
-    is_pushed: bool,
+    pub(crate) is_pushed: bool,
 }
 
 /// How the rows of one group are combined.
@@ -113,19 +109,19 @@ pub struct GroupMerge {
     /// How hidden columns are combined, by index.
     pub added: Vec<(usize, Combine)>,
     /// The HAVING conditions.
-    having: Vec<Having>,
+    pub(crate) having: Vec<Having>,
     /// The groups must be re-sorted, because the output order differs from the input order.
     pub needs_resort: bool,
     /// The sort keys of the output order.
-    output_order: Vec<(Key, bool)>,
+    pub(crate) output_order: Vec<(Key, bool)>,
 }
 
 /// A HAVING condition that compares a numeric aggregate with a literal or parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Having {
-    at: ColumnAt,
-    operator: Comparator,
-    value: ValueSource,
+pub(crate) struct Having {
+    pub(crate) at: ColumnAt,
+    pub(crate) operator: Comparator,
+    pub(crate) value: ValueSource,
 }
 
 /// A numeric comparison operator.
@@ -251,4 +247,13 @@ impl Planner<'_> {
             ..merge
         })
     }
+}
+
+/// The position of a column in the rows that the shards send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ColumnAt {
+    /// The select item with this index.
+    Visible(usize),
+    /// The hidden column with this index.
+    Hidden(usize),
 }

@@ -5,60 +5,36 @@
 //! of a join or semi-join, which is then grouped by its join columns too (eager aggregation, Yan and Larson
 //! 1995).
 
-pub(super) mod partial_select;
 pub(super) mod planner;
 
-pub use partial_select::PartRoute;
-
-use super::filter::params_where;
-use super::gather::{Gather, GatherRoute};
+use super::gather::Gather;
 use super::merge::planner::MergePlanner;
 use super::strategy::Strategy;
 use crate::analyze::Analysis;
-use crate::analyze::block::Body;
+use crate::analyze::block::{BlockId, Body};
+use crate::analyze::instance::TableInstanceId;
 use crate::analyze::semi_join::SemiJoin;
-use crate::plan::{KeyedTable, Operator, Planner, RouteContext, Shards};
-use catalog::{ShardId, TableId};
-use partial_select::{PartialSelect, Source};
+use crate::plan::{KeyedTable, Planner};
+use catalog::TableId;
 use planner::PartialPlanner;
-use sql::splice::Splices;
+use sql::TokenRange;
+
+/// The temporary table for the shards' results; further tables get a numeric suffix.
+pub(crate) const TABLE: &str = "__shardwright_partial";
 
 /// The maximum number of fragments in a statement; further SELECTs read gathered rows.
 const PARTS_MAX: usize = 32;
 
 /// A plan that finishes a statement on partial aggregates.
 #[derive(Debug, Clone)]
-pub(super) struct Partial {
+pub(crate) struct Partial {
     /// Each fragment with its sharded tables.
-    parts: Vec<(PartialSelect, Vec<KeyedTable>)>,
+    pub(crate) parts: Vec<(PartialSelect, Vec<KeyedTable>)>,
     /// The gather for the statement's other tables.
-    rest: Option<Gather>,
-    is_nested: bool,
-    is_linked: bool,
-    strategy: Strategy,
-}
-
-/// A partial aggregation with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartialRoute {
-    /// All shards involved.
-    pub shards: Shards,
-    /// The shard that runs the final statement.
-    pub gather_shard: ShardId,
-    /// The partial aggregations that the shards compute.
-    pub parts: Vec<PartRoute>,
-    /// The gather for the remaining tables.
-    pub gather: Option<GatherRoute>,
-    /// The statement consists of more than one aggregated SELECT.
-    pub is_nested: bool,
-    /// A part has a semi-join, so gathering the matching rows may transfer less than sending all groups.
-    pub is_linked: bool,
-    /// The strategy that this plan belongs to.
-    pub strategy: Strategy,
-    /// The client's statement, rewritten to read the temporary tables.
-    pub finish: Vec<u8>,
-    /// The indexes of the client's parameters that appear in `finish`.
-    pub finish_params: Vec<u16>,
+    pub(crate) rest: Option<Gather>,
+    pub(crate) is_nested: bool,
+    pub(crate) is_linked: bool,
+    pub(crate) strategy: Strategy,
 }
 
 /// The first candidates that do not overlap an earlier one.
@@ -149,41 +125,96 @@ impl Planner<'_> {
     }
 }
 
-impl Partial {
-    /// Routes the plan with the values of one execution; `None` if they or the session rule it out.
-    pub(super) fn route(&self, cx: &RouteContext<'_>) -> Option<Operator> {
-        if cx.session.select_limit.is_some() {
-            return None;
-        }
-        let args = &cx.args;
-        let (mut splices, mut parts) = (Splices::default(), Vec::new());
-        for (n, (part, keyed)) in self.parts.iter().enumerate() {
-            let shards = KeyedTable::shards_of_all(keyed, args);
-            parts.push(part.route(args, (n, shards), &mut splices));
-        }
-        if self.is_nested {
-            splices.keep_column_names(args.text, args.tokens);
-        }
-        for (part, _) in &self.parts {
-            part.rename_columns(args, &mut splices);
-        }
-        let gather = self.rest.as_ref().map(|g| g.route(cx)).transpose().ok()?;
-        let first = *parts.first()?.shards.first()?;
-        let mut all: Shards = gather.as_ref().map(GatherRoute::shards).unwrap_or_default();
-        all.extend(parts.iter().flat_map(|p| p.shards.iter().copied()));
-        all.sort_unstable();
-        all.dedup();
-        let is_sent = |at| self.parts.iter().any(|(p, _)| p.source.holds(at));
-        Some(Operator::Partial(Box::new(PartialRoute {
-            shards: all,
-            gather_shard: gather.as_ref().map_or(first, |c| c.gather_shard),
-            parts,
-            gather,
-            is_nested: self.is_nested,
-            is_linked: self.is_linked,
-            strategy: self.strategy,
-            finish: splices.apply(args.text),
-            finish_params: params_where(args, |at| !is_sent(at)),
-        })))
+/// The rows that the shards group.
+#[derive(Debug, Clone)]
+pub(crate) enum Source {
+    /// The FROM and WHERE clauses of a SELECT.
+    Block {
+        /// Both clauses.
+        tokens: TokenRange,
+        /// The FROM clause alone.
+        from: TokenRange,
+    },
+    /// One table of a SELECT.
+    Table {
+        /// The table reference.
+        tokens: TokenRange,
+        /// The conjuncts of WHERE on that table alone.
+        conditions: Vec<TokenRange>,
+    },
+}
+
+/// A fragment whose groups replace its rows in the statement.
+#[derive(Debug, Clone)]
+pub(crate) struct PartialSelect {
+    /// The SELECT that is finished on the groups.
+    pub block: BlockId,
+    pub source: Source,
+    /// All instances within the source.
+    pub instances: Vec<TableInstanceId>,
+    /// The database and alias of the temporary table.
+    pub database: String,
+    pub alias: String,
+    pub columns: Vec<GroupColumn>,
+    /// The references to `columns` in the statement, if the source has several tables.
+    pub references: Vec<Reference>,
+    /// The aggregates without DISTINCT.
+    pub calls: Vec<Aggregate>,
+}
+
+/// A column that the shards group by.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct GroupColumn {
+    /// The qualified and quoted name in the source.
+    pub qualified: String,
+    /// The name in the temporary table.
+    pub name: String,
+    /// The column is a string, so equal values may have different bytes.
+    pub is_text: bool,
+    /// The statement groups by the column, and so may return its values.
+    pub is_shown: bool,
+    /// A join condition uses the column.
+    pub is_joined: bool,
+    /// Every join condition on the column finds the same rows with an index as without one.
+    pub may_be_indexed: bool,
+}
+
+/// A reference to a grouping column outside of aggregates.
+#[derive(Debug, Clone)]
+pub(crate) struct Reference {
+    pub tokens: TokenRange,
+    /// The index of the column.
+    pub column: usize,
+    /// The name to keep, for a select list item whose column has another name in the temporary table.
+    pub alias: Option<String>,
+}
+
+/// An aggregate function call and its token ranges.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Aggregate {
+    pub function: &'static str,
+    pub whole: TokenRange,
+    pub arguments: TokenRange,
+}
+
+impl PartialSelect {
+    /// True if the SELECT has an AVG, which MySQL carries with different precision than the equivalent
+    /// quotient.
+    pub(in crate::plan::select) fn has_average(&self) -> bool {
+        self.calls.iter().any(|c| c.function == "AVG")
+    }
+}
+
+impl Source {
+    /// The tokens that hold the source's tables.
+    pub(crate) fn tokens(&self) -> TokenRange {
+        let (Self::Block { tokens, .. } | Self::Table { tokens, .. }) = self;
+        *tokens
+    }
+
+    /// True if the shards evaluate these tokens.
+    pub(crate) fn holds(&self, inner: TokenRange) -> bool {
+        self.tokens().holds(inner)
+            || matches!(self, Self::Table { conditions, .. } if conditions.iter().any(|c| c.holds(inner)))
     }
 }

@@ -1,18 +1,16 @@
 //! SQL assembled from fixed text and excerpts of the client's statement, whose literals vary per execution.
 
-use super::filter::FilterText;
-use crate::args::Args;
 use sql::TokenRange;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Piece {
+pub(crate) enum Piece {
     Text(String),
     Excerpt(TokenRange),
 }
 
 /// A piece of SQL that is rendered for each execution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SqlTemplate(Vec<Piece>);
+pub(crate) struct SqlTemplate(pub(crate) Vec<Piece>);
 
 impl SqlTemplate {
     /// Appends fixed text.
@@ -52,17 +50,5 @@ impl SqlTemplate {
             .into_iter()
             .reduce(|all, item| all.text(", ").then(item));
         joined.unwrap_or_default()
-    }
-
-    /// Renders the SQL with the literals and parameters of one execution.
-    pub(crate) fn render(&self, args: &Args<'_>) -> FilterText {
-        let mut out = FilterText::plain("");
-        for piece in &self.0 {
-            match piece {
-                Piece::Text(text) => out.push_str(text),
-                Piece::Excerpt(tokens) => out.push(&FilterText::part(*tokens, args)),
-            }
-        }
-        out
     }
 }

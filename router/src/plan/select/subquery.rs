@@ -1,49 +1,29 @@
 //! Plans subqueries that run first, as statements of their own. Constants then replace them, and the
 //! resulting statement is planned normally (Vitess's pull-out subqueries).
 
-mod aggregate;
-mod key_list;
+pub(crate) mod aggregate;
+pub(crate) mod key_list;
 
-pub use aggregate::AggregateRoute;
-pub use key_list::KeyListRoute;
-
-use super::filter::params_where;
 use crate::analyze::Analysis;
-use crate::plan::{Planner, RouteContext, Shards};
-use crate::statement_flags::StatementFlags;
+use crate::parse::statement_flags::StatementFlags;
+use crate::plan::Planner;
 use aggregate::AggregateSubquery;
-use catalog::ShardId;
 use key_list::KeyListSubquery;
-use sql::splice::without_version_delimiters;
 use sql::{Token, TokenRange};
-use std::borrow::Cow;
 
 /// The subqueries of a statement that run first, in text order.
 #[derive(Debug, Clone)]
-pub(super) struct Subqueries(Vec<Subquery>);
+pub(crate) struct Subqueries(pub(crate) Vec<Subquery>);
 
 #[derive(Debug, Clone)]
-enum Subquery {
+pub(crate) enum Subquery {
     Aggregate(AggregateSubquery),
     KeyList(KeyListSubquery),
 }
 
-/// The subqueries that run first, with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SubqueriesRoute {
-    /// All shards that the statement may read.
-    pub shards: Shards,
-    /// The subqueries that become typed constants.
-    pub aggregates: Vec<AggregateRoute>,
-    /// The subqueries that become lists of keys.
-    pub key_lists: Vec<KeyListRoute>,
-    /// The indexes of the client's parameters that remain in the statement.
-    pub params: Vec<u16>,
-}
-
 impl Subquery {
     /// The tokens that are rewritten.
-    fn tokens(&self) -> TokenRange {
+    pub(crate) fn tokens(&self) -> TokenRange {
         match self {
             Self::Aggregate(s) => s.whole,
             Self::KeyList(s) => s.condition,
@@ -51,7 +31,7 @@ impl Subquery {
     }
 
     /// True if a token moves from the statement to the subquery's input.
-    fn takes(&self, at: TokenRange) -> bool {
+    pub(crate) fn takes(&self, at: TokenRange) -> bool {
         match self {
             Self::Aggregate(s) => {
                 s.part.source.holds(at) || s.part.calls.iter().any(|c| c.whole.holds(at))
@@ -114,37 +94,5 @@ impl Planner<'_> {
         };
         let statements = (0..subqueries.len()).map(Some).chain([None]);
         !self.flags.clock || statements.filter(has_clock).count() < 2
-    }
-}
-
-impl Subqueries {
-    /// Routes the subqueries with the values of one execution; `None` if they rule it out.
-    pub(super) fn route(
-        &self,
-        cx: &RouteContext<'_>,
-        shards: &[ShardId],
-    ) -> Option<SubqueriesRoute> {
-        let args = &cx.args;
-        // Half of a versioned comment could remain.
-        let plain = without_version_delimiters(args.text, args.tokens);
-        let is_cut = |s: &Subquery| {
-            plain.get(s.tokens().bytes(args.tokens)) != args.text.get(s.tokens().bytes(args.tokens))
-        };
-        if matches!(plain, Cow::Owned(_)) && self.0.iter().any(is_cut) {
-            return None;
-        }
-        let mut route = SubqueriesRoute {
-            shards: shards.into(),
-            aggregates: Vec::new(),
-            key_lists: Vec::new(),
-            params: params_where(args, |at| !self.0.iter().any(|s| s.takes(at))),
-        };
-        for subquery in &self.0 {
-            match subquery {
-                Subquery::Aggregate(s) => route.aggregates.push(s.route(args)?),
-                Subquery::KeyList(s) => route.key_lists.push(s.route(args)?),
-            }
-        }
-        Some(route)
     }
 }

@@ -1,10 +1,10 @@
 //! Statements that the proxy handles itself: session state, transaction control, and statements that wrap
 //! other statements.
 
-use crate::account_tables::AccountTable;
+use crate::analyze::system_tables::account_tables::AccountTable;
+use crate::analyze::system_tables::server_tables::ServerTableName;
+use crate::analyze::system_tables::virtual_tables::{VirtualListing, VirtualName};
 use crate::plan::Plan;
-use crate::server_tables::ServerTableName;
-use crate::virtual_tables::{VirtualListing, VirtualName};
 use errors::{AdminError, ReadError};
 use sql::Statement;
 use sql::account::AccountStatement;

@@ -2,8 +2,9 @@
 
 use super::server_admin;
 use crate::Refusal;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
 use crate::plan::{Local, Plan, Planner};
-use crate::statement_flags::{StatementFlags, is_word};
 use errors::{PrepareError, SettingError};
 use sql::ident::name_of;
 use sql::set::{Set, SetTarget};

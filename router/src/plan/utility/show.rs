@@ -2,13 +2,14 @@
 //! several shards.
 
 use crate::Refusal;
+use crate::analyze::create_select::{is_unfilled, unfilled};
 use crate::analyze::scope::is_system_schema;
+use crate::analyze::system_tables::undo_trigger_filter::is_listing;
+use crate::analyze::system_tables::virtual_tables::{self, VirtualListing};
 use crate::analyze::unknown_call::unknown_call;
-use crate::plan::ddl::create_select::{is_unfilled, unfilled};
+use crate::parse::tokens::is_word;
 use crate::plan::utility::{local, server_admin};
 use crate::plan::{Access, ListPlan, Plan, Planner, QueryPlan, Target, no_shards};
-use crate::statement_flags::is_word;
-use crate::virtual_tables::{self, VirtualListing};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, Placement, ShardId};
 use errors::{ClientError, ReadError, SettingError};
@@ -212,7 +213,7 @@ impl Planner<'_> {
         let unfilled = unfilled(catalog).filter(|t| of_tables && Some(&*t.database) == database);
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
         let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
-        let of_triggers = crate::undo_trigger_filter::is_listing(start);
+        let of_triggers = is_listing(start);
         // SHOW OPEN TABLES lists all databases by default.
         let listed = database.filter(|_| !self.second_word_is(b"OPEN"));
         let has_index_tables = !of_triggers && may_have_index_tables(catalog, listed);

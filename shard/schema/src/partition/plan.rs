@@ -9,7 +9,7 @@ use catalog::text::Repertoire;
 use catalog::{BoundLiteral, Catalog, FunctionKind, KeyType, Partition, PartitionId, RangeBound};
 use catalog::{SameName, ShardId, Sharding, Table, TableGroup, TableName};
 use errors::{ClientError, DdlError, PartitionError, RuleObstacle};
-use router::views::Views;
+use router::analyze::views::Views;
 use sql::shard_by::{PartitionAction, PartitionDefinition, PartitionValues, RuleValue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,9 +5,9 @@ use crate::exec::backend::collation_weights;
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use router::Refusal;
-use router::args::text_keys::TextKeyCache;
-use router::global_keys::{GlobalKeys, KeyedRow, RowValues};
-use router::plan::dml::insert::explicit_id_refusal;
+use router::bind::args::text_keys::TextKeyCache;
+use router::bind::insert::global_keys::explicit_id_refusal;
+use router::plan::global_keys::{GlobalKeys, KeyedRow, RowValues};
 
 /// The maximum number of values in one statement. A server compares each pair of ORed conditions.
 pub(in crate::exec::dml) const VALUES_MAX: usize = 500;

@@ -11,8 +11,8 @@ use super::{KeyContext, claim_values, entries, release, reserve_ids};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::WriteError;
-use router::global_keys::{KeyTuple, KeyedRow, RowValues, TrackedKey};
 use router::plan::dml::insert::{DuplicateHandling, KeyAssignments};
+use router::plan::global_keys::{KeyTuple, KeyedRow, RowValues, TrackedKey};
 use std::collections::BTreeMap;
 
 /// The maximum number of rows that run together.

@@ -9,8 +9,8 @@ use crate::exec::transaction::cross_shard_write::{
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
-use router::global_keys::KeyedRow;
 use router::plan::dml::insert::{DuplicateHandling, GlobalInsert};
+use router::plan::global_keys::KeyedRow;
 use wire::reply::OkPacket;
 
 /// Savepoint around the rows and their entries inside a client's open transaction.

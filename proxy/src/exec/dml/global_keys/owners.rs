@@ -5,7 +5,7 @@ use super::entries;
 use super::search::{FoundRow, Search, SearchLock, SearchScope};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
-use router::global_keys::{KeyTuple, KeyedRow, TrackedKey};
+use router::plan::global_keys::{KeyTuple, KeyedRow, TrackedKey};
 use std::collections::HashSet;
 
 /// The value that a new row has for a key.

@@ -9,7 +9,7 @@ use crate::session::{ExecError, Session};
 use crate::worker::lock_waits;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, TransactionError};
-use router::global_keys::GlobalKeys;
+use router::plan::global_keys::GlobalKeys;
 use shard::Settings;
 use shard::conn::{ServerResponse, TextRow};
 use std::rc::Rc;

@@ -9,7 +9,7 @@ use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::try_join_all;
-use router::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
+use router::plan::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use txn::undo::provisional_deletes::RowPresence;

@@ -17,9 +17,9 @@ use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use errors::{Cause, WriteError};
 use router::QueryPlan;
-use router::global_keys::{KeyedRow, RowValues};
-use router::plan::dml::insert::Param;
+use router::bind::insert::split::Param;
 use router::plan::dml::staged_write::TrackedChange;
+use router::plan::global_keys::{KeyedRow, RowValues};
 use std::rc::Rc;
 use wire::cells::RowShape;
 

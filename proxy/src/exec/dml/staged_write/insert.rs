@@ -15,11 +15,11 @@ use crate::exec::transaction::cross_shard_write::{Duplicates, add_info, common_t
 use crate::session::{ExecError, Session};
 use catalog::{Placement, SameName, ShardId};
 use errors::{InsertError, ReadError};
-use router::args::ParamRef;
-use router::global_keys::GlobalKeys;
+use router::StatementFlags;
+use router::bind::args::ParamRef;
 use router::plan::dml::insert::DuplicateHandling;
 use router::plan::dml::staged_write::{Added, ROW_COLUMN, RowStatement, StagingTable};
-use router::statement_flags::StatementFlags;
+use router::plan::global_keys::GlobalKeys;
 use shard::RowStream;
 use sql::TokenRange;
 use sql::insert::InsertVerb;
@@ -357,8 +357,8 @@ impl Ids {
         let value = row.get(self.at).and_then(|(column, value)| {
             let value = ParamRef::of_cell(column, *value);
             match value {
-                router::args::ParamRef::Int(n) => Some(n),
-                router::args::ParamRef::Double(n) => Some(n as i128),
+                router::bind::args::ParamRef::Int(n) => Some(n),
+                router::bind::args::ParamRef::Double(n) => Some(n as i128),
                 _ => None,
             }
         });

@@ -4,8 +4,8 @@ use crate::exec::Run;
 use crate::exec::dml::global_keys::{KeyContext, VALUES_MAX, claim, release};
 use crate::exec::read::gather::connection::GatherConn;
 use crate::session::{ExecError, Session};
-use router::global_keys::{GlobalKeys, KeyedRow};
 use router::plan::dml::staged_write::{StagedWrite, StagingTable};
+use router::plan::global_keys::{GlobalKeys, KeyedRow};
 use shard::conn::TextRow;
 
 /// Updates the entries for an UPDATE or DELETE whose rows have been written. Unless `is_whole`, some of the

@@ -7,7 +7,7 @@ use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::session::{ExecError, Session};
 use router::Refusal;
-use router::plan::dml::insert::Param;
+use router::bind::insert::split::Param;
 use router::plan::dml::staged_write::{Added, StagingTable, without_condition};
 use shard::prepared::ONCE;
 use sql::Lexed;

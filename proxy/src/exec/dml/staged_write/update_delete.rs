@@ -9,8 +9,8 @@ use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
 use errors::WriteError;
-use router::args::ParamRef;
-use router::plan::dml::insert::explicit_id_refusal;
+use router::bind::args::ParamRef;
+use router::bind::insert::global_keys::explicit_id_refusal;
 use router::plan::dml::staged_write::{
     ChangeOrder, RowStatement, StagedWrite, StagingDefinition, StagingTable,
 };

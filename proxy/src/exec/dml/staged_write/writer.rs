@@ -152,7 +152,7 @@ impl<'s> Writer<'s> {
     }
 
     /// Returns what routes the rows: the worker, and the time zone in which they are read and written.
-    pub(super) fn routing(&self) -> (&'s Worker, router::args::time_zone::SessionZone) {
+    pub(super) fn routing(&self) -> (&'s Worker, router::bind::args::time_zone::SessionZone) {
         (self.sources.worker, self.sources.zone())
     }
 

@@ -11,7 +11,7 @@ use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::Catalog;
-use router::plan::select::partial_aggregation::PartialRoute;
+use router::bind::partial_aggregation::PartialRoute;
 
 /// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
 /// tables that the statement needs, all from one read view. Returns the bytes copied, or `None` if a shard

@@ -12,12 +12,12 @@ use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use catalog::{Catalog, ShardId, TableName};
+use router::bind::gather::GatherRoute;
+use router::bind::gather::estimate::{LockScope, ReadEstimate};
+use router::bind::gather::locking_limit::FirstRowsRead;
+use router::bind::gather::reference_row_locks::ReferenceRowLocker;
+use router::bind::gather::schedule::{FetchSchedule, FetchStep, TableRead};
 use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
-use router::plan::select::gather::GatherRoute;
-use router::plan::select::gather::estimate::{LockScope, ReadEstimate};
-use router::plan::select::gather::locking_limit::FirstRowsRead;
-use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
-use router::plan::select::gather::schedule::{FetchSchedule, FetchStep, TableRead};
 use schema::indexes::indexes;
 
 /// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards yet.

@@ -3,7 +3,7 @@
 
 use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::session::ExecError;
-use router::args::ParamRef;
+use router::bind::args::ParamRef;
 use shard::RowStream;
 use smallvec::SmallVec;
 use std::cmp::Reverse;

@@ -14,9 +14,9 @@ use super::temp_tables::Gathered;
 use crate::exec::Run;
 use crate::exec::read::operator::exceeds_gather_limit;
 use crate::session::{ExecError, Session};
-use router::plan::select::gather::GatherRoute;
-use router::plan::select::gather::estimate::LockScope;
-use router::plan::select::gather::leading_table::{LeadingRoute, LeadingRows};
+use router::bind::gather::GatherRoute;
+use router::bind::gather::estimate::LockScope;
+use router::bind::gather::leading_table::{LeadingRoute, LeadingRows};
 use std::collections::HashMap;
 
 /// Minimum number of leading rows in the first non-locking pass.

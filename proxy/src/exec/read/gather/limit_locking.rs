@@ -7,7 +7,7 @@ use crate::exec::read::{internal_query, merge};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::TransactionError;
-use router::plan::select::gather::locking_limit::FirstRowsRead;
+use router::bind::gather::locking_limit::FirstRowsRead;
 use router::{Operator, QueryPlan};
 
 /// Locks the rows and returns the shard and key of each, or `None` if every shard must lock its own first

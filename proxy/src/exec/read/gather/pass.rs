@@ -10,7 +10,7 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::{ExecError, Session};
 use catalog::{Table, TableName};
-use router::plan::select::gather::GatherRoute;
+use router::bind::gather::GatherRoute;
 use txn::TransactionMode;
 
 /// The outcome of a gather pass.

@@ -7,7 +7,7 @@ use crate::exec::Run;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
-use router::plan::select::gather::GatherRoute;
+use router::bind::gather::GatherRoute;
 use shard::Begin;
 
 /// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait

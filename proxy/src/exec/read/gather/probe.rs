@@ -6,7 +6,7 @@ use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, Session};
 use catalog::TableName;
-use router::plan::select::gather::GatherRoute;
+use router::bind::gather::GatherRoute;
 use shard::ShardError;
 
 /// Finds a table whose pushed-down LIMIT or DISTINCT dropped rows in favor of one that the temporary table

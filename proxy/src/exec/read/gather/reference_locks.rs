@@ -7,9 +7,9 @@ use crate::exec::backend::bound_statement::BoundStatement;
 use crate::session::ExecError;
 use errors::ReadError;
 use router::Refusal;
+use router::bind::gather::reference_row_locks::ReferenceRowLocker;
+use router::bind::gather::schedule::TableRead;
 use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
-use router::plan::select::gather::reference_row_locks::ReferenceRowLocker;
-use router::plan::select::gather::schedule::TableRead;
 use std::collections::HashSet;
 use wire::resultset::RowFormat;
 

@@ -10,9 +10,9 @@ use crate::exec::session_state::isolation::locks_gaps;
 use crate::exec::transaction::{cross_shard_write, key_moves};
 use crate::session::{ExecError, Session};
 use errors::AvailabilityError;
+use router::bind::gather::GatherRoute;
+use router::bind::gather::estimate::LockScope;
 use router::plan::dml::staged_write::StagedWrite;
-use router::plan::select::gather::GatherRoute;
-use router::plan::select::gather::estimate::LockScope;
 use std::borrow::Cow;
 
 /// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.

@@ -7,11 +7,11 @@ use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use router::analyze::semi_join::SemiJoin;
-use router::args::ParamRef;
-use router::plan::select::gather::GatherTableRoute;
-use router::plan::select::gather::estimate::ReadEstimate;
-use router::plan::select::gather::key_set::KeySet;
-use router::plan::select::gather::schedule::KEY_SET_BYTES_MAX;
+use router::bind::args::ParamRef;
+use router::bind::gather::GatherTableRoute;
+use router::bind::gather::estimate::ReadEstimate;
+use router::bind::gather::schedule::KEY_SET_BYTES_MAX;
+use router::bind::key_set::KeySet;
 use shard::RowStream;
 use wire::resultset::RowFormat;
 

@@ -13,7 +13,7 @@ use crate::worker::definition_cache::DefinitionKey;
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use futures_util::future::try_join_all;
-use router::args::time_zone::SessionZone;
+use router::bind::args::time_zone::SessionZone;
 use shard::{ACTIVE_ROLE, Begin, ServerConn, Settings};
 use std::collections::BTreeMap;
 use std::rc::Rc;

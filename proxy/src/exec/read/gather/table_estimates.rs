@@ -9,9 +9,9 @@ use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::cancellable;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
-use router::plan::select::gather::cost::RowEstimate;
-use router::plan::select::gather::schedule::TableRead;
-use router::plan::select::gather::{GatherRoute, GatherTableRoute};
+use router::bind::gather::estimate::RowEstimate;
+use router::bind::gather::schedule::TableRead;
+use router::bind::gather::{GatherRoute, GatherTableRoute};
 
 /// The rows assumed for a read with limit pushdown.
 const LIMITED_ROWS: u64 = 100;

@@ -11,9 +11,10 @@ use crate::worker::Worker;
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::Refusal;
+use router::bind::gather::fetch::RELEVANCE_COLUMN;
+use router::bind::gather::{GatherRoute, GatherTableRoute};
 use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition};
-use router::plan::select::gather::full_text::RELEVANCE_COLUMN;
-use router::plan::select::gather::{GatherRoute, GatherTable, GatherTableRoute};
+use router::plan::select::gather::GatherTable;
 use schema::staging::{StagingMode, staging_table};
 use schema::temp_table::{
     TempTableDefinition, ViewColumns, temp_table_for_table, temp_table_for_view,

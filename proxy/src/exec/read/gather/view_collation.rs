@@ -8,7 +8,7 @@ use catalog::Catalog;
 use catalog::definition::Column;
 use errors::ReadError;
 use router::Refusal;
-use router::plan::select::gather::{GatherRoute, GatherTableRoute};
+use router::bind::gather::{GatherRoute, GatherTableRoute};
 
 /// Refuses a statement in which a view's materialized constant could determine the collation of a comparison.
 pub(super) async fn check(

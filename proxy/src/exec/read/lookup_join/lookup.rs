@@ -6,8 +6,8 @@ use crate::exec::read::input::{
 };
 use crate::exec::read::operator::NoResult;
 use crate::session::Session;
-use router::plan::select::filter::FilterText;
-use router::plan::select::gather::key_set::KeySet;
+use router::bind::filter::FilterText;
+use router::bind::key_set::KeySet;
 use router::plan::select::lookup_join::{InputRole, JoinInput};
 use std::collections::{BTreeSet, HashMap};
 

@@ -10,7 +10,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
-use router::plan::select::merge::MergeRoute;
+use router::bind::merge::MergeRoute;
 use wire::Malformed;
 use wire::cells::{RowShape, is_unprefixed};
 use wire::column::{ResultColumn, column_type as t};

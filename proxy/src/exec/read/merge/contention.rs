@@ -6,7 +6,8 @@ use super::request::request;
 use super::shard_reads::first_cells;
 use crate::exec::Run;
 use crate::session::{ExecError, Session};
-use router::plan::select::merge::{LockProbe, MergeRoute};
+use router::bind::merge::MergeRoute;
+use router::bind::merge::locking_read::LockProbe;
 use std::time::{Duration, Instant};
 
 /// How long a statement counts as contended.

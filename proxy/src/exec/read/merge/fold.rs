@@ -9,7 +9,8 @@ use super::group::Group;
 use super::value::Value;
 use crate::session::diagnostics::Diagnostics;
 use errors::ReadError;
-use router::plan::select::merge::{Combine, MergeRoute};
+use router::bind::merge::MergeRoute;
+use router::plan::select::merge::Combine;
 use wire::cells::RowShape;
 
 /// ER_CUT_VALUE_GROUP_CONCAT.

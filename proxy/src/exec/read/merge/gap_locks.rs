@@ -10,7 +10,8 @@ use super::stream_merge::MergedRows;
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
 use crate::session::{ExecError, Session};
-use router::plan::select::merge::{LockingRead, MergeRoute};
+use router::bind::merge::MergeRoute;
+use router::bind::merge::locking_read::LockingRead;
 
 /// The backward scans that lock the gaps.
 pub(super) struct Gaps {

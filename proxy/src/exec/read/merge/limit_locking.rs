@@ -20,7 +20,8 @@ use crate::exec::backend::request::Request;
 use crate::exec::backend::side_connections::{COMMITTED, UNCOMMITTED};
 use crate::exec::session_state::isolation::locks_gaps;
 use crate::session::{ExecError, Session};
-use router::plan::select::merge::{LockProbe, MergeRoute};
+use router::bind::merge::MergeRoute;
+use router::bind::merge::locking_read::LockProbe;
 
 /// The locking read for each shard, and how to verify the merged result.
 pub(super) struct LockPlan {

@@ -4,8 +4,8 @@ use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::backend::request::Request;
 use crate::session::Session;
-use router::plan::dml::insert::Param;
-use router::plan::select::merge::MergeRoute;
+use router::bind::insert::split::Param;
+use router::bind::merge::MergeRoute;
 use shard::prepared::ONCE;
 
 /// Maximum size of a merged row: the server's maximum packet size.

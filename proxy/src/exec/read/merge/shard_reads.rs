@@ -11,7 +11,7 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use crate::worker::lock_waits;
 use errors::TransactionError;
-use router::plan::select::merge::MergeRoute;
+use router::bind::merge::MergeRoute;
 use shard::RowStream;
 use wire::cells::RowShape;
 use wire::resultset::RowFormat;

@@ -8,7 +8,7 @@
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::StatementFlags;
-use router::plan::select::merge::MergeRoute;
+use router::bind::merge::MergeRoute;
 
 const SAVEPOINT: &str = "__shardwright_skip_locked";
 

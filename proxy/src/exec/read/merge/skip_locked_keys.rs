@@ -11,8 +11,9 @@ use super::shard_reads::first_cells;
 use super::unlocked_probe;
 use crate::exec::Run;
 use crate::session::{ExecError, Session};
+use router::bind::merge::MergeRoute;
+use router::bind::merge::locking_read::{LockProbe, LockingRead};
 use router::plan::locking::key_literals::KeyLiterals;
-use router::plan::select::merge::{LockProbe, LockingRead, MergeRoute};
 use std::collections::HashSet;
 
 /// Extra candidates in the first read, because other sessions hold some of the rows.

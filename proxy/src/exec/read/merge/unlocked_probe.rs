@@ -8,7 +8,9 @@ use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
 use crate::exec::transaction::cross_shard_write;
 use crate::session::{ExecError, Session};
-use router::plan::select::merge::{ColumnAt, LockingRead, MergeRoute};
+use router::bind::merge::MergeRoute;
+use router::bind::merge::locking_read::LockingRead;
+use router::plan::select::merge::ColumnAt;
 use shard::RowStream;
 
 /// Probes for the first `rows` of a table, with their key literals.

@@ -2,7 +2,7 @@
 
 use crate::exec::read::partial_aggregate::DIGITS_MAX;
 use catalog::temporal::DateTime;
-use router::plan::select::subquery::AggregateRoute;
+use router::bind::subquery::AggregateRoute;
 use wire::column::{ResultColumn, column_type as t};
 
 const UNSIGNED_FLAG: u16 = 1 << 5;

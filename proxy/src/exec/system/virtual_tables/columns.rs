@@ -1,7 +1,7 @@
 //! Column definitions of the virtual tables in the `shardwright` database.
 
 use ColumnKind::{Number, Text, Timestamp};
-use router::virtual_tables::VirtualTable;
+use router::analyze::system_tables::virtual_tables::VirtualTable;
 
 /// The type of a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

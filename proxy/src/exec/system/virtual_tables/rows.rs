@@ -12,7 +12,7 @@ use peers::SessionScope;
 use peers::call::{
     CountersRequest, DigestsRequest, PartitionsRequest, SessionsRequest, SlowLogRequest,
 };
-use router::virtual_tables::VirtualTable;
+use router::analyze::system_tables::virtual_tables::VirtualTable;
 use stats::{DigestOrder, merge_partitions};
 use txn::in_doubt;
 use txn::in_doubt::ShardConnections;

@@ -1,12 +1,10 @@
 //! Explicit AUTO_INCREMENT values. The OK packet reports them too, but they do not change `LAST_INSERT_ID()`.
 
-use crate::args::{Args, ParamRef};
-use crate::table_references::ReferencedTables;
-use catalog::SameName;
+use crate::analyze::table_references::ReferencedTables;
 use catalog::definition::Column;
-use catalog::{Placement, Table};
+use catalog::{Placement, SameName, Table};
+use sql::Statement;
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
-use sql::{Statement, TokenKind};
 
 /// True if an INSERT may specify a value for the AUTO_INCREMENT column of an unsharded table. (Other tables
 /// get their ids from the metadata service.)
@@ -27,7 +25,7 @@ pub(in crate::plan) fn gives_id(statement: &Statement, names: &ReferencedTables)
 /// The AUTO_INCREMENT values in the rows of an INSERT into an unsharded table, if they alone decide whether
 /// the server generates an id.
 #[derive(Debug, Default)]
-pub struct ExplicitIds(Box<[ValueKind]>);
+pub struct ExplicitIds(pub(crate) Box<[ValueKind]>);
 
 impl ExplicitIds {
     /// Collects the values of a statement that does not otherwise use `LAST_INSERT_ID()`.
@@ -40,24 +38,6 @@ impl ExplicitIds {
         let kinds = id_column(table).filter(|_| is_plain);
         let kinds = kinds.and_then(|id| values_of(insert, id));
         Self(kinds.unwrap_or_default().into())
-    }
-
-    /// True if every row of this execution has a positive id, so `LAST_INSERT_ID()` is unchanged and need not
-    /// be queried.
-    pub fn preserve_last_insert_id(&self, args: &Args<'_>) -> bool {
-        let is_given = |kind: &ValueKind| match *kind {
-            ValueKind::Param(n) => {
-                matches!(args.params.get(usize::from(n)), Some(ParamRef::Int(1..)))
-            }
-            ValueKind::Literal { token, negated } => {
-                let token = args.tokens.get(token as usize);
-                let number = token.filter(|t| t.kind == TokenKind::Int && !negated);
-                let digits = number.and_then(|t| args.text.get(t.range()));
-                digits.is_some_and(|d| d.iter().any(|d| *d != b'0'))
-            }
-            ValueKind::Null | ValueKind::Default | ValueKind::Expression => false,
-        };
-        !self.0.is_empty() && self.0.iter().all(is_given)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `LAST_INSERT_ID(expr)` in a cross-shard INSERT, where each shard evaluates it for its own rows.
 
-use crate::statement_flags::{StatementFlags, is_word};
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
 use sql::cursor::Cursor;
 use sql::{LexMode, Op, Token};
 

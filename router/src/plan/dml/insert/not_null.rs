@@ -2,20 +2,19 @@
 //! the implicit default in a multi-row INSERT. A shard may receive just one of several rows, so such
 //! statements are staged.
 
-use super::{InsertPlan, RowIds};
-use crate::args::ParamRef;
-use crate::plan::{Plan, Planner, QueryPlan, RouteContext};
-use crate::statement_flags::is_word;
+use super::InsertPlan;
+use crate::parse::tokens::is_word;
+use crate::plan::{Plan, Planner, QueryPlan};
 use catalog::definition::Column;
 use sql::TokenKind;
 use sql::insert::{Value, ValueKind};
 
 /// The fallback plan for NULL values in NOT NULL columns.
 #[derive(Debug, Clone)]
-pub(super) struct NullFallback {
+pub(crate) struct NullFallback {
     /// The parameters that supply those values; `None` if the text itself has a NULL.
-    params: Option<Vec<u16>>,
-    staged: QueryPlan,
+    pub(crate) params: Option<Vec<u16>>,
+    pub(crate) staged: QueryPlan,
 }
 
 impl InsertPlan {
@@ -54,30 +53,6 @@ impl InsertPlan {
         };
         let params = (!says_null).then_some(params);
         Some(Box::new(NullFallback { params, staged }))
-    }
-
-    /// The staged plan that replaces this one, if the values of this execution require it.
-    pub fn staged_for_nulls(&self, cx: &RouteContext<'_>, ids: &RowIds) -> Option<&QueryPlan> {
-        let nulls = self.nulls.as_ref()?;
-        let is_null = |n: &u16| matches!(cx.args.params.get(usize::from(*n)), Some(ParamRef::Null));
-        let has_some = nulls.params.as_ref().is_none_or(|p| p.iter().any(is_null));
-        (has_some && self.may_isolate_row(cx, ids)).then_some(&nulls.staged)
-    }
-
-    /// True if a shard may receive exactly one row. No ids are generated to find out, because that would
-    /// leave a gap before the ids of the staged rows.
-    fn may_isolate_row(&self, cx: &RouteContext<'_>, ids: &RowIds) -> bool {
-        let id = self
-            .table
-            .auto_increment
-            .as_ref()
-            .zip(self.table.sharding());
-        if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
-            return true;
-        }
-        // An unroutable value may be a NULL that becomes a sharding key.
-        let placed = self.place(cx, ids, &[]).ok();
-        placed.is_none_or(|parts| parts.iter().any(|(_, rows)| rows.len() == 1))
     }
 }
 

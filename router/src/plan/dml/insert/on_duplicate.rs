@@ -3,10 +3,9 @@
 
 use super::row_alias::column_given;
 use crate::Refusal;
-use crate::global_keys::{GlobalKeys, TrackedKey};
 use crate::plan::Planner;
-use catalog::SameName;
-use catalog::Table;
+use crate::plan::global_keys::{GlobalKeys, TrackedKey};
+use catalog::{SameName, Table};
 use errors::{InsertError, WriteError};
 use sql::cursor::Cursor;
 use sql::insert::{Insert, InsertSource, InsertVerb, Value, ValueKind};

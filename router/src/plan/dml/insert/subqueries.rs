@@ -3,9 +3,8 @@
 
 use super::reads_rows;
 use crate::analyze::Analysis;
+use crate::parse::tokens::{enclosing, is_word};
 use crate::plan::Planner;
-use crate::statement_flags::is_word;
-use crate::table_references::enclosing;
 use catalog::{Placement, Table};
 use sql::cursor::Cursor;
 use sql::insert::Insert;

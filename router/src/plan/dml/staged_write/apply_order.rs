@@ -3,8 +3,8 @@
 //! before it.
 
 use crate::analyze::Analysis;
+use crate::parse::tokens::is_word;
 use crate::plan::Planner;
-use crate::statement_flags::is_word;
 use catalog::Table;
 use catalog::definition::Action;
 use sql::cursor::Cursor;

@@ -1,7 +1,8 @@
 //! RETURNING for a staged DELETE. After the changes are applied to the shards, the staging table holds only
 //! the deleted rows, and the statement runs on it again to return them to the client.
 
-use crate::statement_flags::{StatementFlags, is_word};
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
 use sql::parse::top_level;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind, TokenRange};

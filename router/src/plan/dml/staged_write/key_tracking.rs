@@ -6,12 +6,12 @@ use crate::analyze::Analysis;
 use crate::analyze::block::BlockKind;
 use crate::analyze::condition::source;
 use crate::analyze::dml::{changed_columns, is_multi_table_delete};
-use crate::args::{Args, ValueSource};
-use crate::global_keys::GlobalKeys;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::tokens::is_word;
+use crate::parse::value_source::ValueSource;
+use crate::plan::global_keys::GlobalKeys;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::{Plan, Planner, Target};
-use crate::statement_flags::{StatementFlags, is_word};
-use sql::splice::excerpt;
 use sql::{Op, TokenKind, TokenRange};
 use std::sync::Arc;
 
@@ -34,42 +34,10 @@ pub struct TrackedChange {
     /// True for a DELETE.
     pub deletes: bool,
     /// The table reference.
-    table: TokenRange,
+    pub(crate) table: TokenRange,
     /// The WHERE clause, and for a DELETE also ORDER BY.
-    condition: TokenRange,
-    limit: Option<ValueSource>,
-}
-
-impl TrackedChange {
-    /// The row count of LIMIT, if the statement has one.
-    pub fn limit(&self, args: &Args<'_>) -> Option<u64> {
-        Some(args.count(self.limit?).unwrap_or(0))
-    }
-
-    /// The locking read of the tracked columns of the first `rows` rows that the statement matches, and the
-    /// indexes of its parameters.
-    pub fn select(&self, args: &Args<'_>, rows: u64) -> (Vec<u8>, Vec<u16>) {
-        let part = |range: TokenRange| {
-            if range.is_empty() {
-                Vec::new()
-            } else {
-                excerpt(args.text, args.tokens, range).into_owned()
-            }
-        };
-        let text = [
-            format!("SELECT {} FROM ", self.keys.select_list("")).into_bytes(),
-            part(self.table),
-            b" ".to_vec(),
-            part(self.condition),
-            format!(" LIMIT {rows} FOR UPDATE").into_bytes(),
-        ];
-        let params_before = |end: u32| {
-            let tokens = args.tokens.iter().take(end as usize);
-            tokens.filter(|t| t.kind == TokenKind::Param).count() as u16
-        };
-        let params = params_before(self.condition.start)..params_before(self.condition.end);
-        (text.concat(), params.collect())
-    }
+    pub(crate) condition: TokenRange,
+    pub(crate) limit: Option<ValueSource>,
 }
 
 impl Planner<'_> {

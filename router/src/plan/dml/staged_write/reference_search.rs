@@ -3,9 +3,9 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
+use crate::analyze::read_dependencies::changes_one_row;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::{Planner, QueryPlan, Target};
-use crate::read_dependencies::changes_one_row;
 use catalog::Table;
 use errors::WriteError;
 

@@ -1,7 +1,7 @@
 //! The staging table of a write's target, and the statements that determine how its rows changed.
 
 use super::apply_order::{CascadeHandling, ChangeOrder};
-use crate::global_keys::GlobalKeys;
+use crate::plan::global_keys::GlobalKeys;
 use crate::plan::select::gather::NO_LIMIT;
 use crate::plan::select::gather::transfer_encoding::TransferEncoding;
 use catalog::{Table, TableName};

@@ -3,8 +3,8 @@
 //! client's.
 
 use super::{RowByRow, StagedEffect, StagedWrite};
+use crate::analyze::views;
 use crate::plan::Planner;
-use crate::views;
 use catalog::definition::{Action, ForeignKey, RowAccess, Trigger};
 use catalog::{Catalog, SameName, Table, TableName};
 use errors::WriteError;

@@ -6,15 +6,10 @@
 use super::apply_order::refers;
 use super::{ChangeOrder, StagedEffect, StagedWrite, check_generated};
 use crate::Refusal;
-use crate::analyze::predicate_pushdown::ComparedKind;
-use crate::args::time_zone::SessionZone;
-use crate::args::{Args, ValueSource};
+use crate::parse::value_source::ValueSource;
 use crate::plan::dml::insert::check_on_duplicate;
-use crate::plan::select::filter::FilterText;
-use crate::plan::select::gather::GatherRoute;
-use crate::plan::select::gather::fetch::TableFetch;
 use crate::plan::{Plan, Planner};
-use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, Table};
+use catalog::{KeyColumn, SameName, Table};
 use sql::ident::name_of;
 use sql::insert::{Insert, InsertSource, Value, ValueKind};
 use sql::{Op, Token, TokenKind, TokenRange};
@@ -25,7 +20,7 @@ const ROWS_MAX: usize = 1000;
 
 /// The sources of the sharding key values of each new row; empty unless all are known.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Upsert(Vec<Vec<(ValueSource, TokenRange)>>);
+pub struct Upsert(pub(crate) Vec<Vec<(ValueSource, TokenRange)>>);
 
 impl Planner<'_> {
     /// True if duplicates may have to move to other shards, and a staged write can do that.
@@ -142,64 +137,4 @@ fn keys(
         InsertSource::Set(values) => Some(vec![of_row(values)?]),
         _ => None,
     }
-}
-
-impl Upsert {
-    /// Restricts the fetch of `table` to the sharding keys of the new rows, if all of them are known.
-    pub(in crate::plan) fn narrow(&self, gather: &mut GatherRoute, table: &Table, args: &Args<'_>) {
-        let copied = gather
-            .tables
-            .iter_mut()
-            .find(|c| c.table.name == table.name);
-        let (Some(copied), Some(sharding)) = (copied, table.sharding()) else {
-            return;
-        };
-        let of_row = |row: &Vec<(ValueSource, TokenRange)>| {
-            let each = sharding
-                .key
-                .iter()
-                .zip(row)
-                .map(|(k, v)| equal(k, *v, args));
-            let (key, conditions): (Vec<_>, Vec<_>) = each.collect::<Option<_>>()?;
-            Some((
-                sharding.shard(&key).ok()?,
-                FilterText::joined(conditions, " AND ")?,
-            ))
-        };
-        let rows: Option<(Vec<_>, Vec<_>)> = self.0.iter().map(of_row).collect();
-        let (shards, conditions) = rows.unwrap_or_default();
-        if let Some(filter) = FilterText::joined(conditions, " OR ") {
-            copied.shards.retain(|s| shards.contains(s));
-            copied.fetches = vec![TableFetch {
-                filter: Some(filter),
-                ..TableFetch::default()
-            }];
-        }
-    }
-}
-
-/// The key that `column` stores for a value, and the condition that matches rows with that key.
-fn equal(
-    column: &KeyColumn,
-    (source, tokens): (ValueSource, TokenRange),
-    args: &Args<'_>,
-) -> Option<(KeyValue, FilterText)> {
-    let [stored, compared] =
-        [KeyUsage::Store, KeyUsage::Compare].map(|u| args.key_value(source, &column.kind, u));
-    let key = stored
-        .ok()
-        .filter(|k| *k != KeyValue::Null && compared.is_ok_and(|c| c == *k))?;
-    let kind = match column.kind {
-        KeyType::Text { .. } => ComparedKind::Text,
-        KeyType::Integer { .. } | KeyType::Decimal { .. } => ComparedKind::Number,
-        KeyType::Date | KeyType::DateTime { .. } => ComparedKind::DateTime,
-        // The condition is evaluated in UTC.
-        KeyType::Timestamp { .. } if args.context.zone == SessionZone::UTC => {
-            ComparedKind::DateTime
-        }
-        KeyType::Timestamp { .. } => return None,
-        KeyType::Bytes { .. } | KeyType::Binary { .. } | KeyType::Uuid => return None,
-    };
-    let condition = FilterText::equal(&column.name, (source, tokens), kind, args)?;
-    Some((key, condition))
 }

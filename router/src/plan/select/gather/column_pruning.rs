@@ -1,12 +1,11 @@
 //! Column pruning: finds the columns of gathered tables that a statement may use, and the indexes worth
 //! creating. Building an index takes longer than copying the rows.
 
+use crate::parse::tokens::is_word;
 use crate::plan::Planner;
-use crate::statement_flags::is_word;
-use sql::budget;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
-use sql::{Op, Token, TokenKind};
+use sql::{Op, Token, TokenKind, budget};
 use std::collections::BTreeSet;
 
 /// Keywords, besides the SELECT modifiers, after which `*` expands to columns.
@@ -16,7 +15,7 @@ const AGGREGATES: [&str; 6] = ["SUM", "COUNT", "AVG", "MIN", "MAX", "DISTINCT"];
 
 /// The identifiers in a statement, in lower case; any of them may be a column.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct UsedNames {
+pub(crate) struct UsedNames {
     /// All identifiers.
     pub named: BTreeSet<String>,
     /// Identifiers outside aggregates and sort orders: they may be used for lookups, or reach the client with
@@ -35,7 +34,7 @@ impl UsedNames {
     }
 
     /// Adds the identifiers of another use.
-    pub(super) fn extend(&mut self, other: Self) {
+    pub(crate) fn extend(&mut self, other: Self) {
         self.named.extend(other.named);
         self.shown.extend(other.shown);
     }
@@ -136,9 +135,10 @@ impl Planner<'_> {
 #[cfg(test)]
 mod tests {
     use super::UsedNames;
-    use crate::StatementFlags;
-    use crate::plan::{PlanContext, Planner};
-    use crate::table_references::ReferencedTables;
+    use crate::analyze::context::PlanContext;
+    use crate::analyze::table_references::ReferencedTables;
+    use crate::parse::statement_flags::StatementFlags;
+    use crate::plan::Planner;
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 

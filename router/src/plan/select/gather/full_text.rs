@@ -5,73 +5,33 @@
 use crate::analyze::Analysis;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
 use crate::analyze::unknown_call::base_table_keywords;
-use crate::args::Args;
+use crate::parse::tokens::is_word;
 use crate::plan::Planner;
-use crate::plan::select::filter::FilterText;
-use crate::statement_flags::is_word;
 use catalog::{Placement, TableName};
-use sql::splice::Splices;
-use sql::{Token, TokenKind};
+use sql::Token;
 
 /// The reason for refusing a full-text search that cannot be pushed down.
-pub(super) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN \
+pub(crate) const NOT_PUSHED_DOWN: &str = "temporary tables have no full-text index, so MATCH must be IN \
     BOOLEAN MODE, with a search string, in a condition on one table that the statement references once";
-
-/// The invisible column of a temporary table that holds the relevance of its rows.
-pub const RELEVANCE_COLUMN: &str = "__shardwright_relevance";
 
 /// The full-text searches of a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FullTextPredicates {
     /// The predicates, each satisfied by all fetched rows of its table.
-    filters: Vec<PushdownPredicate>,
+    pub(crate) filters: Vec<PushdownPredicate>,
     /// The search that the statement sorts by, and its table.
-    relevance: Option<(TableName, PushdownPredicate)>,
+    pub(crate) relevance: Option<(TableName, PushdownPredicate)>,
 }
 
 impl FullTextPredicates {
-    fn all(&self) -> impl Iterator<Item = &PushdownPredicate> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &PushdownPredicate> {
         let relevance = self.relevance.iter().map(|(_, search)| search);
         self.filters.iter().chain(relevance)
-    }
-
-    /// False if a search cannot be pushed down with these values.
-    pub(super) fn can_push_down(&self, args: &Args<'_>) -> bool {
-        self.all().all(|r| FilterText::of(r, args).is_some())
-    }
-
-    /// The expression to fetch into [`RELEVANCE_COLUMN`] of `table`, if the statement sorts by one.
-    pub(super) fn relevance_of(&self, table: &TableName, args: &Args<'_>) -> Option<FilterText> {
-        let (_, search) = self.relevance.as_ref().filter(|(of, _)| of == table)?;
-        FilterText::of(search, args)
     }
 
     /// True if the statement has no full-text search.
     pub fn is_empty(&self) -> bool {
         self.all().next().is_none()
-    }
-
-    /// The statement without these searches, keeping all its parameters; `None` if there are none.
-    pub fn strip_pushed_down(&self, text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
-        if self.is_empty() {
-            return None;
-        }
-        let always = |search: &PushdownPredicate| {
-            let inside = tokens.get(search.tokens.start as usize..search.tokens.end as usize)?;
-            let params = inside.iter().filter(|t| t.kind == TokenKind::Param).count();
-            Some(format!(" (TRUE{}) ", " OR ? IS NULL".repeat(params)))
-        };
-        let mut splices = Splices::default();
-        for search in &self.filters {
-            splices.replace(search.tokens.bytes(tokens), always(search)?);
-        }
-        if let Some((_, search)) = &self.relevance {
-            let value = format!(" IF({}, {RELEVANCE_COLUMN}, 0) ", always(search)?);
-            splices.replace(search.tokens.bytes(tokens), value);
-        }
-        // A column may be named after the text of a subquery.
-        splices.keep_column_names(text, tokens);
-        Some(splices.apply(text))
     }
 }
 

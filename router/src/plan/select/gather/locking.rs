@@ -2,11 +2,10 @@
 //! locking clauses.
 
 use super::{Gather, GatherTable, RowLocation};
-use crate::analyze::Analysis;
+use crate::analyze::{Analysis, views};
 use crate::plan::locking::key_literals::KeyLiterals;
 use crate::plan::locking::lock_clause::TableLock;
 use crate::plan::{KeyedTable, Planner};
-use crate::views;
 use catalog::{Placement, Table, TableName};
 
 const UNCERTAIN: &str = "it locks rows, and the proxy cannot determine in which tables";
@@ -17,7 +16,7 @@ const MIXED: &str =
 // One temporary table cannot both contain and omit a row that another transaction has locked.
 const SKIPPED_AND_NOT: &str = "it reads the same table with SKIP LOCKED and without; that requires a FOR \
     UPDATE subquery that is joined to the other references on the primary key, and no IGNORE";
-pub(super) const BEYOND_LIMIT: &str = "the gather would lock rows that SKIP LOCKED leaves to other \
+pub(crate) const BEYOND_LIMIT: &str = "the gather would lock rows that SKIP LOCKED leaves to other \
     sessions, because its LIMIT does not select the first rows of one table by conditions that can be \
     pushed down";
 

@@ -5,9 +5,9 @@ mod cte;
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, BlockKind, QueryId, QueryPosition};
+use crate::analyze::context::PlanContext;
 use crate::analyze::instance::TableInstance;
-use crate::plan::PlanContext;
-use crate::plan::routing::trailing_clauses;
+use crate::parse::trailing_clauses;
 use catalog::TableName;
 use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;

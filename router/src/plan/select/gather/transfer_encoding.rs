@@ -1,7 +1,6 @@
 //! Encodes column values for transfer between servers. Strings travel as UTF-8 unless the conversion could
 //! change them.
 
-use crate::row_key::utc_text;
 use catalog::{SameName, Table};
 use sql::ident::quote_name;
 
@@ -84,4 +83,11 @@ impl TransferEncoding {
         };
         columns.iter().map(item).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// An SQL expression for a quoted TIMESTAMP column as a string in UTC, whatever the session's time zone.
+pub fn utc_text(column: &str) -> String {
+    // Use epoch seconds: local time is ambiguous when DST ends. The zero value is unchanged.
+    let utc = format!("TIMESTAMP '1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({column}) SECOND");
+    format!("IF(UNIX_TIMESTAMP({column}) > 0, CONCAT({utc}), CONCAT({column}))")
 }

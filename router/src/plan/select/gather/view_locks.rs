@@ -4,12 +4,11 @@
 //! gather shard.
 
 use crate::Refusal;
-use crate::analyze::Analysis;
 use crate::analyze::dml::is_multi_table_delete;
 use crate::analyze::instance::TableInstance;
+use crate::analyze::{Analysis, views};
+use crate::parse::tokens::is_word;
 use crate::plan::Planner;
-use crate::statement_flags::is_word;
-use crate::views;
 use catalog::Table;
 use errors::ReadError;
 use std::sync::Arc;

@@ -6,10 +6,11 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{
     AnalyzedExpr, Binding, Block, Body, ColumnRef, ItemKind, Query, QueryPosition,
 };
-use crate::plan::{PlanContext, Planner};
-use crate::statement_flags::is_word;
-use crate::table_references::referenced_tables;
-use crate::views::{self, TypeLoss};
+use crate::analyze::context::PlanContext;
+use crate::analyze::table_references::referenced_tables;
+use crate::analyze::views::{self, TypeLoss};
+use crate::parse::tokens::is_word;
+use crate::plan::Planner;
 use catalog::{SameName, Table};
 use errors::ReadError;
 use sql::{LexMode, Lexed, TokenKind};

@@ -2,12 +2,11 @@
 //! other tables by semi-joins, so that one row of a view does not cost all rows of its tables.
 
 use super::fetch::TableUses;
-use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
 use crate::analyze::semi_join::JoinKeyType;
+use crate::analyze::{Analysis, views};
 use crate::plan::Planner;
-use crate::views;
 use catalog::{SameName, Table, TableId};
 use std::collections::BTreeMap;
 

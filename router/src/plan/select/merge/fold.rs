@@ -13,12 +13,10 @@ use crate::analyze::calls::Call;
 use crate::analyze::comparison::{Comparison, of_column};
 use crate::analyze::condition::source;
 use crate::analyze::expr_properties::ExprProperties;
-use crate::args::{Args, ValueSource};
-use crate::plan::query_plan::RouteContext;
+use crate::parse::value_source::ValueSource;
 use catalog::SameName;
 use catalog::definition::TableDefinition;
 use sql::ident::quote_name;
-use sql::splice::Splices;
 use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{Expr, Function};
 
@@ -36,81 +34,22 @@ pub(super) struct RowOrder {
 
 /// The finer grouping that the shards perform for a fold.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Fold {
+pub(crate) struct Fold {
     /// The first token of the select list.
-    first_item: u32,
+    pub(crate) first_item: u32,
     /// The token after which the extra GROUP BY expressions are inserted.
-    groups_end: u32,
+    pub(crate) groups_end: u32,
     /// The extra GROUP BY expressions.
-    group_by: String,
+    pub(crate) group_by: String,
     /// The ORDER BY items that follow those of the groups.
     pub order_by: String,
     /// The last token of the query, if it has no LIMIT.
-    unlimited_end: Option<u32>,
+    pub(crate) unlimited_end: Option<u32>,
     /// The column metadata of the client's statement may differ from that of the rewritten one.
-    needs_metadata: bool,
-    is_in_key_order: bool,
-    keeps_group_order: bool,
-    uses_group_table: bool,
-}
-
-/// A fold with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FoldRoute {
-    /// The client's statement with all its parameters, which one shard runs to obtain the column metadata.
-    pub metadata_sql: Option<Vec<u8>>,
-    /// A group's rows arrive in primary key order, so the first is the one that a single server would show.
-    pub is_in_key_order: bool,
-    /// Groups arrive in the order in which a server builds them, which determines the row numbers in its
-    /// warnings.
-    pub keeps_group_order: bool,
-    rounds_as_cursor: bool,
-    /// A single server would keep the groups in an internal temporary table while it reads the rows.
-    uses_group_table: bool,
-}
-
-impl FoldRoute {
-    /// True if a single server would round the value to its column's scale when storing it in a cursor's
-    /// table. A sum keeps its digits, as does a variance that is stored there without an intermediate table.
-    pub fn rounds(&self, folded: &FoldedDouble) -> bool {
-        let keeps_digits = match folded.statistic {
-            Statistic::Sum => folded.is_bare,
-            Statistic::Average => false,
-            Statistic::Variance { .. } => folded.is_bare && !self.uses_group_table,
-        };
-        self.rounds_as_cursor && !keeps_digits
-    }
-}
-
-impl Fold {
-    /// Adds the extra grouping to the text for the shards.
-    pub(super) fn splice(&self, args: &Args<'_>, has_groups: bool, splices: &mut Splices) {
-        let place = |token| TokenRange::new(token, token + 1).bytes(args.tokens);
-        let (start, end) = (place(self.first_item).start, place(self.groups_end).end);
-        // Sorting is several times faster than a temporary table with one group per row.
-        splices.replace(start..start, " SQL_BIG_RESULT ");
-        let before = if has_groups { ", " } else { " GROUP BY " };
-        splices.replace(end..end, format!("{before}{}", self.group_by));
-    }
-
-    pub(super) fn route(&self, cx: &RouteContext<'_>) -> FoldRoute {
-        let args = &cx.args;
-        let metadata_sql = self.needs_metadata.then(|| {
-            let mut splices = Splices::default();
-            if let Some(token) = self.unlimited_end {
-                let end = TokenRange::new(token, token + 1).bytes(args.tokens).end;
-                splices.replace(end..end, " LIMIT 1");
-            }
-            splices.apply(args.text)
-        });
-        FoldRoute {
-            metadata_sql,
-            is_in_key_order: self.is_in_key_order,
-            keeps_group_order: self.keeps_group_order,
-            rounds_as_cursor: cx.session.rounds_as_cursor,
-            uses_group_table: self.uses_group_table,
-        }
-    }
+    pub(crate) needs_metadata: bool,
+    pub(crate) is_in_key_order: bool,
+    pub(crate) keeps_group_order: bool,
+    pub(crate) uses_group_table: bool,
 }
 
 /// An aggregate and the functions wrapped around it.
@@ -118,7 +57,7 @@ struct Wrapped<'e> {
     aggregate: &'e Function,
     /// Set inside ROUND, with the token of its precision argument, if any.
     round: Option<Option<u32>>,
-    is_bare: bool,
+    pub(crate) is_bare: bool,
 }
 
 impl<'s, 'a> MergePlanner<'s, 'a> {

@@ -1,129 +1,40 @@
-//! Single-table locking reads with LIMIT: builds the statements that lock selected rows, or the gaps up to a
-//! row.
+//! Decides how a locking read with LIMIT can avoid locking rows that it does not return.
 
-use super::Merge;
 use crate::analyze::Analysis;
 use crate::analyze::block::{Binding, Block, ColumnRef};
-use crate::args::Args;
+use crate::parse::statement_flags::StatementFlags;
+use crate::parse::trailing_clauses::locking_clause;
 use crate::plan::Planner;
 use crate::plan::locking::key_literals::KeyLiterals;
-use crate::plan::routing::trailing_clauses::locking_clause;
 use catalog::definition::TableDefinition;
 use sql::ident::{quote_name, quote_qualified};
-use sql::splice::excerpt;
 use sql::{TokenKind, TokenRange};
 
 /// The token ranges of the clauses of a single-table locking read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LockedClauses {
-    from: TokenRange,
-    conditions: Option<TokenRange>,
-    order: Option<TokenRange>,
-    lock: TokenRange,
+pub(crate) struct LockedClauses {
+    pub(crate) from: TokenRange,
+    pub(crate) conditions: Option<TokenRange>,
+    pub(crate) order: Option<TokenRange>,
+    pub(crate) lock: TokenRange,
     /// Literals of the primary key with SKIP LOCKED, otherwise of the sort column.
-    literals: KeyLiterals,
+    pub(crate) literals: KeyLiterals,
     /// The table reference, with the primary key forced.
-    by_primary_key: String,
-    sorted: Option<SortedColumn>,
+    pub(crate) by_primary_key: String,
+    pub(crate) sorted: Option<SortedColumn>,
 }
 
 /// The only ORDER BY column, when no condition involves another column: whichever index the server uses for
 /// the statement can be scanned backwards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SortedColumn {
-    name: String,
-    is_descending: bool,
-    is_nullable: bool,
+    pub(crate) name: String,
+    pub(crate) is_descending: bool,
+    pub(crate) is_nullable: bool,
     /// The column is the primary key.
     pub is_unique: bool,
     /// Conditions may exclude rows that sort before the result.
     pub is_bounded: bool,
-}
-
-/// The clauses of a single-table locking read for one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LockingRead {
-    clauses: LockedClauses,
-    /// SELECT and the select list, including hidden columns.
-    head: Vec<u8>,
-    from: Vec<u8>,
-    conditions: Vec<u8>,
-    order: Vec<u8>,
-    lock: Vec<u8>,
-    /// The indexes of the parameters in the conditions.
-    pub params: Vec<u16>,
-}
-
-impl LockingRead {
-    /// The sort column, if gaps can be locked with a backward scan.
-    pub fn sorted(&self) -> Option<&SortedColumn> {
-        self.clauses.sorted.as_ref()
-    }
-
-    /// A non-locking read of the first `rows` rows, with their key literals in an extra column.
-    pub fn with_literals(&self, rows: u64) -> Vec<u8> {
-        let literals = &self.clauses.literals.expression;
-        let head = format!(", {literals} AS `__shardwright_literals`");
-        let limit = format!(" LIMIT {rows}");
-        let from = [
-            b" FROM ",
-            &self.from[..],
-            b" WHERE ",
-            &self.conditions,
-            b" ",
-        ]
-        .concat();
-        [
-            &self.head,
-            head.as_bytes(),
-            &from,
-            &self.order,
-            limit.as_bytes(),
-        ]
-        .concat()
-    }
-
-    /// The statement that locks those of `rows` that are unlocked and still match, and returns their key
-    /// literals.
-    pub fn lock_rows_sql(&self, rows: &[String]) -> Vec<u8> {
-        let head = format!("SELECT {}", self.clauses.literals.expression);
-        self.of_rows(head.as_bytes(), rows, b"")
-    }
-
-    /// The client's statement, restricted to `rows`.
-    pub fn result_sql(&self, rows: &[String]) -> Vec<u8> {
-        self.of_rows(&self.head, rows, &self.order)
-    }
-
-    fn of_rows(&self, head: &[u8], rows: &[String], order: &[u8]) -> Vec<u8> {
-        let from = format!(" FROM {} WHERE (", self.clauses.by_primary_key);
-        let keys = format!(") AND ({}) ", self.clauses.literals.any_of(rows));
-        let limit = format!(" LIMIT {} ", rows.len());
-        let tail = [keys.as_bytes(), order, limit.as_bytes(), &self.lock].concat();
-        [head, from.as_bytes(), &self.conditions, &tail].concat()
-    }
-
-    /// The statement that locks at most `rows` rows, scanning backwards from `last` to `after` (exclusive) or
-    /// to the start.
-    pub fn backwards(&self, (after, last): (Option<&str>, &str), rows: u64) -> Option<Vec<u8>> {
-        let SortedColumn { name, .. } = self.sorted()?;
-        let mut range = match self.sorted()? {
-            c if c.is_descending => format!("{name} >= {last}"),
-            c if c.is_nullable => format!("({name} <= {last} OR {name} IS NULL)"),
-            _ => format!("{name} <= {last}"),
-        };
-        let (behind, direction) = if self.sorted()?.is_descending {
-            ('<', "ASC")
-        } else {
-            ('>', "DESC")
-        };
-        if let Some(after) = after {
-            range = format!("{range} AND {name} {behind} {after}");
-        }
-        let tail = format!(") AND {range} ORDER BY {name} {direction} LIMIT {rows} ");
-        let head = [b"SELECT 1 FROM ", &self.from[..], b" WHERE ("].concat();
-        Some([&head, &self.conditions, tail.as_bytes(), &self.lock].concat())
-    }
 }
 
 impl Planner<'_> {
@@ -159,6 +70,19 @@ impl Planner<'_> {
             sorted,
         })
     }
+
+    /// True if only the final clause locks, and another connection can run the query without observable
+    /// effects.
+    pub(super) fn can_probe_first(self, a: &Analysis<'_>) -> bool {
+        let t = self.flags;
+        let is_quiet = t.changes_nothing && !t.reads_user_variables && !t.may_block;
+        // That connection has a different isolation level and autocommit setting.
+        let is_quiet = is_quiet && a.tokens.iter().all(|t| t.kind != TokenKind::SysVar);
+        t.locking
+            && is_quiet
+            && !t.calc_found_rows
+            && !StatementFlags::of(self.text, a.tokens).locking
+    }
 }
 
 fn sorted_column(
@@ -193,27 +117,4 @@ fn sorted_column(
         is_bounded: !block.conditions.is_empty(),
     };
     Some((KeyLiterals::of(alias, &[column])?, sorted))
-}
-
-impl Merge {
-    /// Builds the single-table locking read with the values of one execution.
-    pub(super) fn locked_table(&self, args: &Args<'_>) -> Option<LockingRead> {
-        let clauses = self.locked.as_deref()?.clone();
-        let text_of = |range| excerpt(args.text, args.tokens, range).into_owned();
-        let mut head = text_of(TokenRange::new(0, self.last_item + 1));
-        head.extend(Self::added(&self.hidden, args));
-        let inside = clauses.conditions.map_or(0..0, |c| c.start..c.end);
-        let places = (0u32..).zip(args.tokens);
-        let places = places.filter(|(_, t)| t.kind == TokenKind::Param).zip(0..);
-        let params = places.filter(|((at, _), _)| inside.contains(at));
-        Some(LockingRead {
-            head,
-            from: text_of(clauses.from),
-            conditions: clauses.conditions.map_or(b"TRUE".to_vec(), text_of),
-            order: clauses.order.map(text_of).unwrap_or_default(),
-            lock: text_of(clauses.lock),
-            params: params.map(|(_, n)| n).collect(),
-            clauses,
-        })
-    }
 }

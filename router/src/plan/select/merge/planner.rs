@@ -10,8 +10,8 @@ use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
-use crate::args::ValueSource;
-use crate::functions::BuiltIn;
+use crate::parse::functions::BuiltIn;
+use crate::parse::value_source::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 use sql::{Op, TokenKind, TokenRange};
@@ -25,7 +25,7 @@ pub(in crate::plan::select) struct MergePlanner<'s, 'a> {
     pub a: &'s Analysis<'a>,
     pub query: &'s Query<'a>,
     pub block: &'s Block<'a>,
-    pub(super) hidden: Vec<Hidden>,
+    pub(crate) hidden: Vec<Hidden>,
     /// How hidden columns are combined across the rows of a group.
     pub(super) added: Vec<(usize, Combine)>,
     /// The sort key of each select item.

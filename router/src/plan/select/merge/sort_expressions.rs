@@ -5,14 +5,9 @@ use super::{Hidden, Key};
 use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
-use crate::args::{Args, ValueSource};
+use crate::parse::value_source::ValueSource;
 use sql::TokenKind;
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
-
-/// DATE_FORMAT specifiers that produce the same number of digits for every date.
-const FIXED_DIGITS: &[u8] = b"YymdHhIisSfTjUuVv";
-/// A longer format could produce more bytes than servers sort by.
-const FORMAT_BYTES_MAX: usize = 40;
 
 /// The arguments of `f`, if it calls one of the functions in `names`.
 pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
@@ -46,28 +41,6 @@ pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
         },
         _ => None,
     }
-}
-
-/// True if strings in this format differ only in their digits, so that every collation sorts them as bytes.
-pub(super) fn has_fixed_digits(token: u32, args: &Args<'_>) -> bool {
-    let raw = args
-        .tokens
-        .get(token as usize)
-        .and_then(|t| args.text.get(t.range()));
-    let Some([b'\'' | b'"', format @ .., _]) = raw else {
-        return false;
-    };
-    let mut rest = format.iter();
-    while let Some(byte) = rest.next() {
-        let is_fixed = match byte {
-            b'%' => rest.next().is_some_and(|b| FIXED_DIGITS.contains(b)),
-            other => other.is_ascii_alphanumeric() || b" -/:._".contains(other),
-        };
-        if !is_fixed {
-            return false;
-        }
-    }
-    format.len() <= FORMAT_BYTES_MAX
 }
 
 impl<'a> MergePlanner<'_, 'a> {

@@ -1,6 +1,6 @@
 //! Decides whether the aggregates of a SELECT can be computed from per-shard aggregates.
 
-use super::partial_select::{Aggregate, GroupColumn, PartialSelect, Reference, Source, TABLE};
+use super::{Aggregate, GroupColumn, PartialSelect, Reference, Source, TABLE};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
     AnalyzedExpr, Binding, Block, BlockId, Body, ColumnRef, FromItem, Query, QueryPosition,

@@ -3,43 +3,23 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, Block, Body, QueryId};
-use crate::args::{Args, ParamRef};
-use crate::plan::select::filter::{FilterText, params_where};
-use crate::plan::select::partial_aggregation::partial_select::{Aggregate, PartialSelect};
+use crate::plan::select::partial_aggregation::PartialSelect;
 use crate::plan::select::partial_aggregation::planner::PartialPlanner;
-use crate::statement_flags::is_word;
-use sql::splice::Splices;
-use sql::{Op, Token, TokenKind, TokenRange};
+use sql::TokenRange;
 use sqlparser::ast::{BinaryOperator, Expr};
 
 /// A planned scalar subquery with aggregates.
 #[derive(Debug, Clone)]
-pub(super) struct AggregateSubquery {
+pub(crate) struct AggregateSubquery {
     /// The subquery's tokens, without the parentheses.
     pub whole: TokenRange,
     /// The subquery's select item.
-    item: TokenRange,
+    pub(crate) item: TokenRange,
     pub part: PartialSelect,
-    is_bare: bool,
-    is_temporal: bool,
+    pub(crate) is_bare: bool,
+    pub(crate) is_temporal: bool,
     /// The enclosing condition, and the select items that it refers to.
-    around: Vec<TokenRange>,
-}
-
-/// A scalar subquery with aggregates, for one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AggregateRoute {
-    /// A query that returns one row with the aggregates. An average is a sum and a count.
-    pub input: FilterText,
-    /// The single value is compared directly, so the constant needs no cast.
-    pub is_bare: bool,
-    /// The condition has a minus sign before something other than a literal.
-    pub may_be_negated: bool,
-    /// The value is compared with dates rather than numbers.
-    pub is_temporal: bool,
-    whole: TokenRange,
-    item: TokenRange,
-    calls: Vec<Aggregate>,
+    pub(crate) around: Vec<TokenRange>,
 }
 
 /// Plans subquery `id` of a condition, if a constant of its type is equivalent.
@@ -144,81 +124,4 @@ fn compares_dates(
         }
     }
     Some(found.unwrap_or(false))
-}
-
-impl AggregateSubquery {
-    /// True if the condition may involve a floating-point number. A server compares a BIGINT with such a
-    /// constant as an integer, but with such a subquery as DOUBLE.
-    fn may_be_double(&self, args: &Args<'_>) -> bool {
-        const TYPES: [&[u8]; 6] = [b"BINARY", b"CHAR", b"DOUBLE", b"FLOAT", b"REAL", b"VARCHAR"];
-        let is_around = |at: TokenRange| {
-            let mut calls = self.part.calls.iter();
-            self.around.iter().any(|expression| expression.holds(at))
-                && !self.part.source.holds(at)
-                && !calls.any(|c| c.whole.holds(at))
-        };
-        let is_odd = |(t, at): (&Token, u32)| {
-            let is_type = || TYPES.iter().any(|w| is_word(args.text, *t, w));
-            let is_literal = matches!(t.kind, TokenKind::Float | TokenKind::Str);
-            is_around(TokenRange::new(at, at + 1)) && (is_literal || is_type())
-        };
-        let is_odd_param = |n: &u16| {
-            let param = args.params.get(usize::from(*n));
-            !matches!(
-                param,
-                Some(ParamRef::Int(_) | ParamRef::Decimal(_) | ParamRef::Null)
-            )
-        };
-        !self.is_temporal
-            && (args.tokens.iter().zip(0u32..).any(is_odd)
-                || params_where(args, is_around).iter().any(is_odd_param))
-    }
-
-    /// Routes the subquery; `None` if a constant may compare differently with these values.
-    pub(super) fn route(&self, args: &Args<'_>) -> Option<AggregateRoute> {
-        let calls = self.part.calls.iter().flat_map(|c| c.on_shards(args));
-        let items = Vec::from_iter(calls.map(|(_, call)| call)).join(&b", "[..]);
-        let mut input = FilterText::plain([b"SELECT ", &items[..], b" "].concat());
-        input.push(&self.part.source.render(args));
-        input.push_str(" LIMIT 1");
-        (!self.may_be_double(args)).then(|| AggregateRoute {
-            input,
-            is_bare: self.is_bare,
-            may_be_negated: self.around.iter().any(|expression| {
-                let tokens = args
-                    .tokens
-                    .get(expression.start as usize..expression.end as usize);
-                let mut pairs = tokens.unwrap_or_default().windows(2);
-                pairs.any(|p| p[0].kind == TokenKind::Op(Op::Minus) && !p[1].is_literal())
-            }),
-            is_temporal: self.is_temporal,
-            whole: self.whole,
-            item: self.item,
-            calls: self.part.calls.clone(),
-        })
-    }
-}
-
-impl AggregateRoute {
-    /// Adds the `splices` that replace the subquery. `constants` has one value per column of the input.
-    pub fn replace(
-        &self,
-        args: &Args<'_>,
-        constants: &[String],
-        splices: &mut Splices,
-    ) -> Option<()> {
-        let (whole, item) = (self.whole.bytes(args.tokens), self.item.bytes(args.tokens));
-        splices.replace(whole.start..item.start, "");
-        splices.replace(item.end..whole.end, "");
-        let mut constants = constants.iter();
-        for call in &self.calls {
-            let value = match call.function {
-                // The quotient has the average's full precision, including the digits that are not displayed.
-                "AVG" => format!("({} / NULLIF({}, 0))", constants.next()?, constants.next()?),
-                _ => format!("({})", constants.next()?),
-            };
-            splices.replace(call.whole.bytes(args.tokens), value);
-        }
-        Some(())
-    }
 }

@@ -3,7 +3,7 @@
 use super::{COPIES_MAX, ReopenRewriter};
 use crate::analyze::block::QueryId;
 use crate::analyze::instance::{Relation, TableInstanceId};
-use crate::statement_flags::StatementFlags;
+use crate::parse::statement_flags::StatementFlags;
 use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::splice::Splices;

@@ -42,7 +42,7 @@ pub struct FoldedDouble {
     /// negative number, which is a negative zero on some servers.
     pub round: Option<(usize, usize)>,
     /// No function encloses the aggregate.
-    pub(super) is_bare: bool,
+    pub(crate) is_bare: bool,
 }
 
 fn statistic(name: &str) -> Option<Statistic> {

@@ -1,0 +1,19 @@
+//! The inputs to analysis and planning other than the statement.
+
+use catalog::Catalog;
+use sql::{Flavor, LexMode};
+
+/// The context in which a statement is planned.
+#[derive(Debug, Clone, Copy)]
+pub struct PlanContext<'a> {
+    /// The catalog snapshot.
+    pub catalog: &'a Catalog,
+    /// The current database, as set on the shards.
+    pub database: Option<&'a str>,
+    /// The current database is the virtual database `shardwright`, which no shard has.
+    pub in_virtual_database: bool,
+    /// The lexer settings of the session.
+    pub mode: LexMode,
+    /// The server flavor of the shards.
+    pub flavor: Flavor,
+}

@@ -1,0 +1,218 @@
+//! Determines from a read's tokens whether it is a point lookup by a unique key, and which session state it
+//! depends on. Sessions that differ only in other state can share a pipeline.
+//!
+//! The analysis is conservative: an unrecognized statement depends on everything.
+
+mod point_lookup;
+
+use crate::analyze::context::PlanContext;
+use crate::analyze::scope::is_system_schema;
+use crate::analyze::table_references::referenced_tables;
+use crate::parse::functions;
+use crate::parse::tokens::is_word;
+use catalog::Table;
+use sql::Statement;
+use sql::ident::name_of;
+use sql::lexer::{Op, Token, TokenKind};
+
+/// The access pattern of a read and the session state that it depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadDependencies {
+    /// The read is a point lookup: it finds at most one small row by an index, so it is known to be fast.
+    pub unique: bool,
+    /// The read may call a routine or read a variable, so any session setting may affect it.
+    pub all_settings: bool,
+    /// The read depends on the session's current database.
+    pub database: bool,
+}
+
+/// Keywords that can precede a parenthesis without being a function call.
+const KEYWORDS: [&[u8]; 24] = [
+    b"IN", b"AND", b"OR", b"NOT", b"XOR", b"WHERE", b"ON", b"USING", b"FROM", b"SELECT", b"EXISTS",
+    b"ANY", b"ALL", b"SOME", b"BETWEEN", b"LIKE", b"WHEN", b"THEN", b"ELSE", b"BY", b"HAVING",
+    b"AS", b"UNION", b"JOIN",
+];
+
+fn any_word(text: &[u8], t: Token, words: &[&[u8]]) -> bool {
+    words.iter().any(|w| is_word(text, t, w))
+}
+
+impl ReadDependencies {
+    /// The conservative result for an unrecognized statement.
+    const EVERYTHING: ReadDependencies = ReadDependencies {
+        unique: false,
+        all_settings: true,
+        database: true,
+    };
+
+    /// Analyzes a statement's tokens.
+    pub fn of(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], statement: &Statement) -> Self {
+        if !matches!(statement, Statement::Query) || !is_plain(ctx, text, tokens) {
+            return Self::EVERYTHING;
+        }
+        let mut out = ReadDependencies {
+            all_settings: false,
+            ..Self::EVERYTHING
+        };
+        if let Some(one) = OneTable::of(text, tokens) {
+            out.database = one.database.is_none() || reads_current_database(text, tokens);
+            let database = one.database.as_deref().or(ctx.database);
+            let table = database.and_then(|d| ctx.catalog.table(d, &one.table));
+            out.unique = table.is_some_and(|t| point_lookup::finds_one_small_row(t, &one, text));
+        }
+        out
+    }
+}
+
+/// True if the statement runs nothing beyond its text: no routine, view, system table, variable or hint.
+fn is_plain(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) -> bool {
+    let tables = referenced_tables(ctx.catalog, ctx.database, text, tokens).tables;
+    if tables.is_empty() || tables.iter().any(|t| t.is_view()) {
+        return false;
+    }
+    tokens.iter().enumerate().all(|(i, t)| match t.kind {
+        TokenKind::SysVar | TokenKind::UserVar | TokenKind::Hint => false,
+        TokenKind::Word | TokenKind::QuotedName => {
+            let named = name_of(text, *t).is_some_and(|n| !is_system_schema(&n));
+            named && is_harmless(ctx, text, tokens, i)
+        }
+        _ => true,
+    })
+}
+
+/// False if the name at `at` calls a function that is not built in. A space before the parenthesis or a
+/// database qualifier may select a stored function of the same name.
+fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -> bool {
+    let (t, next) = (tokens[at], tokens.get(at + 1));
+    let Some(open) = next.filter(|n| n.kind == TokenKind::Op(Op::LParen)) else {
+        return true;
+    };
+    let dotted = at > 0 && tokens[at - 1].kind == TokenKind::Op(Op::Dot);
+    if dotted || any_word(text, t, &KEYWORDS) {
+        return !dotted;
+    }
+    let quoted = t.kind == TokenKind::QuotedName;
+    let name = name_of(text, t).filter(|_| t.end == open.start);
+    name.is_some_and(|n| functions::find(&n, quoted, ctx.flavor).is_some())
+}
+
+/// True if the statement calls a function that returns the current database.
+fn reads_current_database(text: &[u8], tokens: &[Token]) -> bool {
+    tokens.iter().any(|t| {
+        let name = name_of(text, *t);
+        name.is_some_and(|n| functions::effects(n.as_bytes(), false).database)
+    })
+}
+
+/// `SELECT ... FROM [database.]table [[AS] alias] [WHERE ...]` without any other table reference.
+struct OneTable<'t> {
+    database: Option<String>,
+    table: String,
+    /// The tokens between SELECT and FROM.
+    list: &'t [Token],
+    /// The tokens after WHERE.
+    condition: &'t [Token],
+}
+
+impl<'t> OneTable<'t> {
+    fn of(text: &[u8], tokens: &'t [Token]) -> Option<Self> {
+        let others = [
+            &b"JOIN"[..],
+            b"STRAIGHT_JOIN",
+            b"UNION",
+            b"WITH",
+            b"TABLE",
+            b"INTO",
+        ];
+        let count = |w: &[u8]| tokens.iter().filter(|t| is_word(text, **t, w)).count();
+        if count(b"SELECT") != 1
+            || count(b"FROM") != 1
+            || tokens.iter().any(|t| any_word(text, *t, &others))
+        {
+            return None;
+        }
+        let from = tokens.iter().position(|t| is_word(text, *t, b"FROM"))?;
+        let first = name_of(text, *tokens.get(from + 1)?)?;
+        let dot = tokens.get(from + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
+        let (database, table, mut at) = if dot {
+            (
+                Some(first),
+                name_of(text, *tokens.get(from + 3)?)?,
+                from + 4,
+            )
+        } else {
+            (None, first, from + 2)
+        };
+        let clauses = [&b"WHERE"[..], b"ORDER", b"LIMIT", b"GROUP", b"HAVING"];
+        let ends = |at: usize| match tokens.get(at) {
+            None => true,
+            Some(t) => any_word(text, *t, &clauses) || t.kind == TokenKind::Op(Op::Semicolon),
+        };
+        if !ends(at) {
+            at += usize::from(is_word(text, tokens[at], b"AS"));
+            name_of(text, *tokens.get(at)?)?;
+            at += 1;
+        }
+        let condition = match tokens.get(at) {
+            _ if !ends(at) => return None,
+            Some(t) if is_word(text, *t, b"WHERE") => &tokens[at + 1..],
+            _ => &[],
+        };
+        Some(Self {
+            database,
+            table,
+            list: tokens.get(1..from)?,
+            condition,
+        })
+    }
+}
+
+/// True if a single-table UPDATE or DELETE without subqueries finds its row by a whole unique key.
+pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> bool {
+    let at = sql::parse::top_level(tokens).find(|at| is_word(text, tokens[*at], b"WHERE"));
+    at.is_some_and(|at| point_lookup::has_whole_key(table, &equalities(text, &tokens[at + 1..])))
+}
+
+/// The columns and value tokens of a condition of the form `column = value AND ...`; empty for any other
+/// form.
+fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
+    let mut out = Vec::new();
+    loop {
+        let Some((column, value, remaining)) = equality(text, rest) else {
+            return Vec::new();
+        };
+        out.push((column, value));
+        match remaining.split_first() {
+            Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
+            Some((t, _)) if any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
+            Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
+            Some(_) => return Vec::new(),
+            None => return out,
+        }
+    }
+}
+
+/// Parses a leading `[[database.]table.]column = value` into the column, the value and the remaining tokens.
+fn equality<'t>(text: &[u8], mut tokens: &'t [Token]) -> Option<(String, Token, &'t [Token])> {
+    while let [_, dot, ..] = tokens
+        && dot.kind == TokenKind::Op(Op::Dot)
+    {
+        tokens = &tokens[2..];
+    }
+    let [column, equals, rest @ ..] = tokens else {
+        return None;
+    };
+    let column = name_of(text, *column)?;
+    let (value, remaining) = match rest {
+        [minus, value, remaining @ ..] if minus.kind == TokenKind::Op(Op::Minus) => {
+            (value, remaining)
+        }
+        [value, remaining @ ..] => (value, remaining),
+        [] => return None,
+    };
+    let is_value = value.is_literal() || value.kind == TokenKind::Param;
+    (equals.kind == TokenKind::Op(Op::Eq) && is_value).then_some((column, *value, remaining))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,149 @@
+//! The outline of a routine body: its statements on tables, and what it does with its variables.
+//!
+//! Flow control is not parsed. Every statement may run, and every declaration and assignment is assumed to
+//! apply to the whole body.
+
+use crate::analyze::routine::declaration::{kind_of, list_items};
+use crate::analyze::stored_function::sets_own_variables;
+use catalog::SameName;
+use sql::cursor::Cursor;
+use sql::{LexMode, Op, Token, TokenKind};
+use std::ops::Range;
+
+/// Keywords after which `name = value` is a comparison.
+const BEFORE_CONDITION: [&str; 9] = [
+    "IF", "ELSEIF", "WHILE", "UNTIL", "WHEN", "AND", "OR", "NOT", "RETURN",
+];
+/// Keywords that can precede the INTO of an INSERT.
+const BEFORE_INTO_TABLE: [&str; 6] = [
+    "INSERT",
+    "REPLACE",
+    "IGNORE",
+    "LOW_PRIORITY",
+    "HIGH_PRIORITY",
+    "DELAYED",
+];
+
+/// The outline of a body.
+#[derive(Debug, Default)]
+pub(super) struct RoutineBody {
+    /// The token ranges of the statements and subqueries that can access rows.
+    pub statements: Vec<Range<usize>>,
+    /// Local variables, loop variables and cursor parameters.
+    pub declared: Vec<String>,
+    /// The declared variables that may have fields, so that `name.column` need not refer to a table.
+    pub records: Vec<String>,
+    /// The variables that may be assigned.
+    pub assigned: Vec<String>,
+}
+
+impl RoutineBody {
+    /// Outlines the tokens from `start` to the end.
+    pub(super) fn of(start: Cursor<'_>) -> Self {
+        let (mut body, mut c) = (Self::default(), start);
+        while c.peek().is_some() {
+            if starts_statement(c) {
+                let end = statement_end(c);
+                body.statements.push(c.index..end);
+                c.index = end;
+                continue;
+            }
+            let opens_table = c.is_word("HANDLER") && !c.is_word_at(1, "FOR");
+            if opens_table || c.is_word("TABLE") || c.is_word("TABLES") {
+                body.statements.push(c.index..statement_end(c));
+            }
+            body.note_variables(c);
+            c.next();
+        }
+        for at in start.index..c.index {
+            let targets = into_list(c.at(at)).unwrap_or_default();
+            body.assigned
+                .extend(targets.skip(1).filter_map(|i| c.at(i).name()));
+        }
+        body
+    }
+
+    /// True if the body may assign the parameter, or hide it behind a variable.
+    pub(super) fn may_change(&self, parameter: &str) -> bool {
+        let mut names = self.declared.iter().chain(&self.assigned);
+        names.any(|name| name.is_name(parameter))
+    }
+
+    /// True if the routine, given by all its tokens, may set a system or user variable or open a HANDLER.
+    pub(super) fn may_change_session(&self, text: &[u8], tokens: &[Token]) -> bool {
+        let c = Cursor::new(text, tokens, LexMode::default());
+        let keyword = kind_of(text, tokens).map_or(0, |(_, at)| at);
+        let from_list = (keyword..tokens.len()).skip_while(|at| !c.at(*at).is_op(Op::LParen));
+        let is_control = |at: &usize| !self.statements.iter().any(|s| s.contains(at));
+        let control = Vec::from_iter(from_list.filter(is_control).map(|at| tokens[at]));
+        tokens[keyword..]
+            .iter()
+            .any(|t| t.kind == TokenKind::UserVar)
+            || !self
+                .statements
+                .iter()
+                .all(|s| starts_statement(c.at(s.start)))
+            || !sets_own_variables(text, &control)
+    }
+
+    /// Records a declaration or assignment that starts at `c`.
+    fn note_variables(&mut self, mut c: Cursor<'_>) {
+        let mut before = c.at(c.index.saturating_sub(1));
+        if c.eat("DECLARE") {
+            let mut names = Vec::from_iter(c.name());
+            while c.eat_op(Op::Comma) {
+                names.extend(c.name());
+            }
+            if c.is_word("ROW") {
+                self.records.extend(names.iter().cloned());
+            } else if c.eat("CURSOR") {
+                let items = list_items(c).unwrap_or_default().0.into_iter();
+                names.extend(items.flatten().filter_map(|at| c.at(at).name()));
+            }
+            self.declared.extend(names);
+        } else if c.eat("FOR") {
+            let name = c.name().filter(|_| c.is_word("IN"));
+            self.records.extend(name.clone());
+            self.declared.extend(name);
+        } else if let Some(name) = c.name()
+            && (c.is_op(Op::Eq) || c.is_op(Op::Assign))
+            && !before.is_op(Op::LParen)
+            && before.eat_one(&BEFORE_CONDITION).is_none()
+        {
+            self.assigned.push(name);
+        }
+    }
+}
+
+/// True at the first keyword of a query or DML statement.
+pub(super) fn starts_statement(c: Cursor<'_>) -> bool {
+    let is_function = c.at(c.index + 1).is_op(Op::LParen);
+    let is = |words: &[&str]| words.iter().any(|word| c.is_word(word));
+    is(&["SELECT", "WITH", "UPDATE", "DELETE"]) || is(&["INSERT", "REPLACE"]) && !is_function
+}
+
+/// The index of the semicolon or closing parenthesis that ends the statement at `c`.
+pub(super) fn statement_end(mut c: Cursor<'_>) -> usize {
+    let mut depth = 0usize;
+    while let Some(token) = c.peek() {
+        match token.kind {
+            TokenKind::Op(Op::Semicolon) => break,
+            TokenKind::Op(Op::RParen) if depth == 0 => break,
+            TokenKind::Op(Op::RParen) => depth -= 1,
+            TokenKind::Op(Op::LParen) => depth += 1,
+            _ => {}
+        }
+        c.next();
+    }
+    c.index
+}
+
+/// The token range of `INTO a, @b, r.c` if such a list of variables starts at `c`.
+pub(super) fn into_list(mut c: Cursor<'_>) -> Option<Range<usize>> {
+    let start = c.index;
+    c.eat("INTO").then_some(())?;
+    let mut before = c.at(start.checked_sub(1)?);
+    before.eat_one(&BEFORE_INTO_TABLE).is_none().then_some(())?;
+    while c.next().is_some() && (c.eat_op(Op::Comma) || c.eat_op(Op::Dot)) {}
+    Some(start..c.index)
+}

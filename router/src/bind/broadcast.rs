@@ -1,0 +1,53 @@
+//! Binds a broadcast join: the rows to copy, and the shards that receive them.
+
+use crate::bind::context::RouteContext;
+use crate::bind::gather::GatherRoute;
+use crate::bind::operator::Operator;
+use crate::plan::select::broadcast::Broadcast;
+use crate::plan::select::gather::GatherTable;
+use crate::plan::{KeyedTable, Shards};
+
+/// A broadcast join with the values of one execution.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BroadcastRoute {
+    /// The shards that receive the tables and run the statement.
+    pub shards: Shards,
+    /// Collects the tables on one of these shards, from where they are copied to all of them.
+    pub gather: GatherRoute,
+    /// The operators that may run the statement then, in order of preference; never empty.
+    pub then: Vec<Operator>,
+}
+
+impl Broadcast {
+    /// True if `table` is copied.
+    pub(super) fn sends(&self, table: &GatherTable) -> bool {
+        self.gather.tables.iter().any(|t| t.name == table.name)
+    }
+
+    /// Routes the join with the values of one execution; `None` if they or the session rule it out.
+    pub(super) fn route(&self, cx: &RouteContext<'_>) -> Option<BroadcastRoute> {
+        let shards = KeyedTable::shards_of_all(&self.local, &cx.args);
+        let mut gather = self.gather.route(cx).ok()?;
+        gather.gather_shard = *shards.first()?;
+        let then = match shards[..] {
+            [one] => vec![Operator::One(one)],
+            _ if self.is_scatter && cx.session.select_limit.is_none() => {
+                vec![Operator::Scatter(shards.clone())]
+            }
+            _ => {
+                let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));
+                let partial = self.partial.as_ref().and_then(|p| p.route(cx));
+                merge
+                    .map(|m| Operator::Merge(Box::new(m)))
+                    .into_iter()
+                    .chain(partial)
+                    .collect()
+            }
+        };
+        (!then.is_empty()).then_some(BroadcastRoute {
+            shards,
+            gather,
+            then,
+        })
+    }
+}

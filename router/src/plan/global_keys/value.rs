@@ -1,0 +1,142 @@
+//! Values of unique key columns, in a form that does not depend on a session's character sets or time zone.
+
+use catalog::column_type::TypeParts;
+use catalog::definition::Column;
+use catalog::global_index::ValueClass;
+use catalog::{KeyType, TextRule};
+use sql::ident::quote_name;
+use std::fmt::Write;
+
+/// A value as a server stores it: the bytes of a binary string, otherwise its text in UTF-8 and UTC.
+pub type StoredValue = Vec<u8>;
+
+/// The values of a key's columns.
+pub type KeyTuple = Vec<StoredValue>;
+
+/// The values of a row's tracked columns; `None` is NULL.
+pub type RowValues = Vec<Option<StoredValue>>;
+
+/// Compares strings as bytes, so that converting a value to a key leaves it unchanged.
+const VERBATIM: TextRule = TextRule {
+    fold_ascii: false,
+    pad_space: false,
+    ordered: false,
+};
+
+/// A column of a unique key or of the sharding key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyPart {
+    /// The column.
+    pub column: Column,
+    /// How its values are copied.
+    pub class: ValueClass,
+    /// The type by which literals are converted; `None` if only a server can convert them.
+    pub(crate) kind: Option<KeyType>,
+}
+
+impl KeyPart {
+    pub(super) fn of(column: &Column) -> Option<Self> {
+        Some(Self {
+            class: ValueClass::of(column)?,
+            kind: literal_type(column),
+            column: column.clone(),
+        })
+    }
+
+    /// The SQL expression that reads the column as a [`StoredValue`]. `alias` is empty, or ends with a dot.
+    pub(super) fn expression(&self, alias: &str) -> String {
+        let name = format!("{alias}{}", quote_name(&self.column.name));
+        let utf8 = format!("CONVERT({name} USING utf8mb4)");
+        let text = match self.class {
+            ValueClass::Bytes => return name,
+            ValueClass::Number => format!("{name} + 0"),
+            ValueClass::Timestamp => format!(
+                "IF({name} = 0, CAST({name} AS BINARY), \
+                 CAST(TIMESTAMP'1970-01-01 00:00:00' + INTERVAL UNIX_TIMESTAMP({name}) SECOND AS BINARY))"
+            ),
+            // Bytes that are no characters become an invalid value instead of a question mark.
+            ValueClass::Text if self.column.may_change_in_utf8() => {
+                let charset = self.column.collation.split('_').next().unwrap_or_default();
+                format!(
+                    "IF(HEX(CONVERT({utf8} USING {charset})) <=> HEX({name}), CAST({utf8} AS BINARY), X'FF')"
+                )
+            }
+            ValueClass::Text => utf8,
+        };
+        format!("CAST({text} AS BINARY)")
+    }
+
+    /// False for a value that [`Self::expression`] could not read exactly.
+    pub(super) fn is_valid(&self, value: &[u8]) -> bool {
+        match self.class {
+            ValueClass::Bytes => true,
+            ValueClass::Number => value.iter().all(|b| matches!(b, b'0'..=b'9' | b'-' | b'.')),
+            ValueClass::Text | ValueClass::Timestamp => std::str::from_utf8(value).is_ok(),
+        }
+    }
+
+    /// Formats a value as an SQL literal.
+    pub(super) fn literal(&self, value: &[u8]) -> String {
+        match self.class {
+            ValueClass::Number => String::from_utf8_lossy(value).into_owned(),
+            ValueClass::Bytes => hex_literal("_binary", value),
+            ValueClass::Text | ValueClass::Timestamp => hex_literal("_utf8mb4", value),
+        }
+    }
+
+    /// Formats a value as a server does in messages.
+    pub(crate) fn show(&self, value: &[u8]) -> String {
+        if self.class != ValueClass::Bytes {
+            return String::from_utf8_lossy(value).into_owned();
+        }
+        let byte = |b: &u8| match b {
+            b' '..=b'~' => char::from(*b).to_string(),
+            _ => format!("\\x{b:02X}"),
+        };
+        value.iter().map(byte).collect()
+    }
+}
+
+fn literal_type(column: &Column) -> Option<KeyType> {
+    let parts = TypeParts::of(column);
+    if let Some((min, max)) = parts.integer_bounds() {
+        return Some(KeyType::Integer { min, max });
+    }
+    let small = |n: Option<u32>| u8::try_from(n.unwrap_or(0)).ok();
+    let text = |chars| KeyType::Text {
+        rule: VERBATIM,
+        collation: column.collation.clone(),
+        chars,
+    };
+    // These character sets lack or remap ASCII characters.
+    let is_odd = ["swe7", "sjis", "cp932"]
+        .iter()
+        .any(|c| column.collation.starts_with(c));
+    Some(match parts.base {
+        "decimal" if !parts.unsigned && parts.first? <= 36 => KeyType::Decimal {
+            precision: small(parts.first)?,
+            scale: small(parts.second)?,
+        },
+        "date" => KeyType::Date,
+        "datetime" => KeyType::DateTime {
+            fsp: small(parts.first)?,
+        },
+        "varbinary" => KeyType::Bytes { len: parts.first? },
+        "binary" => KeyType::Binary { len: parts.first? },
+        "uuid" => KeyType::Uuid,
+        "char" | "varchar" if !is_odd => text(parts.first?),
+        "enum" => text(u32::MAX),
+        _ => return None,
+    })
+}
+
+pub(super) fn hex_literal(charset: &str, bytes: &[u8]) -> String {
+    let mut out = String::with_capacity(charset.len() + 2 * bytes.len() + 4);
+    out.push_str(charset);
+    out.push_str(" X'");
+    for byte in bytes {
+        let _ = write!(out, "{byte:02x}");
+    }
+    out.push('\'');
+    out
+}
