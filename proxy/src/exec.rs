@@ -7,11 +7,13 @@ pub(crate) mod lock;
 pub(crate) mod read;
 pub(crate) mod session_state;
 pub(crate) mod set;
+pub(crate) mod sink;
 pub(crate) mod system;
 pub(crate) mod transaction;
 
 use self::backend::bound_statement::BoundStatement;
 use self::backend::request::Request;
+use self::sink::RowSink;
 use crate::cached_plan::CachedPlan;
 use crate::epoch_tracker::EpochGuard;
 use crate::session::client_state::ClientState;
@@ -38,12 +40,19 @@ pub(crate) struct Run<'a> {
     pub bound: Option<&'a BoundStatement<'a>>,
     /// `SERVER_MORE_RESULTS_EXISTS` if another statement follows, otherwise 0.
     pub more: u16,
+    /// The destination of the statement's rows.
+    pub sink: &'a dyn RowSink,
     pub plan: &'a CachedPlan,
     /// The catalog that the statement was planned against.
     pub catalog: &'a Arc<Catalog>,
 }
 
 impl<'a> Run<'a> {
+    /// Returns the same execution with another destination for its rows.
+    pub(crate) fn with_sink(self, sink: &'a dyn RowSink) -> Self {
+        Self { sink, ..self }
+    }
+
     /// Returns the request that sends the statement to a shard unchanged.
     pub(crate) fn request(&self) -> Request {
         match self.bound {

@@ -9,6 +9,7 @@ use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::backend::leased;
 use crate::exec::backend::request::{Bulk, Request};
 use crate::exec::session_state::prepare_context;
+use crate::exec::sink::client::ClientSink;
 use crate::exec::transaction::control;
 use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::diagnostics::Diagnostics;
@@ -103,6 +104,7 @@ async fn on_one_shard(
         lexed: &statement.lexed,
         bound: None,
         more: 0,
+        sink: &ClientSink,
         plan,
         catalog,
     };
@@ -199,11 +201,7 @@ async fn execute_rows(
         let done = s.branches.finish_statement(done).await;
         let ok = OkPacket::decode(s.io.payload_after(mark), true);
         s.io.rewind(mark);
-        let outcome = done?;
-        if let Some(err) = outcome.error {
-            return Err(ExecError::Server(*err));
-        }
-        sum.add(outcome, ok.map_err(malformed_execute)?);
+        sum.add(done?.into_result()?, ok.map_err(malformed_execute)?);
     }
 }
 
@@ -234,6 +232,7 @@ async fn execute_row(
         lexed: &statement.lexed,
         bound: Some(&bound),
         more: 0,
+        sink: &ClientSink,
         plan,
         catalog,
     };

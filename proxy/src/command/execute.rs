@@ -8,6 +8,7 @@ use crate::exec;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::session_state::prepare_context;
+use crate::exec::sink::client::ClientSink;
 use crate::session::long_data::long_value;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
@@ -67,6 +68,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
             lexed: &statement.lexed,
             bound: Some(&bound),
             more: 0,
+            sink: &ClientSink,
             plan,
             catalog,
         };

@@ -5,6 +5,7 @@ use crate::command::execute::inline_params;
 use crate::exec;
 use crate::exec::Run;
 use crate::exec::dispatch::prepare_metadata;
+use crate::exec::sink::client::ClientSink;
 use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
@@ -39,6 +40,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
         lexed: &lexed,
         bound: None,
         more: 0,
+        sink: &ClientSink,
         plan: &plan,
         catalog: &catalog,
     };

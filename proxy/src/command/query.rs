@@ -1,5 +1,6 @@
 //! COM_QUERY: a single statement, or several separated by semicolons.
 
+use crate::exec::sink::client::ClientSink;
 use crate::exec::{self, Run};
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::statement_end::Next;
@@ -107,6 +108,7 @@ pub(super) async fn run_statement(
         lexed,
         bound: None,
         more,
+        sink: &ClientSink,
         plan: &plan,
         catalog: &catalog,
     };

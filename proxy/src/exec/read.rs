@@ -1,5 +1,4 @@
-//! Cross-shard read operators. Each writes its rows as a response, which goes to the client or, through
-//! [`input`], to another operator.
+//! Cross-shard read operators. Each writes its rows to the statement's row sink.
 
 pub(crate) mod broadcast;
 pub(crate) mod gather;

@@ -28,15 +28,8 @@ struct Compression {
     seq: u8,
 }
 
-/// A response that is collected for the proxy instead of being sent.
-#[derive(Debug)]
-struct Capture {
-    bytes_max: usize,
-    /// The response exceeded `bytes_max`, and is being discarded.
-    has_overflowed: bool,
-    /// The output queue, its position and the sequence number of the interrupted response.
-    suspended: (Vec<u8>, usize, u8),
-}
+/// A position in the output queue, and the sequence number of the packet there.
+pub(crate) type OutputMark = (usize, u8);
 
 /// The reason why no more commands can be read.
 #[derive(Debug)]
@@ -75,8 +68,6 @@ pub(crate) struct ClientIo {
     compression: Option<Box<Compression>>,
     /// Omits column definitions for a client that caches them.
     filter: Option<Box<ColumnsFilter>>,
-    /// The responses being captured, innermost last.
-    captures: Vec<Capture>,
     /// Sequence number of the next outgoing packet.
     pub seq: u8,
     /// The negotiated capability flags.
@@ -110,7 +101,6 @@ impl ClientIo {
             framed: Vec::new(),
             compression: None,
             filter: None,
-            captures: Vec::new(),
             seq: 0,
             capabilities: 0,
             share,
@@ -308,50 +298,28 @@ impl ClientIo {
     }
 
     /// Returns the current end of the output queue. The mark is valid until the queue is flushed.
-    pub(crate) fn mark(&self) -> (usize, u8) {
+    pub(crate) fn mark(&self) -> OutputMark {
         (self.out.len(), self.seq)
     }
 
     /// Returns the payload of the single packet queued after a mark.
-    pub(crate) fn payload_after(&self, (len, _): (usize, u8)) -> &[u8] {
+    pub(crate) fn payload_after(&self, (len, _): OutputMark) -> &[u8] {
         self.out.get(len + wire::HEADER_LEN..).unwrap_or_default()
     }
 
     /// Discards everything queued after a mark.
-    pub(crate) fn rewind(&mut self, (len, seq): (usize, u8)) {
+    pub(crate) fn rewind(&mut self, (len, seq): OutputMark) {
         self.out.truncate(len);
         self.seq = seq;
     }
 
-    /// Collects the next response instead of sending it, so that any operator can be the input of another.
-    pub(crate) fn begin_capture(&mut self, bytes_max: usize) {
-        let (out, out_at) = (
-            std::mem::take(&mut self.out),
-            std::mem::take(&mut self.out_at),
-        );
-        self.captures.push(Capture {
-            bytes_max,
-            has_overflowed: false,
-            suspended: (out, out_at, std::mem::replace(&mut self.seq, 1)),
-        });
-    }
-
-    /// Returns the captured packets, numbered from 1; `None` if they exceeded the limit.
-    pub(crate) fn end_capture(&mut self) -> Option<Vec<u8>> {
-        let is_whole = self.keeps_capture();
-        let (out, out_at, seq) = self.captures.pop()?.suspended;
-        (self.out_at, self.seq) = (out_at, seq);
-        Some(std::mem::replace(&mut self.out, out)).filter(|_| is_whole)
-    }
-
-    /// Returns true if output is collected instead of being sent.
-    pub(crate) fn is_capturing(&self) -> bool {
-        !self.captures.is_empty()
-    }
-
-    fn keeps_capture(&self) -> bool {
-        let capture = self.captures.last();
-        capture.is_some_and(|c| !c.has_overflowed && self.out.len() <= c.bytes_max)
+    /// Returns the mark before `err`, if that is the last packet in the queue.
+    pub(crate) fn mark_before(&self, err: &ErrPacket) -> Option<OutputMark> {
+        let mut payload = Vec::new();
+        err.encode(&mut payload);
+        let before = self.out.strip_suffix(&payload[..])?;
+        let start = before.len().checked_sub(wire::HEADER_LEN)?;
+        Some((start, self.seq.wrapping_sub(1)))
     }
 
     /// Queues bytes that are already framed as packets.
@@ -387,20 +355,13 @@ impl ClientIo {
 
     /// Returns the number of queued bytes, compressed or not.
     pub(crate) fn queued(&self) -> usize {
-        if self.is_capturing() {
-            return if self.keeps_capture() {
-                0
-            } else {
-                self.out.len()
-            };
-        }
         self.out.len() + self.framed.len() - self.out_at
     }
 
     /// Relays bytes: directly to the socket if nothing is queued, and the remainder to the queue.
     pub(crate) fn poll_pass(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> io::Result<()> {
         let mut at = 0;
-        if self.out.is_empty() && self.is_plain() && bytes.len() >= 4096 && !self.is_capturing() {
+        if self.out.is_empty() && self.is_plain() && bytes.len() >= 4096 {
             while at < bytes.len() {
                 match self.stream.poll_write(cx, &bytes[at..]) {
                     Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
@@ -437,14 +398,6 @@ impl ClientIo {
 
     /// Writes the queue to the socket.
     pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.is_capturing() {
-            let is_kept = self.keeps_capture();
-            if let Some(capture) = self.captures.last_mut().filter(|_| !is_kept) {
-                capture.has_overflowed = true;
-                self.out.clear();
-            }
-            return Poll::Ready(Ok(()));
-        }
         let buf = if self.is_plain() {
             &mut self.out
         } else {

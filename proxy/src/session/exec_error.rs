@@ -24,6 +24,16 @@ pub(crate) type ExecResult = Result<Outcome, ExecError>;
 
 pub(crate) use shard::{err_packet, packet_of};
 
+impl Outcome {
+    /// Turns a shard's error into a failure, for a statement whose response did not go to the client.
+    pub(crate) fn into_result(self) -> ExecResult {
+        match self.error {
+            Some(err) => Err(ExecError::Server(*err)),
+            None => Ok(self),
+        }
+    }
+}
+
 /// Logs a shard's login error and removes its text, which reveals the proxy's account and address.
 pub(crate) fn without_account(error: AvailabilityError) -> AvailabilityError {
     match error {

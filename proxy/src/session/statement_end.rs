@@ -35,9 +35,6 @@ impl Session {
             self.worker.shared.recovery.purge_queue.flush_tables_soon();
         }
         // A statement that was cancelled may not have cleaned up.
-        while self.io.is_capturing() {
-            self.io.end_capture();
-        }
         self.branches.discard_broadcast();
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;

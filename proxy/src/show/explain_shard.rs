@@ -7,6 +7,7 @@ use crate::exec::dispatch::admission::check_safe_update;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::dispatch::{plan_choice, replica_read};
+use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
@@ -134,17 +135,13 @@ async fn translation(
 async fn analyze(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
     s.client.statement.profile.start();
     let profiled = s.client.statement.profile.enter("statement", b"");
-    s.io.begin_capture(0);
-    let done = run_substitute(s, text, Run { more: 0, ..run }).await;
-    s.io.end_capture();
+    let done = run_substitute(s, text, run.with_sink(&DiscardSink)).await;
     if let Ok(outcome) = &done {
         let profile = &s.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
     }
     let nodes = s.client.statement.profile.finish();
-    if let Some(error) = done?.error {
-        return Err(ExecError::Server(*error));
-    }
+    done?.into_result()?;
     let mut set =
         ResultSet::with_text_columns(&["Operator", "Shards", "Rows", "Bytes", "Time_ms", "Detail"]);
     for node in nodes {

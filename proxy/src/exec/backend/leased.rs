@@ -49,7 +49,7 @@ pub(crate) async fn run(
 pub(crate) async fn write(
     s: &mut Session,
     shard: ShardId,
-    (request, options): (&Request, RelayOptions),
+    (request, options): (&Request, RelayOptions<'_>),
     run: Run<'_>,
 ) -> Result<(Outcome, ResponseInfo), ExecError> {
     let mut flags = run.plan.flags;
@@ -93,6 +93,7 @@ pub(crate) async fn run_request(
     }
     let running = s.client.statement.running.as_ref();
     let options = RelayOptions {
+        sink: run.sink,
         status_set: run.more,
         warnings_before: running.map_or(0, |r| r.added_warnings),
         known_effects: !flags.stored_code
@@ -173,13 +174,13 @@ pub(crate) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request 
     }
 }
 
-/// Runs a request on one shard, relays the response to the client, and returns the outcome.
+/// Runs a request on one shard, relays the response to the sink, and returns the outcome.
 pub(crate) async fn exchange(
     s: &mut Session,
     shard: ShardId,
     request: &Request,
     flags: StatementFlags,
-    mut options: RelayOptions,
+    mut options: RelayOptions<'_>,
 ) -> Result<(Outcome, ResponseInfo), ExecError> {
     if let Err(err) = send(s, shard, request, (flags, None)).await? {
         let autocommit = s.client.settings.autocommit;
@@ -421,11 +422,11 @@ pub(crate) struct ResponseInfo {
     pub insert_id: u64,
 }
 
-/// Relays the pending response on a shard's connection to the client.
+/// Relays the pending response on a shard's connection to the sink.
 pub(crate) async fn relay_on(
     s: &mut Session,
     shard: ShardId,
-    mut options: RelayOptions,
+    mut options: RelayOptions<'_>,
 ) -> Result<RelayEnd, ExecError> {
     options.tracking = s.client.settings.tracking.clone();
     let others = s.branches.others_open(shard);

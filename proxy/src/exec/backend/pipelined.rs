@@ -34,7 +34,7 @@ pub(crate) fn pipeline(
     run: Run<'_>,
 ) -> Option<Rc<Pipeline>> {
     // Pipelined responses are numbered from 1, so they cannot follow another response.
-    let first = run.more == 0 && s.io.seq == 1 && !s.io.is_capturing();
+    let first = run.more == 0 && s.io.seq == 1 && run.sink.is_client();
     let alone = s.client.settings.autocommit
         && s.branches.are_unused()
         && !s.client.counters.tracks_connections;

@@ -1,10 +1,11 @@
 //! Relays a shard's response to the client. Packets are forwarded undecoded; only those that end a result are
-//! inspected.
+//! inspected. Any other sink gets the response row by row.
 
 mod column_names;
 mod local_file;
 mod options;
 mod packets;
+mod rows;
 
 pub(crate) use options::{Part, RelayEnd, RelayOptions};
 
@@ -48,20 +49,20 @@ struct Relay<'a> {
     conn: &'a mut ServerConn,
     info: &'a SessionInfo,
     framer: Framer,
-    options: RelayOptions,
+    options: RelayOptions<'a>,
     end: RelayEnd,
     killed: bool,
     /// Offset of the shard's sequence ids from the client's.
     seq_shift: u8,
 }
 
-/// Sends what is queued on `conn` and relays the response to the client, without a final flush. To cancel the
+/// Sends what is queued on `conn` and relays the response to the sink, without a final flush. To cancel the
 /// statement, sends KILL QUERY over a separate connection with the account of `conn`.
 pub(crate) async fn relay(
     io: &mut ClientIo,
     conn: &mut ServerConn,
     info: &SessionInfo,
-    options: RelayOptions,
+    options: RelayOptions<'_>,
     pool: &ShardPool,
 ) -> Result<RelayEnd, RelayError> {
     let mut framer = Framer::new(options.expect, conn.class.deprecate_eof);
@@ -88,46 +89,60 @@ pub(crate) async fn relay(
         error,
         resumable: true,
     })?;
-    loop {
-        match poll_fn(|cx| r.poll(cx)).await? {
-            RelayStep::Done => break,
-            RelayStep::Flush => {
-                let since = Instant::now();
-                r.flush_to_client(pool).await?;
-                r.io.blocked += since.elapsed();
-            }
-            RelayStep::File => Box::pin(r.send_file(pool)).await?,
-            RelayStep::KillQuery => r.kill_query(&pool.login).await?,
-        }
-    }
-    r.conn.dirty = !r.conn.carry.is_empty();
-    let mut end = r.end;
-    (end.status, end.warnings) = (r.framer.status, r.framer.warnings);
-    (end.rows, end.has_columns) = (r.framer.rows, r.framer.has_columns);
-    end.killed = r.killed;
-    if end.err.is_none() {
-        r.conn.note_status(r.options.expect, end.status);
-        r.conn.note_changes(end.status, &end.session_state);
-        if r.options.may_write
-            && !r.conn.in_transaction
-            && let Err(error) = r.conn.confirm_commit().await
-        {
-            // The packet that reports success has not been flushed yet.
-            if r.options.part == Part::Whole {
-                r.io.rewind(end.before_last_packet);
-            }
-            return Err(RelayError::Shard {
-                error,
-                resumable: true,
-            });
-        }
+    let is_client = r.options.sink.is_client();
+    if is_client {
+        r.pass_packets(pool).await?;
     } else {
-        r.conn.note_possible_locks();
+        Box::pin(r.push_rows(pool)).await?;
+    }
+    let mut end = r.end;
+    end.killed = r.killed;
+    if end.err.is_none()
+        && r.options.may_write
+        && !r.conn.in_transaction
+        && let Err(error) = r.conn.confirm_commit().await
+    {
+        // The packet that reports success has not been flushed yet.
+        if is_client && r.options.part == Part::Whole {
+            r.io.rewind(end.before_last_packet);
+        }
+        return Err(RelayError::Shard {
+            error,
+            resumable: true,
+        });
     }
     Ok(end)
 }
 
 impl Relay<'_> {
+    async fn pass_packets(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
+        loop {
+            match poll_fn(|cx| self.poll(cx)).await? {
+                RelayStep::Done => break,
+                RelayStep::Flush => {
+                    let since = Instant::now();
+                    self.flush_to_client(pool).await?;
+                    self.io.blocked += since.elapsed();
+                }
+                RelayStep::File => Box::pin(self.send_file(pool)).await?,
+                RelayStep::KillQuery => self.kill_query(&pool.login).await?,
+            }
+        }
+        self.conn.dirty = !self.conn.carry.is_empty();
+        let end = &mut self.end;
+        end.status = self.framer.status;
+        end.warnings = self.framer.warnings;
+        end.rows = self.framer.rows;
+        end.has_columns = self.framer.has_columns;
+        if end.err.is_none() {
+            self.conn.note_status(self.options.expect, end.status);
+            self.conn.note_changes(end.status, &end.session_state);
+        } else {
+            self.conn.note_possible_locks();
+        }
+        Ok(())
+    }
+
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
         loop {
             if self.framer.is_done() {
@@ -158,9 +173,7 @@ impl Relay<'_> {
                     return Poll::Ready(Err(RelayError::Gone));
                 }
                 Poll::Ready(Ok(Err(PassError::ColumnMismatch))) => {
-                    let shard = self.conn.shard.to_string();
-                    let error = AvailabilityError::SchemaMismatch { shard };
-                    return Poll::Ready(Err(self.failed(error.into())));
+                    return Poll::Ready(Err(self.column_mismatch()));
                 }
                 Poll::Ready(Ok(Err(PassError::Malformed(m)))) => {
                     let error = self.conn.broken(m);
@@ -231,12 +244,17 @@ impl Relay<'_> {
         Err(self.failed(error.into()))
     }
 
+    fn column_mismatch(&mut self) -> RelayError {
+        let shard = self.conn.shard.to_string();
+        self.failed(AvailabilityError::SchemaMismatch { shard }.into())
+    }
+
     fn failed(&mut self, error: ShardError) -> RelayError {
         // An ERR packet may follow the relayed packets and needs the next sequence id.
         let numbered = match self.options.part {
             Part::Whole | Part::First => self.end.bytes > 0,
             Part::Middle | Part::Last => self.framer.is_in_rows(),
-            Part::Discard | Part::File => false,
+            Part::File => false,
         };
         if numbered {
             self.io.seq = self.framer.next_seq();
@@ -247,11 +265,16 @@ impl Relay<'_> {
         }
     }
 
-    /// While the shard sends nothing, flushes pending output and checks for a client disconnect or KILL.
+    /// While the shard sends nothing, flushes pending output.
     fn idle(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
-        if self.io.queued() > 0 && self.io.poll_flush(cx).ready_and(Result::is_err) {
+        if self.io.queued() > 0 && matches!(self.io.poll_flush(cx), Poll::Ready(Err(_))) {
             return Poll::Ready(Err(RelayError::Gone));
         }
+        self.poll_interruption(cx)
+    }
+
+    /// Checks for a client disconnect, a KILL or a shard that is down.
+    fn poll_interruption(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
         while self.io.stream.poll_event(cx).is_ready() {
             match self.io.stream.peek() {
                 Some(Peek::Closed) => return Poll::Ready(Err(RelayError::Gone)),
@@ -271,19 +294,6 @@ impl Relay<'_> {
                 Some(error) => Poll::Ready(Err(self.failed(error))),
                 None => Poll::Pending,
             },
-        }
-    }
-}
-
-trait ReadyAnd<T> {
-    fn ready_and(self, f: impl FnOnce(&T) -> bool) -> bool;
-}
-
-impl<T> ReadyAnd<T> for Poll<T> {
-    fn ready_and(self, f: impl FnOnce(&T) -> bool) -> bool {
-        match self {
-            Poll::Ready(v) => f(&v),
-            Poll::Pending => false,
         }
     }
 }

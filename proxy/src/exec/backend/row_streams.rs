@@ -7,6 +7,9 @@ use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+/// Maximum size of a streamed row: the server's maximum packet size.
+pub(crate) const ROW_BYTES_MAX: usize = 1 << 30;
+
 /// Interval for checking instance health while waiting for rows.
 const HEALTH_POLL: Duration = Duration::from_millis(500);
 

@@ -3,7 +3,7 @@
 
 use super::stored_functions::own_lease;
 use crate::exec::Run;
-use crate::session::client_io::ClientIo;
+use crate::session::client_io::{ClientIo, OutputMark};
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::TableName;
 use errors::ReadError;
@@ -14,12 +14,10 @@ use wire::reply::ErrPacket;
 const NO_ROUTINE: u16 = 1305;
 /// `ER_NO_SUCH_TABLE`, which is also returned for a missing sequence.
 const NO_TABLE: u16 = 1146;
-/// Bytes of an ERR payload before its message: header, error code and SQLSTATE.
-const BEFORE_MESSAGE: usize = 9;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
 pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_>) -> ExecResult {
-    let unsent = unsent_error(&s.io, &done);
+    let unsent = unsent_error(&s.io, &done, run);
     let Some(((name, kind), mark)) =
         unsent.and_then(|(err, mark)| Some((missing_object(err)?, mark)))
     else {
@@ -56,12 +54,14 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
 pub(super) fn unsent_error<'d>(
     io: &ClientIo,
     done: &'d ExecResult,
-) -> Option<(&'d ErrPacket, (usize, u8))> {
+    run: Run<'_>,
+) -> Option<(&'d ErrPacket, OutputMark)> {
     match done {
         Err(ExecError::Server(err)) => Some((err, io.mark())),
+        Ok(outcome) if !run.sink.is_client() => Some((outcome.error.as_deref()?, io.mark())),
         Ok(outcome) => {
             let err = outcome.error.as_deref()?;
-            Some((err, queued_at(io, err)?))
+            Some((err, io.mark_before(err)?))
         }
         Err(_) => None,
     }
@@ -71,15 +71,6 @@ pub(super) fn unsent_error<'d>(
 pub(super) fn missing_table(err: &ErrPacket) -> Option<TableName> {
     let (name, _) = missing_object(err).filter(|_| err.code == NO_TABLE)?;
     Some(name)
-}
-
-/// Returns the position of `err` if it is the last packet in the client's output buffer, or `None` if it has
-/// been sent.
-fn queued_at(io: &ClientIo, err: &ErrPacket) -> Option<(usize, u8)> {
-    let (len, seq) = io.mark();
-    let start = len.checked_sub(wire::HEADER_LEN + BEFORE_MESSAGE + err.message.len())?;
-    let mark = (start, seq.wrapping_sub(1));
-    (ErrPacket::decode(io.payload_after(mark)).ok()? == *err).then_some(mark)
 }
 
 /// Extracts the name and kind of the missing object from a server error.

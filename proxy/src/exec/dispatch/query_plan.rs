@@ -135,10 +135,11 @@ fn needs_cross_shard_admission(s: &Session, operator: &Operator) -> bool {
         && !replica_read::avoids_primaries(s, operator)
 }
 
-/// Returns true if a requested cursor would span shards, or pin the session to a replica.
+/// Returns true if a requested cursor would span shards, pin the session to a replica, or keep the rows from
+/// a sink in the proxy.
 fn declines_cursor(s: &Session, routed: &Result<Operator, Refusal>, run: Run<'_>) -> bool {
     match routed {
-        Ok(_) => run.wants_cursor() && s.branches.is_on_replica(),
+        Ok(_) => run.wants_cursor() && (s.branches.is_on_replica() || !run.sink.is_client()),
         Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
     }
 }

@@ -85,7 +85,7 @@ async fn read_from_replicas(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> Exe
     let output = |s: &Session| (s.io.mark(), s.io.bytes().1);
     let (before, is_autocommit) = (output(s), !s.branches.in_transaction());
     let done = run_query_plan(s, f, run).await;
-    let may_retry = is_autocommit && done.is_err() && output(s) == before;
+    let may_retry = is_autocommit && done.is_err() && run.sink.is_client() && output(s) == before;
     if !replica_read::end(s, done.as_ref().err().filter(|_| may_retry)) {
         return done;
     }

@@ -74,7 +74,7 @@ pub(super) async fn retry_if_missed(
     run: Run<'_>,
     rerun: impl Executor,
 ) -> ExecResult {
-    let Some((err, mark)) = unsent_error(&s.io, &done) else {
+    let Some((err, mark)) = unsent_error(&s.io, &done, run) else {
         return done;
     };
     let Some(table) = missed_table(s, err, run).await? else {

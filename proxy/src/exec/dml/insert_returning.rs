@@ -1,6 +1,7 @@
 //! Cross-shard INSERT ... RETURNING: returns the rows in statement order.
 
 use crate::exec::Run;
+use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult};
 use crate::session::outcome::Path;
 use crate::session::{ExecResult, Outcome, Session};
@@ -11,9 +12,7 @@ use std::collections::HashSet;
 use wire::Malformed;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
-use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
-use wire::rows::RowsEnd;
 
 /// The information needed to reassemble the returned rows.
 pub(crate) struct Returning<'a> {
@@ -52,18 +51,15 @@ pub(crate) fn respond(
         let what = e.to_string();
         AvailabilityError::ProtocolViolation { shard, what }
     })?;
-    let end = RowsEnd {
-        warnings: counted.iter().fold(0, |n, a| n.saturating_add(a.warnings)),
-        status: s.status() | run.more,
-    };
-    let caps = s.io.capabilities;
-    s.io.put_packets(|out, seq| {
-        let mut writer = ResultWriter::begin(out, seq, &returned.columns, caps, end.status);
-        for row in &returned.rows {
-            writer.row(out, seq, row);
-        }
-        writer.end(out, seq, end);
-    });
+    let mut writer = SinkWriter::new(s, run);
+    writer.begin(&mut s.io, &returned.columns);
+    for row in &returned.rows {
+        writer.push(&mut s.io, row);
+    }
+    let warning_count = counted
+        .iter()
+        .fold(0u16, |n, a| n.saturating_add(a.warnings));
+    writer.end(s, warning_count);
     Ok(Outcome {
         path: Path::MultiShard,
         row_count: Some(-1),

@@ -6,8 +6,9 @@
 
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::backend::relay::RelayOptions;
 use crate::exec::read::scatter;
+use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
@@ -29,7 +30,7 @@ async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), E
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     for &shard in shards {
         let options = RelayOptions {
-            part: Part::Discard,
+            sink: &DiscardSink,
             deadlock: deadlock.clone(),
             ..Default::default()
         };

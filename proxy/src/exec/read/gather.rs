@@ -73,15 +73,10 @@ pub(super) async fn copy_rows(
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<usize, ExecError> {
-    let (limit, mark) = (s.client.settings.time_limit(), s.io.mark());
+    let limit = s.client.settings.time_limit();
     let steps = s.client.statement.steps.clone();
-    let gathered = with_time_limit(
-        (limit, &steps),
-        row_copy::copy(s, gather, (route, None), run),
-    )
-    .await;
-    // The timeout may expire in the middle of a response that is not meant for the client.
-    Ok(gathered.inspect_err(|_| s.io.rewind(mark))?.bytes)
+    let copying = row_copy::copy(s, gather, (route, None), run);
+    Ok(with_time_limit((limit, &steps), copying).await?.bytes)
 }
 
 /// Runs `work` under the session's statement time limit. The server counts only its own execution time, not

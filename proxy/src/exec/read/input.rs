@@ -1,6 +1,11 @@
 //! The inputs of an operator: statements that are planned like any other, and whose rows are collected in the
 //! proxy instead of being sent to the client.
 
+mod collector;
+
+pub(super) use collector::TOO_MANY_ROWS;
+
+use self::collector::{Collection, Collector};
 use super::gather::pushdown_error::is_expression_error;
 use super::internal_query;
 use super::operator::{NoResult, RunQuery};
@@ -18,12 +23,12 @@ use std::ops::Range;
 use wire::cells::RowShape;
 use wire::column::{ResultColumn, column_type};
 use wire::resultset::RowFormat;
-use wire::rows::{RowBytes, RowEvent, RowReader};
 
 /// The maximum size of all inputs of one operator.
 const BYTES_MAX: usize = 16 << 20;
+/// The maximum size of the keys of one input. Their literals must fit any `max_allowed_packet` in use.
+const KEY_BYTES_MAX: usize = 128 << 10;
 
-pub(super) const TOO_MANY_ROWS: NoResult = NoResult::Declined("an input has too many rows");
 pub(super) const OTHER_COLUMNS: NoResult =
     NoResult::Declined("a table has other columns than the catalog shows");
 pub(super) const INEXACT_VALUE: NoResult =
@@ -38,31 +43,25 @@ pub(super) struct InputRows {
     rows: Vec<Range<usize>>,
 }
 
-impl InputRows {
-    /// Parses a captured response, which must be a result set without warnings.
-    fn parse(bytes: Vec<u8>, format: RowFormat, deprecate_eof: bool) -> Result<Self, NoResult> {
-        let (mut reader, mut rows, mut at) =
-            (RowReader::new(deprecate_eof, BYTES_MAX), Vec::new(), 0);
-        loop {
-            let (event, taken) = reader.step(&bytes[at..]).map_err(|_| TOO_MANY_ROWS)?;
-            match event {
-                RowEvent::Columns => {}
-                RowEvent::Row(RowBytes::At(row)) => rows.push(at + row.start..at + row.end),
-                RowEvent::End(end) if end.warnings == 0 => break,
-                // The statement itself may raise other warnings, or none.
-                RowEvent::End(_) => return Err(NoResult::Declined("an input raised a warning")),
-                _ => return Err(TOO_MANY_ROWS),
-            }
-            at += taken;
-        }
-        Ok(Self {
-            columns: reader.columns,
+impl Collection for InputRows {
+    fn new(columns: &[ResultColumn], format: RowFormat) -> Self {
+        Self {
+            columns: columns.to_vec(),
             format,
-            bytes,
-            rows,
-        })
+            bytes: Vec::new(),
+            rows: Vec::new(),
+        }
     }
 
+    fn add(&mut self, row: &[u8]) -> Result<(), NoResult> {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(row);
+        self.rows.push(start..self.bytes.len());
+        Ok(())
+    }
+}
+
+impl InputRows {
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
@@ -95,36 +94,76 @@ impl InputRows {
             })
     }
 
-    /// Returns a value as in the text protocol, except that integers have no leading zeros; `None` for NULL.
+    /// Returns the [`cell_text`] of a value.
     pub(super) fn text(&self, row: usize, column: usize) -> Result<Option<Vec<u8>>, NoResult> {
-        let cell = self
-            .shape()
-            .cell(&self.bytes[self.rows[row].clone()], column);
-        let (Some(cell), Some(column)) =
-            (cell.map_err(|_| INEXACT_VALUE)?, self.columns.get(column))
-        else {
-            return Ok(None);
-        };
-        if self.format == RowFormat::Text {
-            use column_type::{INT24, LONG, LONGLONG, SHORT, TINY};
-            let is_integer = matches!(column.kind, TINY | SHORT | INT24 | LONG | LONGLONG);
-            let zeros = cell
-                .iter()
-                .take(cell.len().saturating_sub(1))
-                .take_while(|b| is_integer && **b == b'0');
-            return Ok(Some(cell[zeros.count()..].to_vec()));
+        cell_text(&self.shape(), &self.bytes[self.rows[row].clone()], column)
+    }
+}
+
+/// Returns a value as in the text protocol, except that integers have no leading zeros; `None` for NULL.
+fn cell_text(shape: &RowShape<'_>, row: &[u8], column: usize) -> Result<Option<Vec<u8>>, NoResult> {
+    let cell = shape.cell(row, column);
+    let (Some(cell), Some(column)) = (cell.map_err(|_| INEXACT_VALUE)?, shape.columns.get(column))
+    else {
+        return Ok(None);
+    };
+    if shape.format == RowFormat::Text {
+        use column_type::{INT24, LONG, LONGLONG, SHORT, TINY};
+        let is_integer = matches!(column.kind, TINY | SHORT | INT24 | LONG | LONGLONG);
+        let zeros = cell
+            .iter()
+            .take(cell.len().saturating_sub(1))
+            .take_while(|b| is_integer && **b == b'0');
+        return Ok(Some(cell[zeros.count()..].to_vec()));
+    }
+    Ok(Some(match ParamRef::of_cell(column, Some(cell)) {
+        ParamRef::Int(n) => n.to_string().into_bytes(),
+        ParamRef::Decimal(bytes) | ParamRef::Bytes(bytes) | ParamRef::Binary(bytes) => {
+            bytes.to_vec()
         }
-        Ok(Some(match ParamRef::of_cell(column, Some(cell)) {
-            ParamRef::Int(n) => n.to_string().into_bytes(),
-            ParamRef::Decimal(bytes) | ParamRef::Bytes(bytes) | ParamRef::Binary(bytes) => {
-                bytes.to_vec()
-            }
-            ParamRef::DateTime(Some(time)) if column.kind == column_type::DATE => {
-                time.date_text().into_bytes()
-            }
-            ParamRef::DateTime(Some(time)) => time.text(column.decimals).into_bytes(),
-            _ => return Err(INEXACT_VALUE),
-        }))
+        ParamRef::DateTime(Some(time)) if column.kind == column_type::DATE => {
+            time.date_text().into_bytes()
+        }
+        ParamRef::DateTime(Some(time)) => time.text(column.decimals).into_bytes(),
+        _ => return Err(INEXACT_VALUE),
+    }))
+}
+
+/// The values in the first column of an input, for a [`key_set`].
+pub(super) struct InputKeys {
+    columns: Vec<ResultColumn>,
+    format: RowFormat,
+    bytes: usize,
+    pub values: Vec<Vec<u8>>,
+    pub nulls: usize,
+}
+
+impl Collection for InputKeys {
+    fn new(columns: &[ResultColumn], format: RowFormat) -> Self {
+        Self {
+            columns: columns.to_vec(),
+            format,
+            bytes: 0,
+            values: Vec::new(),
+            nulls: 0,
+        }
+    }
+
+    fn add(&mut self, row: &[u8]) -> Result<(), NoResult> {
+        let shape = RowShape {
+            columns: &self.columns,
+            format: self.format,
+        };
+        let Some(value) = cell_text(&shape, row, 0)? else {
+            self.nulls += 1;
+            return Ok(());
+        };
+        self.bytes += value.len();
+        if self.bytes > KEY_BYTES_MAX {
+            return Err(TOO_MANY_ROWS);
+        }
+        self.values.push(value);
+        Ok(())
     }
 }
 
@@ -151,49 +190,29 @@ impl<'r> Inputs<'r> {
     }
 
     /// Runs an input. `role` is its name in a profile.
-    pub(super) async fn rows(
+    pub(super) async fn collect<C: Collection>(
         &mut self,
         s: &mut Session,
         role: &'static str,
         sql: &FilterText,
-    ) -> Result<InputRows, NoResult> {
+    ) -> Result<C, NoResult> {
         let bytes_max = BYTES_MAX.min(s.worker.shared.pool.gather_bytes_max.size());
         let profiled = s.client.statement.profile.enter(role, &sql.text);
-        s.io.begin_capture(bytes_max.saturating_sub(self.bytes));
-        let (run, run_query) = (
-            Run {
-                more: 0,
-                ..self.run
-            },
-            self.run_query,
-        );
+        let sink = Collector::<C>::new(s, self.run.format(), bytes_max.saturating_sub(self.bytes));
+        let run = self.run.with_sink(&sink);
+        let run_query = self.run_query;
         let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
         let done = internal_query::run(s, (&sql.text, &sql.params), run, execute).await;
-        let captured = s.io.end_capture();
         let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
-        let outcome =
-            outcome.and_then(|mut o| o.error.take().map_or(Ok(o), |e| Err(ExecError::Server(*e))));
-        let outcome = outcome.map_err(input_error)?;
+        let outcome = outcome
+            .and_then(Outcome::into_result)
+            .map_err(input_error)?;
         let profile = &s.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
         self.received += outcome.bytes;
         self.shards.extend(outcome.shards);
-        let captured = captured.ok_or(TOO_MANY_ROWS)?;
-        self.bytes += captured.len();
-        let rows = InputRows::parse(captured, run.format(), s.client.class.deprecate_eof)?;
-        // Column definitions are decoded as UTF-8.
-        let is_plain = |name: &String| name.bytes().all(|b| b.is_ascii() && b != 0);
-        let has_plain_names = |c: &ResultColumn| {
-            [&c.database, &c.table, &c.org_table, &c.name, &c.org_name]
-                .into_iter()
-                .all(is_plain)
-        };
-        if !s.client.settings.has_utf8_names() && !rows.columns.iter().all(has_plain_names) {
-            return Err(NoResult::Declined(
-                "a name is not ASCII, and the client does not use utf8mb4",
-            ));
-        }
-        Ok(rows)
+        self.bytes += sink.bytes.get();
+        sink.finish()
     }
 
     /// Adds the shards and bytes of the inputs to the operator's outcome.

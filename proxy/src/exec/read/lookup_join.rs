@@ -7,7 +7,7 @@ mod lookup;
 use super::input::{InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS};
 use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
-use crate::session::client_io::OUT_BYTES_MAX;
+use crate::exec::sink::writer::SinkWriter;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, Outcome, Session};
 use joined_rows::JoinedRows;
@@ -15,8 +15,6 @@ use router::bind::lookup_join::LookupJoinRoute;
 use router::plan::select::lookup_join::InputRole;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
-use wire::result_writer::ResultWriter;
-use wire::rows::RowsEnd;
 
 /// Factor by which the number of driver rows grows while a page is incomplete.
 const GROWTH: u64 = 8;
@@ -40,8 +38,8 @@ pub(crate) async fn run(
     let mut inputs = Inputs::new(run, run_query);
     let mut joined = loop {
         let first = &route.inputs[0];
-        let driver = inputs
-            .rows(s, first.role.name(), &first.query(&[], driver_rows))
+        let driver: InputRows = inputs
+            .collect(s, first.role.name(), &first.query(&[], driver_rows))
             .await?;
         let has_all = (driver.len() as u64) < driver_rows;
         if !has_all && route.wanted().is_none_or(|wanted| wanted > driver_max) {
@@ -117,24 +115,15 @@ async fn send(
         columns: &columns,
         format: run.format(),
     };
-    let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
-    let mut begun = None;
-    s.io.put_packets(|out, seq| {
-        begun = Some(ResultWriter::begin(
-            out,
-            seq,
-            &columns,
-            capabilities,
-            status,
-        ))
-    });
-    let mut writer = begun.ok_or(OTHER_COLUMNS)?;
+    let mut writer = SinkWriter::new(s, run);
+    writer.begin(&mut s.io, &columns);
     let found = (joined.len() as u64).min(
         route
             .limit
             .map_or(u64::MAX, |n| n.saturating_add(route.offset)),
     );
     let mut cells = vec![Vec::new(); route.inputs.len()];
+    let mut encoded = Vec::new();
     for row in route.offset..found {
         // The proxy itself has parsed or written these rows.
         joined
@@ -144,22 +133,13 @@ async fn send(
             .output
             .iter()
             .map(|at| cells[at.input].get(at.column).copied().flatten());
-        s.io.put_packets(|out, seq| writer.row_with(out, seq, |row| shape.put_row(output, row)));
-        if s.io.queued() > OUT_BYTES_MAX {
-            s.io.flush().await.map_err(|_| ExecError::Gone)?;
-        }
+        encoded.clear();
+        shape.put_row(output, &mut encoded);
+        writer.push(&mut s.io, &encoded);
+        writer.flush_if_full(&mut s.io).await?;
     }
     let rows_sent = Some(writer.rows);
-    s.io.put_packets(|out, seq| {
-        writer.end(
-            out,
-            seq,
-            RowsEnd {
-                warnings: 0,
-                status,
-            },
-        )
-    });
+    writer.end(s, 0);
     Ok(Outcome {
         row_count: Some(-1),
         found_rows: Some(found),

@@ -31,6 +31,8 @@ use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::sink::DiscardSink;
+use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::key_moves;
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
@@ -160,9 +162,7 @@ pub(crate) async fn lock_first_rows(
         ..route.clone()
     };
     for plan in lock_plans(s, &route, run).await? {
-        let mark = s.io.mark();
-        let tried = attempt(s, &route, Some(&plan), run).await;
-        s.io.rewind(mark);
+        let tried = attempt(s, &route, Some(&plan), run.with_sink(&DiscardSink)).await;
         if let (MergeOutcome::Done(_), taken) = tried? {
             let rows = taken.streams.iter().zip(taken.literals);
             return Ok(rows
@@ -206,19 +206,26 @@ async fn attempt(
     let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
     let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
     let watch = s.watch_lock_waits();
-    let (status, mark) = (s.status() | run.more, s.io.mark());
+    let mut writer = SinkWriter::new(s, run);
     let client = (&*s.worker, &mut s.io, &*s.client.info);
     let counts_all = run.plan.flags.calc_found_rows;
-    let mut merge = Merge::of(client, &mut s.branches, &mut streams, status, counts_all);
+    let mut merge = Merge::of(
+        client,
+        &mut s.branches,
+        &mut streams,
+        &mut writer,
+        counts_all,
+    );
     merge.buffer_limits = plan.map(|p| &p.limits[..]);
     merge.described = described.as_deref();
     let mut merged = merge.run(route, run.format()).await;
     if counts_all && merged.is_ok() {
         merged = merge.count_on_shards().await.and(merged);
     }
-    let (is_flushed, unused) = (merge.is_flushed, releases.then(|| merge.unused()));
+    let unused = releases.then(|| merge.unused());
     let (found_rows, taken, truncations) =
         (merge.found_rows(), merge.taken, merge.folds.truncations);
+    let is_flushed = writer.is_flushed();
     let stopped = drain::drain_all(s, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     let merged = match (merged, plan) {
@@ -228,35 +235,37 @@ async fn attempt(
         {
             Err(Abort::Ambiguous)
         }
-        (Ok(writer), Some(p)) if stopped.is_ok() => {
+        (Ok(()), Some(p)) if stopped.is_ok() => {
             let is_proven = Box::pin(limit_locking::is_proven(s, (route, p), &taken, run)).await;
-            let is_proven = is_proven.inspect_err(|_| s.io.rewind(mark))?;
-            is_proven.then_some(writer).ok_or(Abort::Unproven)
+            let is_proven = is_proven.inspect_err(|_| writer.take_back(&mut s.io))?;
+            is_proven.then_some(()).ok_or(Abort::Unproven)
         }
         (merged, _) => merged,
     };
     if route.first_locked.is_some() && (is_victim || matches!(merged, Err(Abort::Unproven))) {
         contention::note(s, run);
     }
-    if plan.is_some() && merged.is_err() || matches!(merged, Err(Abort::Ambiguous)) {
-        s.io.rewind(mark);
+    if plan.is_some() && merged.is_err() {
+        writer.take_back(&mut s.io);
     }
     let merged = match merged {
-        Ok(writer) => {
+        Ok(()) => {
             stopped?;
             let truncations = route.has_concat().then_some(&truncations);
             let (end, outcome) =
                 build_outcome(s, &streams, (writer.rows, found_rows), truncations).await?;
             key_moves::check(s)?;
             skip_locked::release(s, &unused.unwrap_or_default()).await?;
-            let status = status | (s.status() & SERVER_STATUS_IN_TRANS);
-            s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
+            writer.end(s, end.warnings);
             Ok(MergeOutcome::Done(Box::new(outcome)))
         }
         Err(Abort::Failed(error)) if !is_rewrite_error(&error, route) => {
             Err(client_error(s, route, (error, stopped), is_victim).await)
         }
-        Err(end) => stopped.and_then(|()| fall_back(s, route, (end, is_flushed, mark), run)),
+        Err(end) => {
+            writer.take_back(&mut s.io);
+            stopped.and_then(|()| fall_back(s, route, end, is_flushed, run))
+        }
     };
     Ok((merged?, taken))
 }
@@ -269,11 +278,12 @@ fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
     e.code == NOT_GROUPED || e.code == OUT_OF_SORT_MEMORY && route.fold.is_some()
 }
 
-/// Chooses the fallback for an aborted merge, and discards the output queued since `mark`.
+/// Chooses the fallback for an aborted merge.
 fn fall_back(
     s: &mut Session,
     route: &MergeRoute,
-    (end, is_flushed, mark): (Abort, bool, (usize, u8)),
+    end: Abort,
+    is_flushed: bool,
     run: Run<'_>,
 ) -> Result<MergeOutcome, ExecError> {
     let merged = match (end, route.shards.first()) {
@@ -290,7 +300,6 @@ fn fall_back(
         }
         _ => MergeOutcome::Unsupported,
     };
-    s.io.rewind(mark);
     Ok(merged)
 }
 

@@ -9,8 +9,8 @@ use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
 use super::operator::{Attempt, NoResult};
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
+use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
-use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
@@ -20,7 +20,6 @@ use shard::conn::ServerResponse;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use sql::ident::quote_name;
 use wire::column::{ResultColumn, column_type as t};
-use wire::result_writer::ResultWriter;
 use wire::rows::RowsEnd;
 
 /// Maximum precision of a DECIMAL.
@@ -250,15 +249,16 @@ async fn finish(
         return Ok(None);
     }
     conn.flush().await?;
-    let Some((writer, end)) = relay_rows(s, conn, columns, run.more).await? else {
+    let mut writer = SinkWriter::new(s, run);
+    let Some(end) = relay_rows(s, conn, columns, &mut writer).await? else {
         return Ok(None);
     };
     let warnings = match end.warnings {
         0 => Diagnostics::default(),
         _ => diagnostics::fetch(conn).await?,
     };
-    let (rows, status) = (writer.rows, s.status() | run.more);
-    s.io.put_packets(|out, seq| writer.end(out, seq, RowsEnd { status, ..end }));
+    let rows = writer.rows;
+    writer.end(s, end.warnings);
     Ok(Some(Outcome {
         path: Path::MultiShard,
         row_count: Some(-1),
@@ -283,9 +283,8 @@ async fn relay_rows(
     s: &mut Session,
     conn: &mut ServerConn,
     columns: &[Option<ResultColumn>],
-    more: u16,
-) -> Result<Option<(ResultWriter, RowsEnd)>, ExecError> {
-    let (mark, status, capabilities) = (s.io.mark(), s.status() | more, s.io.capabilities);
+    writer: &mut SinkWriter<'_>,
+) -> Result<Option<RowsEnd>, ExecError> {
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     s.cancellable(rows.open(conn)).await??;
     let count = columns.len();
@@ -296,38 +295,20 @@ async fn relay_rows(
         .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
-    let mut is_flushed = false;
-    let mut begun = None;
-    s.io.put_packets(|out, seq| {
-        begun = Some(ResultWriter::begin(
-            out,
-            seq,
-            &columns,
-            capabilities,
-            status,
-        ));
-    });
-    let Some(mut writer) = begun else {
-        return Ok(None);
-    };
+    writer.begin(&mut s.io, &columns);
     while s.cancellable(rows.next(conn)).await?? {
-        if !is_alike {
-            continue;
-        }
-        s.io.put_packets(|out, seq| writer.row(out, seq, rows.row()));
-        if s.io.queued() > OUT_BYTES_MAX {
-            is_flushed = true;
-            s.io.flush().await.map_err(|_| ExecError::Gone)?;
+        if is_alike {
+            writer.push(&mut s.io, rows.row());
+            writer.flush_if_full(&mut s.io).await?;
         }
     }
-    let end = match rows.end() {
-        Some(StreamEnd::Rows(end)) if is_alike => *end,
+    match rows.end() {
+        Some(StreamEnd::Rows(end)) if is_alike => Ok(Some(*end)),
         // The error terminates the rows already sent.
-        Some(StreamEnd::Err(err)) if is_flushed => return Err(ExecError::Server(err.clone())),
+        Some(StreamEnd::Err(err)) if writer.is_flushed() => Err(ExecError::Server(err.clone())),
         _ => {
-            s.io.rewind(mark);
-            return Ok(None);
+            writer.take_back(&mut s.io);
+            Ok(None)
         }
-    };
-    Ok(Some((writer, end)))
+    }
 }

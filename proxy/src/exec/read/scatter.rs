@@ -3,6 +3,8 @@
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::sink::DiscardSink;
+use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::{cross_shard_write, key_moves};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -12,7 +14,6 @@ use catalog::ShardId;
 use std::cell::Cell;
 use std::rc::Rc;
 use wire::caps::SERVER_STATUS_IN_TRANS;
-use wire::reply::{OkPacket, put_eof};
 
 /// Sends the statement to each shard and relays the rows, shard by shard.
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
@@ -33,19 +34,7 @@ pub(crate) async fn run_with(
     if outcome.error.is_none() {
         before_end(s).await?;
         key_moves::check(s)?;
-        let (status, capabilities) = (s.status() | run.more, s.io.capabilities);
-        let ok = OkPacket {
-            status,
-            warnings,
-            ..OkPacket::default()
-        };
-        s.io.put_with(|out| {
-            if s.client.class.deprecate_eof {
-                ok.encode(out, 0xfe, capabilities)
-            } else {
-                put_eof(out, warnings, status)
-            }
-        });
+        SinkWriter::new(s, run).end(s, warnings);
     }
     Ok(outcome)
 }
@@ -76,6 +65,7 @@ async fn relay_rows(
             _ => Part::Middle,
         };
         let options = RelayOptions {
+            sink: run.sink,
             part,
             status_set: run.more,
             warnings_before: warnings,
@@ -154,7 +144,7 @@ async fn discard(
 ) -> Result<(), ExecError> {
     for &shard in shards {
         let options = RelayOptions {
-            part: Part::Discard,
+            sink: &DiscardSink,
             deadlock: deadlock.clone(),
             ..Default::default()
         };

@@ -2,16 +2,13 @@
 
 mod constant;
 
-use super::input::{INEXACT_VALUE, Inputs, TOO_MANY_ROWS, key_set};
+use super::input::{INEXACT_VALUE, InputKeys, InputRows, Inputs, TOO_MANY_ROWS, key_set};
 use super::internal_query;
 use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
 use crate::session::Session;
 use router::bind::subquery::SubqueriesRoute;
 use sql::splice::Splices;
-
-/// The maximum size of the keys of one subquery. Their literals must fit any `max_allowed_packet` in use.
-const KEY_BYTES_MAX: usize = 128 << 10;
 
 /// Evaluates the subqueries, and runs the statement with their values.
 pub(crate) async fn run(
@@ -23,7 +20,7 @@ pub(crate) async fn run(
     let (mut inputs, mut splices) = (Inputs::new(run, run_query), Splices::default());
     let args = run.route_context(s).args;
     for subquery in &route.aggregates {
-        let rows = inputs.rows(s, "subquery", &subquery.input).await?;
+        let rows: InputRows = inputs.collect(s, "subquery", &subquery.input).await?;
         let mut constants = Vec::new();
         for (n, column) in rows.columns.iter().enumerate().filter(|_| rows.len() == 1) {
             let value = rows
@@ -37,18 +34,12 @@ pub(crate) async fn run(
     }
     for subquery in &route.key_lists {
         let (sql, rows_max) = subquery.input(s.worker.shared.pool.gather_keys_max);
-        let rows = inputs.rows(s, "subquery", &sql).await?;
-        let values = (0..rows.len()).filter_map(|row| rows.text(row, 0).transpose());
-        let values: Vec<Vec<u8>> = values.collect::<Result<_, _>>()?;
-        if rows.len() > rows_max || values.iter().map(Vec::len).sum::<usize>() > KEY_BYTES_MAX {
+        let keys: InputKeys = inputs.collect(s, "subquery", &sql).await?;
+        if keys.values.len() + keys.nulls > rows_max {
             return Err(TOO_MANY_ROWS);
         }
-        let has_null = values.len() < rows.len();
-        subquery.replace(
-            &args,
-            (&key_set(s, subquery.kind, values)?, has_null),
-            &mut splices,
-        );
+        let set = key_set(s, subquery.kind, keys.values)?;
+        subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
     }
     let text = splices.apply(run.text);
     let profiled = s.client.statement.profile.enter("statement", &text);

@@ -5,6 +5,7 @@ use super::read_back::shard_for;
 use crate::exec::Run;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
+use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, Session};
 use router::parse::tokens::is_word;
 use router::plan::locking::subquery_locks::with_shared_subqueries;
@@ -53,16 +54,8 @@ pub(super) async fn run(
     }
     let query = PlannedText::new(s, run.catalog, &text)?;
     let inner = query.in_place_of(Run { bound: None, ..run });
-    // The client must get only the SET's response. The query's output is discarded from the buffer, so flush
-    // earlier output first.
-    s.io.flush().await.map_err(|_| ExecError::Gone)?;
-    let mark = s.io.mark();
-    let done = Box::pin(statement::run(s, inner)).await;
-    s.io.rewind(mark);
-    let outcome = done?;
-    if let Some(err) = outcome.error {
-        return Err(ExecError::Server(*err));
-    }
+    let done = Box::pin(statement::run(s, inner.with_sink(&DiscardSink))).await;
+    let outcome = done?.into_result()?;
     s.client.last.insert_id = outcome.insert_id.unwrap_or(s.client.last.insert_id);
     Ok(())
 }

@@ -1,5 +1,9 @@
 //! Options for relaying a response, and the summary of a relayed response.
 
+use crate::exec::sink::RowSink;
+use crate::exec::sink::client::ClientSink;
+use crate::session::{err_packet, global_lock_error};
+use errors::TransactionError;
 use std::cell::Cell;
 use std::rc::Rc;
 use wire::framer::Expect;
@@ -17,15 +21,15 @@ pub(crate) enum Part {
     Middle,
     /// Rows and the terminating packet.
     Last,
-    /// Nothing: the response is read and dropped.
-    Discard,
     /// Only the request for a local file; the result is reported later.
     File,
 }
 
 /// How a response is modified while it is relayed.
-#[derive(Debug, Clone)]
-pub(crate) struct RelayOptions {
+#[derive(Clone)]
+pub(crate) struct RelayOptions<'a> {
+    /// The destination of the response.
+    pub sink: &'a dyn RowSink,
     /// The expected kind of response.
     pub expect: Expect,
     /// Flags to set in every status.
@@ -42,7 +46,7 @@ pub(crate) struct RelayOptions {
     pub part: Part,
     /// Warning count of the preceding parts.
     pub warnings_before: u16,
-    /// The column definitions of the first part, as packets.
+    /// The [`RelayEnd::columns`] of the first part.
     pub columns: Option<Rc<[u8]>>,
     /// The statement's kind accounts for every change that it makes to the session state.
     pub known_effects: bool,
@@ -54,9 +58,10 @@ pub(crate) struct RelayOptions {
     pub tracking: Tracking,
 }
 
-impl Default for RelayOptions {
+impl Default for RelayOptions<'_> {
     fn default() -> Self {
         Self {
+            sink: &ClientSink,
             expect: Expect::Result,
             status_set: 0,
             status_cleared: 0,
@@ -74,7 +79,16 @@ impl Default for RelayOptions {
     }
 }
 
-impl RelayOptions {
+impl RelayOptions<'_> {
+    /// Converts a shard's error to the statement's.
+    pub(super) fn error(&self, mut err: ErrPacket) -> ErrPacket {
+        if self.deadlock.as_ref().is_some_and(|d| d.get()) {
+            return err_packet(&TransactionError::Deadlock.into());
+        }
+        global_lock_error::rewrite_error(&mut err);
+        err
+    }
+
     /// Converts a shard's status flags to those for the client.
     pub(super) fn status(&self, shard_status: u16) -> u16 {
         (shard_status | self.status_set) & !self.status_cleared
@@ -96,7 +110,7 @@ pub(crate) struct RelayEnd {
     pub rows: u64,
     /// The response had a result set.
     pub has_columns: bool,
-    /// The column definitions, as packets, if the response is one of several parts.
+    /// The columns, for comparing several parts: their packets if relayed undecoded, otherwise their names.
     pub columns: Vec<u8>,
     /// The (last) OK packet, as the shard sent it.
     pub ok: Option<OkPacket>,

@@ -3,9 +3,7 @@
 use super::column_names::column_names;
 use super::options::{Part, RelayEnd, RelayOptions};
 use crate::session::client_io::ClientIo;
-use crate::session::err_packet;
 use crate::session::global_lock_error;
-use errors::TransactionError;
 use std::task::{Context, Waker};
 use wire::caps::*;
 use wire::framer::{Control, Framer, Step};
@@ -27,7 +25,7 @@ pub(super) type PassResult = (usize, Result<(), PassError>);
 pub(super) fn pass(
     io: &mut ClientIo,
     framer: &mut Framer,
-    options: &RelayOptions,
+    options: &RelayOptions<'_>,
     end: &mut RelayEnd,
     buf: &mut [u8],
 ) -> PassResult {
@@ -42,7 +40,7 @@ pub(super) fn pass(
         match step {
             Step::Need => break,
             Step::Pass(n) => {
-                if options.part != Part::Discard && !(columns_first && later) {
+                if !(columns_first && later) {
                     let mut cx = Context::from_waker(Waker::noop());
                     if io.poll_pass(&mut cx, &buf[at..at + n]).is_err() {
                         return (at, Err(PassError::Gone));
@@ -83,7 +81,7 @@ pub(super) fn pass(
 
 /// Checks a shard's columns against the first shard's, which the client has received. They may differ during
 /// a schema change.
-fn check_columns(options: &RelayOptions, end: &RelayEnd) -> Result<(), PassError> {
+fn check_columns(options: &RelayOptions<'_>, end: &RelayEnd) -> Result<(), PassError> {
     let Some(first) = &options.columns else {
         return Ok(());
     };
@@ -97,19 +95,13 @@ fn check_columns(options: &RelayOptions, end: &RelayEnd) -> Result<(), PassError
 /// Forwards a control packet (OK, ERR, EOF), rewritten where the client must see something else.
 fn pass_control(
     io: &mut ClientIo,
-    options: &RelayOptions,
+    options: &RelayOptions<'_>,
     end: &mut RelayEnd,
     control: Control,
     numbered: bool,
     packet: &[u8],
 ) -> Result<(), wire::Malformed> {
     let payload = &packet[HEADER_LEN..];
-    if options.part == Part::Discard {
-        if control == Control::Err {
-            global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?));
-        }
-        return Ok(());
-    }
     if options.part == Part::File && control != Control::Infile {
         return record_end(end, control, payload);
     }
@@ -119,10 +111,7 @@ fn pass_control(
             if shard::account::mask_account(&mut err) {
                 shard::account::insert_client_name(&mut err, &io.user.name);
             }
-            global_lock_error::rewrite_error(&mut err);
-            if options.deadlock.as_ref().is_some_and(|d| d.get()) {
-                err = err_packet(&TransactionError::Deadlock.into());
-            }
+            let err = options.error(err);
             if numbered {
                 io.seq = packet[3];
             }
@@ -158,7 +147,7 @@ fn pass_control(
 
 fn pass_ok(
     io: &mut ClientIo,
-    options: &RelayOptions,
+    options: &RelayOptions<'_>,
     end: &mut RelayEnd,
     packet: &[u8],
 ) -> Result<(), wire::Malformed> {
@@ -192,7 +181,7 @@ fn record_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<()
 
 /// Records the shard's session state changes, and leaves in `ok` only those that the client tracks.
 fn note_session_state(
-    options: &RelayOptions,
+    options: &RelayOptions<'_>,
     end: &mut RelayEnd,
     ok: &mut OkPacket,
 ) -> Result<(), wire::Malformed> {
@@ -207,7 +196,7 @@ fn note_session_state(
 
 fn pass_rows_end(
     io: &mut ClientIo,
-    options: &RelayOptions,
+    options: &RelayOptions<'_>,
     end: &mut RelayEnd,
     packet: &[u8],
 ) -> Result<(), wire::Malformed> {

@@ -43,11 +43,12 @@ pub(in crate::exec) async fn run_request(
         return Err(ExecError::Server(err));
     }
     let options = RelayOptions {
+        sink: run.sink,
         status_set: run.more | s.status(),
         warnings_before,
         ..Default::default()
     };
-    if flags.writes_user_variables {
+    if flags.writes_user_variables && run.sink.is_client() {
         // After the flush, the output queue holds only this response.
         s.io.flush().await.map_err(|_| ExecError::Gone)?;
     }
@@ -61,6 +62,9 @@ pub(in crate::exec) async fn run_request(
     let outcome = build_outcome(s, conn, &end, flags, run).await;
     outcome.map_err(|error| {
         conn.dirty = true;
+        if !run.sink.is_client() {
+            return error;
+        }
         if end.has_columns {
             // The rows have been sent, and no packet may follow the end of a result set.
             tracing::warn!("shard failed after its rows were sent to the client");

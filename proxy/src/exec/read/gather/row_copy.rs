@@ -42,11 +42,8 @@ pub(in crate::exec) async fn copy(
     }
     let worker = s.worker.clone();
     let steps = s.client.statement.steps.clone();
-    let mark = s.io.mark();
     let passes = Box::pin(passes(s, gather, (route, locking), run));
-    let gathered = with_gather_timeout((&worker, &steps), passes).await;
-    // The timeout may expire in the middle of a response that is not meant for the client.
-    let gathered = gathered.inspect_err(|_| s.io.rewind(mark))?;
+    let gathered = with_gather_timeout((&worker, &steps), passes).await?;
     key_moves::check(s)?;
     Ok(gathered)
 }

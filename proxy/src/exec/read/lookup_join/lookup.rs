@@ -50,8 +50,8 @@ pub(super) async fn run(
         let values: Vec<KeySet> = values.collect::<Result<_, _>>()?;
         let first = all.as_ref().map_or(0, InputRows::len);
         let room = rows_max - first as u64;
-        let rows = inputs
-            .rows(s, input.role.name(), &input.query(&values, room + 1))
+        let rows: InputRows = inputs
+            .collect(s, input.role.name(), &input.query(&values, room + 1))
             .await?;
         let kinds = |rows: &InputRows| Vec::from_iter(rows.columns.iter().map(|c| c.kind));
         let positions = input

@@ -8,9 +8,6 @@ use router::bind::insert::split::Param;
 use router::bind::merge::MergeRoute;
 use shard::prepared::ONCE;
 
-/// Maximum size of a merged row: the server's maximum packet size.
-pub(super) const ROW_BYTES_MAX: usize = 1 << 30;
-
 /// Builds a request for `text` with the route's parameters.
 pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
     request_with(s, text, route.params.iter().copied(), run)

@@ -1,11 +1,10 @@
 //! Sends a merge's reads on the session's own connections.
 
 use super::drain::drain_all;
-use super::request::ROW_BYTES_MAX;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
-use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::backend::row_streams::{ROW_BYTES_MAX, ServerConns, Streams};
 use crate::exec::transaction::cross_shard_write;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};

@@ -1,4 +1,4 @@
-//! Merges row streams in sort order, combines groups and sends the result to the client.
+//! Merges row streams in sort order, combines groups and writes the result to the sink.
 
 use super::column_metadata;
 use super::fold::Folds;
@@ -8,11 +8,12 @@ use super::row_layout::RowLayout;
 use super::sort::{SortBuffer, compare};
 use super::value::Value;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::sink::writer::SinkWriter;
 use crate::registry::SessionInfo;
 use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::cancellation::cancellable;
-use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
+use crate::session::client_io::ClientIo;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{AvailabilityError, ReadError};
@@ -22,14 +23,13 @@ use router::plan::select::merge::ColumnAt;
 use wire::Malformed;
 use wire::cells::RowShape;
 use wire::column::ResultColumn;
-use wire::result_writer::ResultWriter;
 use wire::resultset::RowFormat;
 
 /// Maximum bytes of rows buffered before they are sent to the client.
 const BUFFERED_BYTES_MAX: usize = 4 << 20;
 
 /// Merges the shards' results for one statement.
-pub(super) struct Merge<'s, C> {
+pub(super) struct Merge<'s, 'w, C> {
     worker: &'s Worker,
     io: &'s mut ClientIo,
     info: &'s SessionInfo,
@@ -41,10 +41,7 @@ pub(super) struct Merge<'s, C> {
     /// If set, output stays buffered, and reading past a stream's row limit aborts the merge.
     pub buffer_limits: Option<&'s [u64]>,
     literals: Option<ColumnAt>,
-    status: u16,
-    writer: Option<ResultWriter>,
-    /// Part of the result has been sent to the client.
-    pub is_flushed: bool,
+    writer: &'s mut SinkWriter<'w>,
     /// Rows merged so far, including those that OFFSET skips.
     seen: u64,
     offset: u64,
@@ -78,7 +75,7 @@ pub(super) struct MergedRows {
     bytes: usize,
 }
 
-impl Merge<'_, Branches> {
+impl Merge<'_, '_, Branches> {
     /// Completes the count of SQL_CALC_FOUND_ROWS after a successful [`Self::run`].
     pub(super) async fn count_on_shards(&mut self) -> Result<(), Abort> {
         let counting = self.conns.run_on_each(&self.uncounted, async |conn| {
@@ -92,13 +89,13 @@ impl Merge<'_, Branches> {
     }
 }
 
-impl<'s, C: ServerConns> Merge<'s, C> {
+impl<'s, 'w, C: ServerConns> Merge<'s, 'w, C> {
     /// Creates a merge over streams that have not been read yet.
     pub(super) fn of(
         (worker, io, info): (&'s Worker, &'s mut ClientIo, &'s SessionInfo),
         conns: &'s mut C,
         streams: &'s mut Streams,
-        status: u16,
+        writer: &'s mut SinkWriter<'w>,
         counts_all: bool,
     ) -> Self {
         Self {
@@ -119,9 +116,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             literals: None,
             heads: vec![None; streams.len()],
             streams,
-            status,
-            writer: None,
-            is_flushed: false,
+            writer,
             seen: 0,
             offset: 0,
             limit: None,
@@ -134,12 +129,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    /// Merges all streams. The caller ends the result with the returned writer.
-    pub(super) async fn run(
-        &mut self,
-        route: &MergeRoute,
-        format: RowFormat,
-    ) -> Result<ResultWriter, Abort> {
+    /// Merges all streams. The caller ends the result.
+    pub(super) async fn run(&mut self, route: &MergeRoute, format: RowFormat) -> Result<(), Abort> {
         (self.offset, self.limit) = (route.offset, route.limit);
         self.literals = route.literals;
         for n in 0..self.streams.len() {
@@ -191,7 +182,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         if self.counts_all {
             self.count_all(&layout).await?;
         }
-        self.writer.take().ok_or(Abort::Unsupported)
+        Ok(())
     }
 
     /// Counts the rows that the result would have without LIMIT, or leaves that to `count_on_shards`.
@@ -301,7 +292,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
                     if g.overflows() {
                         return Err(Abort::Inexact(ReadError::SumTooLong));
                     }
-                    if !alike && !self.is_flushed {
+                    if !alike && !self.writer.is_flushed() {
                         return Err(Abort::Ambiguous);
                     }
                 }
@@ -360,7 +351,7 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             let is_truncated = self.folds.warn(is_sent || sorted.is_some() || is_odd);
             self.folds.is_unsure |= is_truncated && is_odd;
         }
-        if self.folds.is_unsure && !self.is_flushed {
+        if self.folds.is_unsure && !self.writer.is_flushed() {
             return Err(Abort::Ambiguous);
         }
         if !is_match {
@@ -414,8 +405,8 @@ impl<'s, C: ServerConns> Merge<'s, C> {
             Some(more) => more,
             None => {
                 // Send the queued rows while waiting.
-                if layout.groups.is_none() && self.writer.as_ref().is_some_and(|w| w.rows > 0) {
-                    self.flush().await?;
+                if layout.groups.is_none() && self.writer.rows > 0 && self.buffer_limits.is_none() {
+                    self.writer.flush(self.io).await?;
                 }
                 let next = self.streams.next_of(n, self.conns);
                 cancellable(self.worker, self.io, self.info, next).await??
@@ -454,22 +445,18 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         }
     }
 
-    /// True once the limit is reached.
+    /// True once the limit is reached, or the sink needs no more rows.
     fn at_limit(&self) -> bool {
         let end = self.limit.map(|l| self.offset.saturating_add(l));
-        end.is_some_and(|end| self.seen >= end)
+        // A lock plan is proven only for all rows up to the limit.
+        let has_enough = self.buffer_limits.is_none() && self.writer.has_enough();
+        has_enough || end.is_some_and(|end| self.seen >= end)
     }
 
     fn begin(&mut self, layout: &RowLayout) {
-        if self.writer.is_some() {
-            return;
-        }
-        let (caps, status) = (self.io.capabilities, self.status);
         let columns = layout.columns.get(..layout.visible).unwrap_or_default();
-        let (columns, writer) = (self.described.unwrap_or(columns), &mut self.writer);
-        self.io.put_packets(|out, seq| {
-            *writer = Some(ResultWriter::begin(out, seq, columns, caps, status));
-        });
+        self.writer
+            .begin(self.io, self.described.unwrap_or(columns));
     }
 
     /// Sends a stream's current row without its helper columns.
@@ -496,27 +483,15 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         if self.seen <= self.offset {
             return Ok(());
         }
-        let Self {
-            io,
-            streams,
-            writer: Some(writer),
-            ..
-        } = self
-        else {
-            return Err(Abort::Unsupported);
-        };
-        let row = streams.get(n).1.row();
-        let mut cut = Ok(());
-        io.put_packets(|out, seq| {
-            if layout.visible == layout.columns.len() {
-                writer.row(out, seq, row)
-            } else {
-                writer.row_with(out, seq, |b| {
-                    cut = layout.shape().put_first(row, layout.visible, b);
-                })
-            }
-        });
-        self.checked(n, cut)?;
+        let row = self.streams.get(n).1.row();
+        if layout.visible == layout.columns.len() {
+            self.writer.push(self.io, row);
+        } else {
+            self.row.clear();
+            let cut = layout.shape().put_first(row, layout.visible, &mut self.row);
+            self.checked(n, cut)?;
+            self.writer.push(self.io, &self.row);
+        }
         self.flush_some().await
     }
 
@@ -530,32 +505,17 @@ impl<'s, C: ServerConns> Merge<'s, C> {
         if self.seen <= self.offset {
             return Ok(());
         }
-        if let Some(writer) = &mut self.writer {
-            self.io.put_packets(|out, seq| writer.row(out, seq, row));
-        }
+        self.writer.push(self.io, row);
         self.flush_some().await
     }
 
     async fn flush_some(&mut self) -> Result<(), Abort> {
         // Until rows are sent, a group that cannot be folded can still fall back to a gather.
-        let bytes_max = if self.is_flushed || self.folds.is_empty() {
-            OUT_BYTES_MAX
-        } else {
-            BUFFERED_BYTES_MAX
-        };
-        if self.io.queued() > bytes_max {
-            self.flush().await
-        } else {
-            Ok(())
+        let may_fall_back = !self.folds.is_empty() && self.writer.bytes <= BUFFERED_BYTES_MAX;
+        if !may_fall_back && self.buffer_limits.is_none() {
+            self.writer.flush_if_full(self.io).await?;
         }
-    }
-
-    async fn flush(&mut self) -> Result<(), Abort> {
-        if self.buffer_limits.is_some() {
-            return Ok(());
-        }
-        self.is_flushed = true;
-        Ok(self.io.flush().await.map_err(|_| ExecError::Gone)?)
+        Ok(())
     }
 }
 

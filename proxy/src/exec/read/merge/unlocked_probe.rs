@@ -1,11 +1,13 @@
 //! Probes for the first rows of a locking read without taking locks. The probe runs outside the session's
 //! transaction, whose snapshot it would otherwise establish.
 
-use super::request::{ROW_BYTES_MAX, request};
+use super::request::request;
 use super::stream_merge::{Abort, Merge, MergedRows};
 use crate::exec::Run;
-use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::backend::row_streams::{ROW_BYTES_MAX, ServerConns, Streams};
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
+use crate::exec::sink::DiscardSink;
+use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::{ExecError, Session};
 use router::bind::merge::MergeRoute;
@@ -44,10 +46,7 @@ pub(super) async fn probe(
     let Ok(Ok(mut conns)) = s.cancellable(leased).await? else {
         return Ok(None);
     };
-    let mark = s.io.mark();
-    let taken = merged(s, &mut conns, (route, text), run).await;
-    s.io.rewind(mark);
-    match taken {
+    match merged(s, &mut conns, (route, text), run).await {
         Ok(taken) => Ok(Some(taken)),
         Err(Abort::Failed(error @ (ExecError::Gone | ExecError::Error(_)))) => Err(error),
         // If the statement itself is at fault, the server reports the error again later.
@@ -77,8 +76,9 @@ async fn merged(
         Ok::<_, ExecError>(())
     };
     s.cancellable(sent).await??;
+    let mut writer = SinkWriter::new(s, run.with_sink(&DiscardSink));
     let client = (&*s.worker, &mut s.io, &*s.client.info);
-    let mut merge = Merge::of(client, conns, &mut streams, 0, false);
+    let mut merge = Merge::of(client, conns, &mut streams, &mut writer, false);
     merge.buffer_limits = Some(&[]);
     let result = merge.run(route, run.format()).await;
     let taken = merge.into_rows();
