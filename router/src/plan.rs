@@ -28,7 +28,7 @@ use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::analyze::views::is_cross_shard_view;
 use crate::parse::limits;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls, has_currval};
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use catalog::definition::ROW_ID;
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{SameName, ShardId, Table, TableName};
@@ -330,7 +330,7 @@ fn statement_flags(
 
 /// True for an UPDATE that may have both several tables and a subquery or derived table.
 fn is_join_with_subquery(text: &[u8], tokens: &[Token]) -> bool {
-    let is = |t: &Token, words: &[&str]| words.iter().any(|w| is_word(text, *t, w.as_bytes()));
+    let is = |t: &Token, words: &[&str]| is_any_word(text, *t, words);
     let mut tables = tokens.iter().take_while(|t| !is(t, &["SET"]));
     tables.any(|t| t.kind == TokenKind::Op(Op::Comma) || is(t, &["JOIN", "STRAIGHT_JOIN"]))
         && tokens.iter().any(|t| is(t, &["SELECT", "VALUES"]))
@@ -372,7 +372,7 @@ fn has_string_identifier(text: &[u8], tokens: &[Token]) -> bool {
             // After a dot, every word is an identifier.
             TokenKind::Word => {
                 let after_dot = i > 1 && tokens[i - 2].kind == TokenKind::Op(Op::Dot);
-                !after_dot && BEFORE_VALUES.iter().any(|w| is_word(text, before, w))
+                !after_dot && is_any_word(text, before, &BEFORE_VALUES)
             }
             _ => false,
         };

@@ -1,7 +1,7 @@
 //! The inputs to analysis and planning other than the statement.
 
-use catalog::Catalog;
-use sql::{Flavor, LexMode};
+use catalog::{Catalog, TableName};
+use sql::{Flavor, LexMode, ObjectName};
 
 /// The context in which a statement is planned.
 #[derive(Debug, Clone, Copy)]
@@ -16,4 +16,12 @@ pub struct PlanContext<'a> {
     pub mode: LexMode,
     /// The server flavor of the shards.
     pub flavor: Flavor,
+}
+
+impl PlanContext<'_> {
+    /// Completes `name` with the current database; `None` if that is needed and there is none.
+    pub(crate) fn full_name(&self, name: &ObjectName) -> Option<TableName> {
+        let database = name.database.as_deref().or(self.database)?;
+        Some(TableName::new(database, &name.name))
+    }
 }

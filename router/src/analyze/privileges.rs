@@ -19,7 +19,7 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::ReferencedTables;
 use crate::analyze::unknown_call::stored_calls;
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::{TablePositions, is_word};
+use crate::parse::tokens::{TablePositions, has_word, is_any_word, is_word};
 use catalog::routine::RoutineKind;
 use catalog::{GrantLevel, Privilege};
 use sql::account::AccountStatement;
@@ -219,9 +219,7 @@ impl<'a> PrivilegeCollector<'a> {
     }
 
     fn has(&self, word: &str) -> bool {
-        self.tokens
-            .iter()
-            .any(|t| is_word(self.text, *t, word.as_bytes()))
+        has_word(self.text, self.tokens, word.as_bytes())
     }
 
     fn is_op(&self, at: usize, op: Op) -> bool {
@@ -253,9 +251,7 @@ impl<'a> PrivilegeCollector<'a> {
             // `SHOW EVENTS FROM database` and similar.
             Show::AnyShard => {
                 let behind = |w: &[Token]| {
-                    let from = [&b"FROM"[..], b"IN"]
-                        .iter()
-                        .any(|f| is_word(self.text, w[0], f));
+                    let from = is_any_word(self.text, w[0], &["FROM", "IN"]);
                     from.then(|| name_of(self.text, w[1])).flatten()
                 };
                 let named: Vec<_> = self.tokens.windows(2).filter_map(behind).collect();

@@ -9,7 +9,7 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::table_references::referenced_tables;
 use crate::parse::functions;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use catalog::Table;
 use sql::Statement;
 use sql::ident::name_of;
@@ -32,10 +32,6 @@ const KEYWORDS: [&[u8]; 24] = [
     b"ANY", b"ALL", b"SOME", b"BETWEEN", b"LIKE", b"WHEN", b"THEN", b"ELSE", b"BY", b"HAVING",
     b"AS", b"UNION", b"JOIN",
 ];
-
-fn any_word(text: &[u8], t: Token, words: &[&[u8]]) -> bool {
-    words.iter().any(|w| is_word(text, t, w))
-}
 
 impl ReadDependencies {
     /// The conservative result for an unrecognized statement.
@@ -88,7 +84,7 @@ fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -
         return true;
     };
     let dotted = at > 0 && tokens[at - 1].kind == TokenKind::Op(Op::Dot);
-    if dotted || any_word(text, t, &KEYWORDS) {
+    if dotted || is_any_word(text, t, &KEYWORDS) {
         return !dotted;
     }
     let quoted = t.kind == TokenKind::QuotedName;
@@ -127,7 +123,7 @@ impl<'t> OneTable<'t> {
         let count = |w: &[u8]| tokens.iter().filter(|t| is_word(text, **t, w)).count();
         if count(b"SELECT") != 1
             || count(b"FROM") != 1
-            || tokens.iter().any(|t| any_word(text, *t, &others))
+            || tokens.iter().any(|t| is_any_word(text, *t, &others))
         {
             return None;
         }
@@ -146,7 +142,7 @@ impl<'t> OneTable<'t> {
         let clauses = [&b"WHERE"[..], b"ORDER", b"LIMIT", b"GROUP", b"HAVING"];
         let ends = |at: usize| match tokens.get(at) {
             None => true,
-            Some(t) => any_word(text, *t, &clauses) || t.kind == TokenKind::Op(Op::Semicolon),
+            Some(t) => is_any_word(text, *t, &clauses) || t.kind == TokenKind::Op(Op::Semicolon),
         };
         if !ends(at) {
             at += usize::from(is_word(text, tokens[at], b"AS"));
@@ -184,7 +180,7 @@ fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
         out.push((column, value));
         match remaining.split_first() {
             Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
-            Some((t, _)) if any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
+            Some((t, _)) if is_any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
             Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
             Some(_) => return Vec::new(),
             None => return out,

@@ -15,7 +15,7 @@ pub use obstacle::RoutineObstacle;
 pub use proof::{KeyArgument, RoutineKey, RoutineRouting, routing};
 pub use writes::{StoredProgram, StoredWrites};
 
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_any_word_at, is_word};
 use catalog::routine::RoutineKind;
 use errors::DdlError;
 use sql::cursor::Cursor;
@@ -161,10 +161,7 @@ fn connection_statement(text: &[u8], tokens: &[Token], at: usize) -> Option<&'st
 
 /// True for the SET clause of UPDATE, INSERT or LOAD DATA: one of these verbs precedes it in the statement.
 fn sets_columns(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let any = |i: usize, words: &[&str]| {
-        let t = tokens.get(i);
-        t.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w.as_bytes())))
-    };
+    let any = |i: usize, words: &[&str]| is_any_word_at(text, tokens, i, words);
     let begins = ["BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "ROW"];
     for i in (0..at).rev() {
         if tokens[i].kind == TokenKind::Op(Op::Semicolon) || any(i, &begins) {
@@ -291,7 +288,7 @@ fn may_be_verb(text: &[u8], tokens: &[Token], at: usize) -> bool {
         "FROM", "AS", "IS", "IN", "INTO", "THEN", "ELSE", "WHEN", "AND", "OR", "WHERE", "LIKE",
         "BETWEEN", "NOT",
     ];
-    let is_one_of = |t: Token, words: &[&str]| words.iter().any(|w| is_word(text, t, w.as_bytes()));
+    let is_one_of = |t: Token, words: &[&str]| is_any_word(text, t, words);
     let before = at.checked_sub(1).map(|i| tokens[i]);
     let may_begin = before.is_none_or(|t| match t.kind {
         TokenKind::Op(op) => matches!(op, Op::Semicolon | Op::RParen),

@@ -7,7 +7,7 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::analyze::unknown_call::{stored_call, unknown_call};
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
-use crate::parse::tokens::{has_column_list, is_word};
+use crate::parse::tokens::{has_column_list, has_word, is_any_word, is_word};
 use catalog::TableId;
 use sql::ddl::{CreateTable, Ddl};
 use sql::ident::name_of;
@@ -66,7 +66,7 @@ pub(crate) fn may_run(
             if is_compound(text, tokens)
                 || [&b"CALL"[..], b"EXECUTE", b"TRANSACTION", b"DIAGNOSTICS"]
                     .iter()
-                    .any(|w| tokens.iter().any(|t| is_word(text, *t, w))) =>
+                    .any(|w| has_word(text, tokens, w)) =>
         {
             return true;
         }
@@ -115,7 +115,7 @@ pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         .get(1)
         .is_some_and(|t| t.kind == TokenKind::Op(Op::Colon));
     let first = tokens.get(if has_label { 2 } else { 0 });
-    first.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w)))
+    first.is_some_and(|t| is_any_word(text, *t, &words))
 }
 
 /// True if the statement may have a row source other than DUAL.
@@ -127,11 +127,7 @@ pub(crate) fn has_from(text: &[u8], tokens: &[Token]) -> bool {
 
 /// True if the statement reads or modifies a table.
 pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
-    let changes = |t: &Token| {
-        [&b"INSERT"[..], b"REPLACE", b"UPDATE"]
-            .iter()
-            .any(|w| is_word(text, *t, w))
-    };
+    let changes = |t: &Token| is_any_word(text, *t, &["INSERT", "REPLACE", "UPDATE"]);
     let is_call = tokens
         .get(1)
         .is_some_and(|t| t.kind == sql::TokenKind::Op(sql::Op::LParen));

@@ -7,7 +7,7 @@ use crate::analyze::routine;
 use crate::analyze::unknown_call::stored_calls;
 use crate::parse::functions;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word_at, is_word};
 use catalog::{SameName, TableName};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
@@ -128,8 +128,7 @@ struct Words<'a> {
 
 impl Words<'_> {
     fn is(self, at: usize, words: &[&str]) -> bool {
-        let token = self.tokens.get(at);
-        token.is_some_and(|t| words.iter().any(|w| is_word(self.text, *t, w.as_bytes())))
+        is_any_word_at(self.text, self.tokens, at, words)
     }
 
     fn is_op(self, at: usize, op: Op) -> bool {

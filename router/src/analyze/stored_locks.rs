@@ -3,7 +3,7 @@
 
 use crate::analyze::table_references::referenced_tables;
 use crate::analyze::views::reads_reference_table;
-use crate::parse::tokens::{TablePositions, is_word};
+use crate::parse::tokens::{TablePositions, is_any_word_at, is_word};
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
 use sql::ident::name_of;
@@ -94,10 +94,7 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
 /// values, which its locking clause does not cover. After a UNION or a parenthesis, the tokens of the whole
 /// query.
 fn locked_part(text: &[u8], tokens: &[Token]) -> Vec<Token> {
-    let is = |at: usize, words: &[&str]| {
-        let token = tokens.get(at);
-        token.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w.as_bytes())))
-    };
+    let is = |at: usize, words: &[&str]| is_any_word_at(text, tokens, at, words);
     // For each parenthesis still open when scanning from the right, the number of tokens taken before it.
     let (mut part, mut open, mut is_union) = (Vec::new(), Vec::new(), false);
     for (at, token) in tokens.iter().enumerate().rev() {

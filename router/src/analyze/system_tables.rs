@@ -6,7 +6,7 @@ pub mod table_sizes;
 pub mod undo_trigger_filter;
 pub mod virtual_tables;
 
-use crate::parse::tokens::{TablePositions, is_word};
+use crate::parse::tokens::{TablePositions, is_any_word, is_word};
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
@@ -109,7 +109,7 @@ pub(crate) fn find_names<T: Copy>(
 fn is_aliased(text: &[u8], next: Option<&Token>) -> bool {
     next.is_some_and(|t| match t.kind {
         TokenKind::QuotedName => true,
-        TokenKind::Word => !KEYWORDS_AFTER_TABLE.iter().any(|w| is_word(text, *t, w)),
+        TokenKind::Word => !is_any_word(text, *t, &KEYWORDS_AFTER_TABLE),
         _ => false,
     })
 }

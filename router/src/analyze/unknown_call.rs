@@ -2,7 +2,7 @@
 //! that the parser does not support.
 
 use crate::parse::functions;
-use crate::parse::tokens::{has_column_list, is_word};
+use crate::parse::tokens::{has_column_list, is_any_word, is_word};
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
 use sql::{Flavor, Op, Token, TokenKind, budget};
@@ -168,7 +168,7 @@ const WITH_ARGUMENTS: [&str; 7] = [
 /// True if the context shows that a non-reserved keyword is used as syntax and not as a function name.
 fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
     let before = at.checked_sub(1).and_then(|i| tokens.get(i));
-    let word = |words: &[&[u8]]| before.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w)));
+    let word = |words: &[&[u8]]| before.is_some_and(|t| is_any_word(text, *t, words));
     let kind = before.map(|t| t.kind);
     let is_value = matches!(
         kind,
@@ -217,11 +217,7 @@ fn is_modifier_in_place(text: &[u8], tokens: &[Token], at: usize, name: &str) ->
         return true;
     }
     // DISTINCT and ALL also occur in aggregate calls.
-    let is_modifier = |t: &&Token| {
-        SELECT_MODIFIERS
-            .iter()
-            .any(|w| is_word(text, **t, w.as_bytes()))
-    };
+    let is_modifier = |t: &&Token| is_any_word(text, **t, &SELECT_MODIFIERS);
     let verb = tokens[..at].iter().rfind(|t| !is_modifier(t));
     verb.is_some_and(|t| is_word(text, *t, b"SELECT"))
 }

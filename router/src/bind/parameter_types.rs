@@ -3,7 +3,7 @@
 //! A value is therefore inlined only where both have the same meaning
 //! (docs/decisions/protocol-and-parsing.md).
 
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{has_word, is_word};
 use crate::plan::{Local, Plan};
 use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;
@@ -85,7 +85,7 @@ pub fn fit(
     types: &[u8],
     values: &mut [ParameterValue],
 ) -> Result<(), &'static str> {
-    if types.contains(&t::JSON) && tokens.iter().any(|t| is_word(text, *t, b"BETWEEN")) {
+    if types.contains(&t::JSON) && has_word(text, tokens, b"BETWEEN") {
         return Err("of type JSON in a statement with BETWEEN, on MySQL servers");
     }
     // MySQL compares the items of such a list as strings, with six decimals for a parameter but only the

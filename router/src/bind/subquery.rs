@@ -6,7 +6,7 @@ use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::RouteContext;
 use crate::bind::filter::{FilterText, params_where};
 use crate::bind::key_set::KeySet;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::is_any_word;
 use crate::plan::Shards;
 use crate::plan::select::partial_aggregation::Aggregate;
 use crate::plan::select::subquery::aggregate::AggregateSubquery;
@@ -90,7 +90,7 @@ impl AggregateSubquery {
                 && !calls.any(|c| c.whole.holds(at))
         };
         let is_odd = |(t, at): (&Token, u32)| {
-            let is_type = || TYPES.iter().any(|w| is_word(args.text, *t, w));
+            let is_type = || is_any_word(args.text, *t, &TYPES);
             let is_literal = matches!(t.kind, TokenKind::Float | TokenKind::Str);
             is_around(TokenRange::new(at, at + 1)) && (is_literal || is_type())
         };

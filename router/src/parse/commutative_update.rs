@@ -1,6 +1,6 @@
 //! Detects commutative UPDATEs, which only add constants to numeric columns.
 
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use sql::lexer::{Op, Token, TokenKind};
 
 /// Keywords that end the assignment list of an UPDATE.
@@ -14,7 +14,7 @@ pub fn is_commutative_update(text: &[u8], tokens: &[Token]) -> bool {
     let Some(set) = set.filter(|_| begins) else {
         return false;
     };
-    let ends_list = |t: &Token| KEYWORDS_AFTER_SET.iter().any(|w| is_word(text, *t, w));
+    let ends_list = |t: &Token| is_any_word(text, *t, &KEYWORDS_AFTER_SET);
     let list = &tokens[set + 1..];
     let list = &list[..list.iter().position(ends_list).unwrap_or(list.len())];
     let comma = |t: &Token| t.kind == TokenKind::Op(Op::Comma);

@@ -45,11 +45,26 @@ pub fn is_word(text: &[u8], t: Token, upper: &[u8]) -> bool {
     t.kind == TokenKind::Word && text[t.range()].eq_ignore_ascii_case(upper)
 }
 
+/// True if the token is one of the upper-case `words`.
+pub(crate) fn is_any_word(text: &[u8], token: Token, words: &[impl AsRef<[u8]>]) -> bool {
+    words.iter().any(|w| is_word(text, token, w.as_ref()))
+}
+
+/// True if there is a token at `at`, and it is one of the upper-case `words`.
+pub(crate) fn is_any_word_at(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
+    tokens.get(at).is_some_and(|t| is_any_word(text, *t, words))
+}
+
+/// True if any token is the word `upper`.
+pub(crate) fn has_word(text: &[u8], tokens: &[Token], upper: &[u8]) -> bool {
+    tokens.iter().any(|t| is_word(text, *t, upper))
+}
+
 /// False if the clause that contains the name at `at` rules out that it is a table.
 pub(crate) fn may_be_table(positions: &TablePositions<'_>, at: usize) -> bool {
     let TablePositions { text, tokens, .. } = *positions;
     let is_dot = |i: usize| tokens[i].kind == TokenKind::Op(Op::Dot);
-    let is = |i: usize, words: &[&[u8]]| words.iter().any(|w| is_word(text, tokens[i], w));
+    let is = |i: usize, words: &[&[u8]]| is_any_word(text, tokens[i], words);
     if at > 1 && is_dot(at - 1) && name_of(text, tokens[at - 2]).is_some() {
         // `FROM .t` is a table reference.
         return positions.contains(at - 1);
@@ -125,27 +140,19 @@ impl<'a> TablePositions<'a> {
 /// True if the name at `at`, which precedes a parenthesis, is a table followed by its column list. After any
 /// other keyword (`FROM`, `LIKE`, `UPDATE`) such a name is a function call.
 pub fn has_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let is = |i: usize, words: &[&[u8]]| {
-        let t = tokens.get(i);
-        t.is_some_and(|t| words.iter().any(|w| is_word(text, *t, w)))
-    };
+    let is = |i: usize, words: &[&str]| is_any_word_at(text, tokens, i, words);
     let Some(mut before) = at.checked_sub(1) else {
         return false;
     };
-    if is(before, &[b"INTO", b"TABLE", b"REFERENCES"]) {
+    if is(before, &["INTO", "TABLE", "REFERENCES"]) {
         return true;
     }
     // INSERT IGNORE t (a).
-    let modifiers = [
-        &b"LOW_PRIORITY"[..],
-        b"HIGH_PRIORITY",
-        b"DELAYED",
-        b"IGNORE",
-    ];
+    let modifiers = ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE"];
     while before > 0 && is(before, &modifiers) {
         before -= 1;
     }
-    is(before, &[b"INSERT", b"REPLACE"])
+    is(before, &["INSERT", "REPLACE"])
 }
 
 /// Returns the context after each token.
@@ -193,7 +200,7 @@ fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
 fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize, context: ListContext) -> bool {
     let word = |i: Option<usize>, list: &[&[u8]]| {
         let t = i.and_then(|i| tokens.get(i));
-        t.is_some_and(|t| list.iter().any(|w| is_word(text, *t, w)))
+        t.is_some_and(|t| is_any_word(text, *t, list))
     };
     let before = at.checked_sub(1);
     // A name after a dot, as in `information_schema.TABLES`, is not a keyword.

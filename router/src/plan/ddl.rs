@@ -78,7 +78,8 @@ impl Planner<'_> {
                 self.table(table).map_or(Ok(()), check)
             }
             Ddl::RenameTable { pairs, if_exists } => {
-                let named = |(from, to): &_| Some((self.full_name(from)?, self.full_name(to)?));
+                let named =
+                    |(from, to): &_| Some((self.ctx.full_name(from)?, self.ctx.full_name(to)?));
                 Renames::of(
                     catalog,
                     pairs.iter().filter_map(named).collect(),
@@ -113,7 +114,9 @@ impl Planner<'_> {
             Ddl::RenameTable { pairs, .. } => {
                 let shards = shards_of(catalog, self.table(&pairs.first()?.0)?);
                 let names = pairs.iter().flat_map(|(from, to)| [from, to]);
-                let objects = names.map(|n| self.full_name(n)).collect::<Option<_>>()?;
+                let objects = names
+                    .map(|n| self.ctx.full_name(n))
+                    .collect::<Option<_>>()?;
                 one(self.verbatim_step(objects, shards))
             }
             Ddl::Truncate(table) => one(steps::truncate(catalog, self.table(table)?)),
@@ -127,7 +130,7 @@ impl Planner<'_> {
                 one(steps::of_database(catalog, name, self.text_without(None)))
             }
             Ddl::CreateView { view, .. } => {
-                let name = self.full_name(view)?;
+                let name = self.ctx.full_name(view)?;
                 let shards = match self.common_shard(&name) {
                     Some(shard) => vec![catalog.describing_shard(shard)],
                     None => catalog.native_shards(),
@@ -145,7 +148,7 @@ impl Planner<'_> {
     }
 
     fn create_table(&self, t: &CreateTable) -> Option<JobStep> {
-        let name = self.full_name(&t.table)?;
+        let name = self.ctx.full_name(&t.table)?;
         let catalog = self.ctx.catalog;
         let has_pending_rule = catalog.rules.contains_key(&name);
         let shards = match (&t.like, &t.rule) {
@@ -191,13 +194,8 @@ impl Planner<'_> {
         String::from_utf8_lossy(&splices.apply(self.text)).into_owned()
     }
 
-    fn full_name(&self, name: &ObjectName) -> Option<TableName> {
-        let database = name.database.as_deref().or(self.ctx.database)?;
-        Some(TableName::new(database, name.name.clone()))
-    }
-
     fn table(&self, name: &ObjectName) -> Option<&Table> {
-        let table = self.ctx.catalog.tables.get(&self.full_name(name)?)?;
+        let table = self.ctx.catalog.tables.get(&self.ctx.full_name(name)?)?;
         Some(table)
     }
 }

@@ -31,7 +31,7 @@ impl PrivilegeCollector<'_> {
                 temporary: true,
                 ..
             } => {
-                let names = Vec::from_iter(tables.iter().filter_map(|t| self.full_name(t)));
+                let names = Vec::from_iter(tables.iter().filter_map(|t| self.ctx.full_name(t)));
                 names.iter().for_each(|name| self.enter(&name.database));
             }
             Ddl::DropTable { tables, .. } | Ddl::DropView { views: tables, .. } => {
@@ -171,7 +171,7 @@ impl PrivilegeCollector<'_> {
         if self.ctx.flavor.mariadb {
             any_of = any_of.with(PrivilegeSet::DML);
         }
-        if let Some(parent) = self.full_name(parent) {
+        if let Some(parent) = self.ctx.full_name(parent) {
             self.out
                 .require(RequiredPrivilege::On(any_of, GrantLevel::Table(parent)));
         }
@@ -236,7 +236,7 @@ impl PrivilegeCollector<'_> {
     }
 
     fn trigger(&mut self, name: &ObjectName) {
-        let Some(full) = self.full_name(name) else {
+        let Some(full) = self.ctx.full_name(name) else {
             return;
         };
         let mut tables = self

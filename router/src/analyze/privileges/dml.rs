@@ -124,7 +124,7 @@ impl PrivilegeCollector<'_> {
     /// Requires SELECT on the target if the tokens from `from` on read its rows. Affected rows and errors
     /// about values reveal their data.
     fn reads_target(&mut self, target: &ObjectName, from: usize) {
-        let Some(name) = self.full_name(target) else {
+        let Some(name) = self.ctx.full_name(target) else {
             return;
         };
         let table = self.ctx.catalog.tables.get(&name);

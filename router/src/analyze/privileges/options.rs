@@ -2,7 +2,7 @@
 
 use super::{FILES, PrivilegeCollector};
 use crate::analyze::context::PlanContext;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::is_any_word_at;
 use sql::cursor::Cursor;
 use sql::lexer::{Op, Token, TokenKind};
 
@@ -22,10 +22,7 @@ const EXTERNAL_ENGINES: [&str; 6] = [
 impl PrivilegeCollector<'_> {
     /// Requires a superuser for table options that access files or other servers.
     pub(super) fn table_options(&mut self) {
-        let is = |i: usize, words: &[&str]| {
-            let t = self.tokens.get(i);
-            t.is_some_and(|t| words.iter().any(|w| is_word(self.text, *t, w.as_bytes())))
-        };
+        let is = |i: usize, words: &[&str]| is_any_word_at(self.text, self.tokens, i, words);
         let value = |i: usize| {
             let after = |n| self.tokens.get(i + n).copied();
             let equals = after(1).is_some_and(|t| t.kind == TokenKind::Op(Op::Eq));

@@ -232,15 +232,8 @@ impl PrivilegeCollector<'_> {
         self.out.may_require(need);
     }
 
-    pub(super) fn full_name(&self, name: &ObjectName) -> Option<TableName> {
-        Some(TableName::new(
-            name.database.as_deref().or(self.ctx.database)?,
-            &name.name,
-        ))
-    }
-
     pub(super) fn on_rows(&mut self, privilege: Privilege, table: &ObjectName) {
-        if let Some(table) = self.full_name(table) {
+        if let Some(table) = self.ctx.full_name(table) {
             self.rows_of(privilege, table, true);
         }
     }
@@ -259,14 +252,14 @@ impl PrivilegeCollector<'_> {
     pub(super) fn on_table(&mut self, privileges: &[Privilege], table: &ObjectName) {
         for (privilege, table) in privileges
             .iter()
-            .zip(self.full_name(table).into_iter().cycle())
+            .zip(self.ctx.full_name(table).into_iter().cycle())
         {
             self.on(*privilege, GrantLevel::Table(table));
         }
     }
 
     pub(super) fn on_database_of(&mut self, privilege: Privilege, object: &ObjectName) {
-        if let Some(name) = self.full_name(object) {
+        if let Some(name) = self.ctx.full_name(object) {
             self.on(privilege, GrantLevel::Database(name.database));
         }
     }
@@ -277,7 +270,7 @@ impl PrivilegeCollector<'_> {
         kind: RoutineKind,
         routine: &ObjectName,
     ) {
-        if let Some(name) = self.full_name(routine) {
+        if let Some(name) = self.ctx.full_name(routine) {
             self.on(
                 privilege,
                 GrantLevel::Routine(RoutineId::new(kind, &name.database, &name.table)),
@@ -287,7 +280,7 @@ impl PrivilegeCollector<'_> {
 
     /// Requires any privilege on a table.
     pub(super) fn describe(&mut self, table: &ObjectName) {
-        match self.full_name(table) {
+        match self.ctx.full_name(table) {
             Some(name) if self.ctx.catalog.tables.contains_key(&name) => {
                 self.out.require(RequiredPrivilege::On(
                     PrivilegeSet::OF_TABLES,

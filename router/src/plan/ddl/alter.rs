@@ -3,7 +3,7 @@
 use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
 use crate::Refusal;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::has_word;
 use catalog::{Catalog, KeyType, Placement, SameName, Table, TableName};
 use errors::{DdlError, RuleObstacle};
 use sql::Token;
@@ -21,7 +21,7 @@ pub fn check_alter(
     if shards_of(catalog, table).len() > 1 {
         check_sequences(text, tokens)?;
     }
-    let has = |word: &[u8]| tokens.iter().any(|t| is_word(text, *t, word));
+    let has = |word: &[u8]| has_word(text, tokens, word);
     let (name, is_sharded) = (|| table.name.to_string(), table.sharding().is_some());
     let renames = actions
         .iter()

@@ -4,7 +4,7 @@ use crate::Refusal;
 use crate::analyze::routine;
 use crate::parse::functions::{Effects, effects};
 use crate::parse::statement_flags::{StatementFlags, uses_sequences};
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{DdlError, PostgresError};
 use sql::ident::name_of;
@@ -29,7 +29,7 @@ fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> boo
             "EXISTS",
             "REFERENCES",
         ];
-        t.kind == TokenKind::Op(Op::Dot) || keywords.iter().any(|w| is_word(text, *t, w.as_bytes()))
+        t.kind == TokenKind::Op(Op::Dot) || is_any_word(text, *t, &keywords)
     });
     is(i + 1, Op::LParen) && !names_something && named(&tokens[i])
 }

@@ -15,7 +15,7 @@ use crate::analyze::table_references::CommonPlacement;
 use crate::analyze::unknown_call::unknown_call;
 use crate::analyze::views;
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{has_word, is_word};
 use crate::parse::value_source::ValueSource;
 use crate::plan::global_keys::{GlobalKeys, KeyPart};
 use crate::plan::{Access, Plan, Planner, QueryPlan, Target};
@@ -169,7 +169,7 @@ fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableNam
 
 /// True if a subquery reads a table, even the target: each shard would read only its own rows.
 fn reads_rows(text: &[u8], tokens: &[Token]) -> bool {
-    let has = |w: &[u8]| tokens.iter().any(|t| is_word(text, *t, w));
+    let has = |w: &[u8]| has_word(text, tokens, w);
     has(b"SELECT") && has(b"FROM") || has(b"TABLE")
 }
 

@@ -28,7 +28,7 @@ use crate::analyze::dml::{may_change, updates_key};
 use crate::analyze::instance::TableInstance;
 use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{has_word, is_word};
 use crate::plan::dml::insert::{DuplicateHandling, source_column_rewrites};
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::query_plan::CrossShardPlan;
@@ -192,7 +192,7 @@ impl Planner<'_> {
     }
 
     pub(crate) fn has_word(self, word: &[u8]) -> bool {
-        self.tokens.iter().any(|t| is_word(self.text, *t, word))
+        has_word(self.text, self.tokens, word)
     }
 
     /// Plans the changes of an UPDATE or DELETE, or refuses it if staging cannot reproduce them.

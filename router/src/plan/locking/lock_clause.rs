@@ -3,7 +3,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockId;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::is_any_word_at;
 use crate::plan::Planner;
 use sql::ident::name_of;
 use sql::splice::excerpt;
@@ -116,8 +116,7 @@ impl Planner<'_> {
     }
 
     fn is_word_at(self, at: u32, words: &[&str]) -> bool {
-        let token = self.tokens.get(at as usize);
-        token.is_some_and(|t| words.iter().any(|w| is_word(self.text, *t, w.as_bytes())))
+        is_any_word_at(self.text, self.tokens, at as usize, words)
     }
 
     fn is_op_at(self, at: u32, op: Op) -> bool {

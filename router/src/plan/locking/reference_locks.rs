@@ -5,7 +5,7 @@ use super::key_locks::KeyLocks;
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::views::reads_reference_table;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::has_word;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::routing::query_planner::keyed;
 use crate::plan::{Plan, Planner, QueryPlan, Target};
@@ -98,7 +98,7 @@ impl<'a> Planner<'a> {
         let is_reference_only =
             self.can_run_twice() && tables.all(|t| t.placement == Placement::Reference);
         let by_keys = analysis.and_then(|a| self.key_locks(a));
-        let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
+        let has = |word: &[u8]| has_word(self.text, self.tokens, word);
         let has_limit = has(b"LIMIT") || has(b"FETCH") || has(b"OFFSET") || has(b"ROWNUM");
         let repeatability = match analysis.filter(|a| a.is_understood && a.blocks.len() == 1) {
             None => Repeatability::Uncertain,

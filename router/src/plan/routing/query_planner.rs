@@ -10,7 +10,7 @@ use crate::analyze::table_references::{CommonPlacement, ReferencedTables};
 use crate::analyze::{Analysis, dml, routine};
 use crate::parse::is_used_lock::compared_ids;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::has_word;
 use crate::parse::trailing_clauses::body;
 use crate::plan::dml::insert;
 use crate::plan::dml::staged_write::writes_reference;
@@ -437,7 +437,7 @@ impl Planner<'_> {
 
     /// True if the statement may read information_schema. A DO can only do so in a subquery.
     fn reads_information_schema(self, statement: &Statement) -> bool {
-        let has = |word: &[u8]| self.tokens.iter().any(|t| is_word(self.text, *t, word));
+        let has = |word: &[u8]| has_word(self.text, self.tokens, word);
         self.names.information_schema
             && match statement {
                 Statement::Explain(_) => false,

@@ -4,7 +4,7 @@
 use crate::Refusal;
 use crate::analyze::context::PlanContext;
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::has_word;
 use crate::plan::{Plan, Planner};
 use catalog::TableName;
 use errors::{Cause, NameError};
@@ -36,7 +36,7 @@ impl TemporaryPlan {
         (statement, flags): (&Statement, StatementFlags),
         table: TableName,
     ) -> Self {
-        let has = |w: &[u8]| tokens.iter().any(|t| is_word(text, *t, w));
+        let has = |w: &[u8]| has_word(text, tokens, w);
         let uses_session = flags.uses_session_values() || flags.last_insert_id;
         let query = match statement {
             Statement::Query => (!flags.locking).then_some(0),

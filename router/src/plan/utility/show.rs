@@ -7,7 +7,7 @@ use crate::analyze::scope::is_system_schema;
 use crate::analyze::system_tables::undo_trigger_filter::is_listing;
 use crate::analyze::system_tables::virtual_tables::{self, VirtualListing};
 use crate::analyze::unknown_call::unknown_call;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use crate::plan::utility::{local, server_admin};
 use crate::plan::{Access, ListPlan, Plan, Planner, QueryPlan, Target, no_shards};
 use catalog::user::VIRTUAL_DATABASE;
@@ -105,7 +105,7 @@ impl Planner<'_> {
         let ahead = self.tokens.get(..3).unwrap_or(self.tokens).iter();
         let says = |words: &[&[u8]]| {
             let mut ahead = ahead.clone();
-            ahead.any(|t| words.iter().any(|w| is_word(self.text, *t, w)))
+            ahead.any(|t| is_any_word(self.text, *t, words))
         };
         let describes = says(&[b"DESC", b"DESCRIBE", b"EXPLAIN"]);
         let columns_of = match table {

@@ -2,7 +2,7 @@
 //! the deleted rows, and the statement runs on it again to return them to the client.
 
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{has_word, is_word};
 use sql::parse::top_level;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind, TokenRange};
@@ -33,8 +33,7 @@ pub fn without_condition(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
 
 /// False if the tokens have a subquery, which may read changed rows, or a function such as `RAND()`.
 fn is_repeatable(text: &[u8], tokens: &[Token]) -> bool {
-    !StatementFlags::of(text, tokens).non_deterministic
-        && !tokens.iter().any(|t| is_word(text, *t, b"SELECT"))
+    !StatementFlags::of(text, tokens).non_deterministic && !has_word(text, tokens, b"SELECT")
 }
 
 fn condition(text: &[u8], tokens: &[Token]) -> Option<TokenRange> {

@@ -7,7 +7,7 @@ use crate::analyze::block::BlockKind;
 use crate::analyze::condition::source;
 use crate::analyze::dml::{changed_columns, is_multi_table_delete};
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{is_any_word, is_word};
 use crate::parse::value_source::ValueSource;
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::query_plan::CrossShardPlan;
@@ -101,7 +101,7 @@ impl Planner<'_> {
                 let is_name = *at > 0 && self.tokens[at - 1].kind == TokenKind::Op(Op::Dot);
                 let token = self.tokens[*at];
                 token.kind == TokenKind::Op(Op::Semicolon)
-                    || !is_name && words.iter().any(|w| is_word(self.text, token, w))
+                    || !is_name && is_any_word(self.text, token, words)
             };
             sql::parse::top_level(self.tokens)
                 .find(is_it)

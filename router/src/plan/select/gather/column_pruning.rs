@@ -1,7 +1,7 @@
 //! Column pruning: finds the columns of gathered tables that a statement may use, and the indexes worth
 //! creating. Building an index takes longer than copying the rows.
 
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::is_any_word;
 use crate::plan::Planner;
 use sql::ident::name_of;
 use sql::outline::SELECT_MODIFIERS;
@@ -71,10 +71,6 @@ impl Planner<'_> {
         self.tokens.get(at?).copied()
     }
 
-    fn is_one_of(self, t: Token, words: &[&str]) -> bool {
-        words.iter().any(|w| is_word(self.text, t, w.as_bytes()))
-    }
-
     /// True if the `*` at token `at` expands to columns. False for `COUNT(*)`, multiplication and `EXISTS
     /// (SELECT *)`.
     fn means_columns(self, at: usize) -> bool {
@@ -89,11 +85,11 @@ impl Planner<'_> {
             TokenKind::Op(_) | TokenKind::Hint => true,
             TokenKind::Word => {
                 let exists = self.token(at.checked_sub(3));
-                let is_asked = self.is_one_of(before, &["SELECT"])
+                let is_asked = is_any_word(self.text, before, &["SELECT"])
                     && self.token(at.checked_sub(2)).map(|t| t.kind)
                         == Some(TokenKind::Op(Op::LParen))
-                    && exists.is_some_and(|t| self.is_one_of(t, &["EXISTS"]));
-                let is_before = |words: &[&str]| self.is_one_of(before, words);
+                    && exists.is_some_and(|t| is_any_word(self.text, t, &["EXISTS"]));
+                let is_before = |words: &[&str]| is_any_word(self.text, before, words);
                 (is_before(&BEFORE_COLUMNS) || is_before(&SELECT_MODIFIERS)) && !is_asked
             }
             _ => false,
@@ -122,10 +118,10 @@ impl Planner<'_> {
         let begins = match before.kind {
             TokenKind::Op(Op::LParen) => {
                 let function = self.token(first.checked_sub(2));
-                function.is_some_and(|f| self.is_one_of(f, &AGGREGATES))
+                function.is_some_and(|f| is_any_word(self.text, f, &AGGREGATES))
             }
             TokenKind::Op(op) => is_sum(op),
-            TokenKind::Word => self.is_one_of(before, &["BY", "DISTINCT"]),
+            TokenKind::Word => is_any_word(self.text, before, &["BY", "DISTINCT"]),
             _ => false,
         };
         begins && ends
