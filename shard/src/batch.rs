@@ -242,9 +242,15 @@ impl Batch {
         } else {
             conn.queue_close(id)
         }
+        self.clear();
+        Ok(())
+    }
+
+    /// Discards the unsent rows.
+    pub fn clear(&mut self) {
+        self.params = ParamList::default();
         (self.rows, self.bytes, self.values) = (0, 0, 0);
         self.expressions.clear();
-        Ok(())
     }
 
     /// Waits for the in-flight statement and returns its OK packet; `None` if there is none.

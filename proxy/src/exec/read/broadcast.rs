@@ -60,10 +60,10 @@ async fn create_tables(
     created: &mut Vec<(ShardId, String)>,
 ) -> Result<(), NoResult> {
     const REFUSED: NoResult = NoResult::Declined("a shard does not allow temporary tables");
+    Sources::new(&s.worker, &s.client, &mut s.branches)
+        .acquire(&route.shards)
+        .await?;
     for &shard in &route.shards {
-        Sources::new(&s.worker, &s.client, &mut s.branches)
-            .conn(shard)
-            .await?;
         s.branches.held(shard)?.pins.broadcast = true;
     }
     let worker = &s.worker;

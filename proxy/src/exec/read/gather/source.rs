@@ -328,10 +328,20 @@ impl<'s> Sources<'s> {
 
     /// Acquires the connections to `shards`, and plans the settings of their next requests.
     pub(in crate::exec) async fn acquire(&mut self, shards: &[ShardId]) -> Result<(), ExecError> {
+        if self.in_session && shards.len() > 1 {
+            Box::pin(self.branches.warm_pools(self.worker, self.client, shards)).await;
+        }
         let known = self.leases.len();
         for &shard in shards {
             if self.in_session {
                 self.acquire_branch(shard).await?;
+                if self.writes && shards.len() > 1 && shard == shards[0] {
+                    Box::pin(
+                        self.branches
+                            .warm_undo_logs(self.worker, self.client, shards),
+                    )
+                    .await?;
+                }
             } else if !self.leases.iter().any(|(s, _)| *s == shard) {
                 self.lease(shard).await?;
             }

@@ -1,15 +1,23 @@
 //! The row sink that loads a temporary table, on one connection or on several at once.
 
+use crate::exec::sink::{Flush, RowSink};
 use crate::session::ExecError;
+use crate::session::client_io::ClientIo;
 use crate::session::multi_step::Steps;
 use catalog::TableName;
-use errors::{AvailabilityError, ReadError};
+use errors::{AvailabilityError, ReadError, SessionError};
 use futures_util::future::join_all;
-use shard::{Batch, RowStream, ServerConn, ShardError};
+use shard::{Batch, RowStream, ServerConn};
+use std::cell::RefCell;
+use wire::column::ResultColumn;
 
 /// Inserts binary-protocol rows in batches, with one batch in flight per connection.
 pub(in crate::exec) struct TableSink<'c> {
-    targets: Vec<(&'c mut ServerConn, Batch)>,
+    targets: RefCell<Vec<(&'c mut ServerConn, Batch)>>,
+    /// The columns of an operator's result.
+    columns: RefCell<Vec<ResultColumn>>,
+    /// Why an operator's rows were not inserted.
+    error: RefCell<Option<ExecError>>,
     steps: &'c Steps,
 }
 
@@ -22,14 +30,26 @@ impl<'c> TableSink<'c> {
         steps: &'c Steps,
     ) -> Self {
         let with_batch = |conn| (conn, Batch::new(table, columns));
-        let targets = conns.into_iter().map(with_batch).collect();
-        Self { targets, steps }
+        Self {
+            targets: RefCell::new(conns.into_iter().map(with_batch).collect()),
+            columns: RefCell::default(),
+            error: RefCell::default(),
+            steps,
+        }
     }
 
     /// Inserts the current row of a stream.
     pub(in crate::exec) async fn copy_row(&mut self, rows: &RowStream) -> Result<(), ExecError> {
-        for (_, batch) in &mut self.targets {
-            if batch.add(rows.columns(), rows.row()).is_err() {
+        self.add(rows.columns(), rows.row())?;
+        if self.may_be_full() {
+            self.send_full().await?;
+        }
+        Ok(())
+    }
+
+    fn add(&self, columns: &[ResultColumn], row: &[u8]) -> Result<(), ExecError> {
+        for (_, batch) in self.targets.borrow_mut().iter_mut() {
+            if batch.add(columns, row).is_err() {
                 let what = "a row to copy does not match its column definitions";
                 return Err(AvailabilityError::UnexpectedState { what }.into());
             }
@@ -37,30 +57,36 @@ impl<'c> TableSink<'c> {
                 return Err(ReadError::InexactJson { why }.into());
             }
         }
-        if self.targets.iter().any(|(_, batch)| batch.may_be_full()) {
-            self.send_full().await?;
-        }
         Ok(())
     }
 
-    async fn send_full(&mut self) -> Result<(), ExecError> {
+    fn may_be_full(&self) -> bool {
+        self.targets.borrow().iter().any(|(_, b)| b.may_be_full())
+    }
+
+    async fn send_full(&self) -> Result<(), ExecError> {
         self.steps.check()?;
-        let sending = self.targets.iter_mut().map(|(conn, batch)| async {
+        let mut targets = self.targets.take();
+        let sending = targets.iter_mut().map(|(conn, batch)| async {
             if batch.is_full_for(conn).await? {
                 batch.send(conn).await?;
             }
             Ok(())
         });
-        join_all(sending).await.into_iter().collect()
+        let sent = join_all(sending).await;
+        self.targets.replace(targets);
+        sent.into_iter().collect()
     }
 
     /// Inserts the remaining rows if their producer's `result` is a success, and returns that result. Even
     /// after an error, no response stays pending.
-    pub(in crate::exec) async fn finish<T, E: From<ShardError>>(
+    pub(in crate::exec) async fn finish<T, E: From<ExecError>>(
         mut self,
         result: Result<T, E>,
     ) -> Result<T, E> {
-        let finishing = self.targets.iter_mut().map(|(conn, batch)| async {
+        let result = result.and_then(|done| self.error.take().map_or(Ok(done), |e| Err(e.into())));
+        let targets = self.targets.get_mut();
+        let finishing = targets.iter_mut().map(|(conn, batch)| async {
             let sent = match result {
                 Ok(_) => batch.send(conn).await,
                 Err(_) => Ok(()),
@@ -71,8 +97,45 @@ impl<'c> TableSink<'c> {
             sent.and(finished)
         });
         match join_all(finishing).await.into_iter().find_map(Result::err) {
-            Some(error) => result.and(Err(error.into())),
+            Some(error) => result.and(Err(ExecError::from(error).into())),
             None => result,
         }
+    }
+}
+
+/// The operator must run in the binary protocol.
+impl RowSink for TableSink<'_> {
+    fn begin(&self, _io: &mut ClientIo, columns: &[ResultColumn], _status: u16) {
+        self.columns.replace(columns.to_vec());
+        self.targets
+            .borrow_mut()
+            .iter_mut()
+            .for_each(|(_, batch)| batch.clear());
+    }
+
+    fn push(&self, _io: &mut ClientIo, row: &[u8]) {
+        if !self.has_enough() {
+            self.error
+                .replace(self.add(&self.columns.borrow(), row).err());
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.error.borrow().is_some()
+    }
+
+    fn is_full(&self, _io: &ClientIo) -> bool {
+        self.may_be_full()
+    }
+
+    fn flush<'a>(&'a self, _io: &'a mut ClientIo) -> Option<Flush<'a>> {
+        Some(Box::pin(async {
+            if !self.has_enough() {
+                // This error stays if the flush is dropped, which loses its rows.
+                self.error.replace(Some(SessionError::Interrupted.into()));
+                self.error.replace(self.send_full().await.err());
+            }
+            Ok(())
+        }))
     }
 }
