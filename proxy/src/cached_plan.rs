@@ -22,9 +22,10 @@ use sql::statement::has_no_condition;
 use sql::status_counter::status_counter_name;
 use sql::{Lexed, Statement};
 use stats::Digest;
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Returns the set of the named tables. It has all tables if one is a view, is not in the catalog, or
 /// `involves_others`.
@@ -216,6 +217,18 @@ pub(crate) struct CachedPlan {
     /// Hash of the clauses and sql_mode with which a server last validated the statement. Used when the
     /// shards get rewritten SQL.
     pub validated: Cell<Option<u64>>,
+    /// The plans of the operators' inputs, made when each first ran.
+    pub inputs: RefCell<Vec<InputPlan>>,
+}
+
+/// The plan of an input. Only its parent has it, so that plans cannot form a cycle.
+#[derive(Debug)]
+pub(crate) struct InputPlan {
+    /// The key that it would have in the plan cache.
+    pub key: Box<[u8]>,
+    pub plan: Rc<CachedPlan>,
+    /// Its share of the worker's `input_plan_bytes`.
+    pub _bytes: OwnedSemaphorePermit,
 }
 
 impl std::ops::Deref for CachedPlan {
@@ -272,6 +285,7 @@ impl CachedPlan {
             unsupported: Cell::default(),
             estimates: EstimateCache::default(),
             validated: Cell::new(None),
+            inputs: RefCell::default(),
         })
     }
 

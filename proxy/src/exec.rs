@@ -4,6 +4,7 @@ pub(crate) mod backend;
 pub(crate) mod dispatch;
 pub(crate) mod dml;
 pub(crate) mod lock;
+pub(crate) mod operator;
 pub(crate) mod read;
 pub(crate) mod session_state;
 pub(crate) mod set;
@@ -126,11 +127,7 @@ pub(crate) fn plan(
     text: &[u8],
     lexed: &mut Lexed,
 ) -> Rc<CachedPlan> {
-    // Add the plan's other inputs to the cache key.
-    lexed.key.push(0xff);
-    lexed.key.push(client.settings.mode.bits());
-    let database = client.database.name().unwrap_or_default();
-    lexed.key.extend_from_slice(database.as_bytes());
+    complete_key(client, lexed);
     if client.ddl.filling.is_some() {
         // This session's catalog has a table that other sessions must not see.
         return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
@@ -153,6 +150,14 @@ pub(crate) fn plan(
         plans.put(&lexed.key, plan.clone(), bytes);
     }
     plan
+}
+
+/// Adds the session's influence on a plan to its cache key.
+fn complete_key(client: &ClientState, lexed: &mut Lexed) {
+    lexed.key.push(0xff);
+    lexed.key.push(client.settings.mode.bits());
+    let database = client.database.name().unwrap_or_default();
+    lexed.key.extend_from_slice(database.as_bytes());
 }
 
 /// Plans a statement without using the plan cache.

@@ -53,6 +53,7 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
 
 /// A statement's digest and tables. The digest alone is the same in every database.
 type StatementOnTables = (DigestId, Vec<TableName>);
@@ -87,6 +88,8 @@ pub(crate) struct Worker {
     pub batching: batching::Batching,
     /// The plan cache, keyed by digest.
     pub plans: RefCell<PlanCache<CachedPlan>>,
+    /// What remains of the cache's bytes for the plans of inputs, which their parents own.
+    pub input_plan_bytes: Arc<Semaphore>,
     /// Digests of statements whose GROUP BY strings exceed the servers' sort length. Entries outlive plans.
     pub long_groups: RefCell<HashSet<DigestId>>,
     /// When each locking read with LIMIT last met contention on its first rows. Entries outlive plans.
@@ -140,6 +143,7 @@ impl Worker {
         let fresh = interner.intern(Settings::default());
         let catalog = shared.meta.watch().borrow().clone();
         let plan_bytes = shared.config.plan_cache_bytes;
+        let input_bytes = (plan_bytes / 4).min(Semaphore::MAX_PERMITS);
         let after = Duration::from_millis(shared.pool.deadlock_check_after_ms);
         let worker = Rc::new(Self {
             index,
@@ -161,7 +165,8 @@ impl Worker {
                 shared.config.batch_from_statements,
                 (index, shared.workers),
             ),
-            plans: RefCell::new(PlanCache::new(plan_bytes)),
+            plans: RefCell::new(PlanCache::new(plan_bytes - input_bytes)),
+            input_plan_bytes: Arc::new(Semaphore::new(input_bytes)),
             long_groups: RefCell::default(),
             contended: RefCell::default(),
             statement_variables: RefCell::default(),

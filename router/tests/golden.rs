@@ -12,7 +12,7 @@ use router::analyze::Analysis;
 use router::analyze::block::BlockKind;
 use router::analyze::outline_text::outline_text;
 use router::bind::args::ParamRef;
-use router::bind::explain::explain_tree;
+use router::bind::explain::explain;
 use router::{Args, PlanContext, PlannedStatement, RouteContext, SessionFacts};
 use sql::{Flavor, LexMode, Lexed};
 use std::fmt::Write;
@@ -265,7 +265,7 @@ fn show(catalog: &Catalog, sql: &str) -> String {
         args,
         session,
     };
-    for (k, v) in explain_tree(ctx, &planned, &cx) {
+    for (k, v) in explain(&planned, &cx, Some(ctx)) {
         writeln!(out, "  {k}: {v}").unwrap();
     }
     out

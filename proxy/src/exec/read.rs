@@ -6,7 +6,6 @@ pub(crate) mod input;
 pub(crate) mod internal_query;
 pub(crate) mod lookup_join;
 pub(crate) mod merge;
-pub(crate) mod operator;
 pub(crate) mod partial_aggregate;
 pub(crate) mod scatter;
 pub(crate) mod subquery;

@@ -13,12 +13,12 @@ use crate::show::send_result;
 use crate::show::sharding_advice::advice;
 use catalog::Placement;
 use errors::ReadError;
-use router::bind::explain::explain_tree;
+use router::bind::explain::explain;
 use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
-use router::{Access, Plan, PlannedStatement, Refusal};
+use router::{Access, Plan, PlannedStatement};
 use shard::ShardError;
-use sql::{Lexed, Statement};
+use sql::Statement;
 use wire::resultset::ResultSet;
 
 /// Plans the statement that starts at token `at`, and sends the plan as a result set.
@@ -41,10 +41,7 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     if let Plan::Query(f) = &explained.plan.plan {
         choice = plan_choice::choose(s, f, choice, explained.in_place_of(run)).await?;
     }
-    let mut lexed = Lexed::default();
-    lexed
-        .read(text, s.client.settings.mode, s.worker.flavor.get())
-        .map_err(Refusal::syntax)?;
+    let lexed = explained.lexed;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
     let mut planned = PlannedStatement::of(ctx, text, &lexed);
     if let Err(refusal) = check_safe_update(&s.worker, &WriteSet::of(&planned, text, &lexed)) {
@@ -57,7 +54,7 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     cx.args.tokens = &lexed.tokens;
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);
     let mut sent = None;
-    for (item, value) in explain_tree(ctx, &planned, &cx) {
+    for (item, value) in explain(&planned, &cx, Some(ctx)) {
         // A merge changes the statement before the shards translate it.
         if item == "sql"
             && value

@@ -12,10 +12,12 @@ use crate::show;
 use catalog::{Catalog, ShardId};
 use errors::{ReadError, WriteError};
 use router::bind::args::ParamRef;
+use router::bind::filter::FilterText;
 use router::bind::gather::GatherRoute;
 use router::bind::gather::schedule::TableRead;
+use router::bind::node::ShardSql;
+use router::bind::scatter::Effect;
 use router::parse::tokens::is_word;
-use router::plan::select::strategy::Strategy;
 use router::{Operator, Plan};
 use shard::ServerConn;
 use shard::conn::TextRow;
@@ -30,14 +32,6 @@ const RESULT_BYTES_MAX: usize = 16 << 20;
 /// The columns and rows of one shard's result.
 type ShardPlan = (Vec<ResultColumn>, Vec<TextRow>);
 
-/// A statement and the shards that would receive it.
-struct Part {
-    shards: Vec<ShardId>,
-    text: Vec<u8>,
-    /// The indexes of the original statement's parameters that `text` uses.
-    params: Vec<u16>,
-}
-
 /// Explains the statement that starts at token `at`.
 pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
@@ -45,13 +39,10 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     let inner = explained.in_place_of(run);
     s.client.authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
-        Plan::Query(f) => {
-            // The SQL of these strategies depends on the rows, so the reads of the next one are explained.
-            let mut cx = inner.route_context(s);
-            cx.session.choice.declined.insert(Strategy::LookupJoin);
-            cx.session.choice.declined.insert(Strategy::Subqueries);
-            (Some(f.route(&cx)?), &f.tables[..])
-        }
+        Plan::Query(f) => (
+            Some(f.route_without_rows(&inner.route_context(s))?),
+            &f.tables[..],
+        ),
         // The plan for inserting given rows is the same on every shard.
         Plan::Insert(insert) => {
             let shards = insert.table.sharding().map_or(&[][..], |s| s.shards());
@@ -61,21 +52,24 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
         Plan::Refuse(r) => return Err(r.clone().into()),
         _ => (None, &[][..]),
     };
-    let parts = match &routed {
-        Some(Operator::One(shard)) => return leased::run(s, *shard, None, run).await,
-        Some(Operator::Track(shards)) if shards.len() == 1 => {
-            return leased::run(s, shards[0], None, run).await;
+    let mut parts = Vec::new();
+    if let Some(operator) = &routed {
+        let shard = match operator {
+            Operator::Any => Some(any_shard(s, run.catalog)),
+            Operator::Scatter(all) if all.effect == Effect::Lock => Some(any_shard(s, run.catalog)),
+            _ => operator.only_shard(),
+        };
+        if let Some(shard) = shard {
+            return leased::run(s, shard, None, run).await;
         }
-        Some(Operator::Any | Operator::LockAllShards(_)) => {
-            let any = any_shard(s, run.catalog);
-            return leased::run(s, any, None, run).await;
+        parts = operator.node().shard_sql(FilterText {
+            text: text.to_vec(),
+            params: Vec::from_iter(0..run.bound.map_or(0, |b| b.refs.len() as u16)),
+        });
+        if let Some(gather) = operator.properties().gather {
+            parts.extend(gather_reads(gather, run.catalog));
         }
-        Some(several) => {
-            let params = Vec::from_iter(0..run.bound.map_or(0, |b| b.refs.len() as u16));
-            parts(several, (text, &params), run.catalog)
-        }
-        None => Vec::new(),
-    };
+    }
     // A separate connection would wait for the session's locks.
     let mut words = run.lexed.tokens.iter().take(at);
     let runs = words.any(|t| is_word(run.text, *t, b"ANALYZE"));
@@ -107,42 +101,8 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     Ok(show::send_result(s, &out, run))
 }
 
-fn parts(operator: &Operator, (text, all): (&[u8], &[u16]), catalog: &Catalog) -> Vec<Part> {
-    let same = |shards: &[ShardId], text: &[u8], params: &[u16]| {
-        let (shards, text, params) = (shards.to_vec(), text.to_vec(), params.to_vec());
-        vec![Part {
-            shards,
-            text,
-            params,
-        }]
-    };
-    match operator {
-        Operator::One(_) | Operator::Any | Operator::LockAllShards(_) => Vec::new(),
-        Operator::Scatter(shards)
-        | Operator::Write(shards)
-        | Operator::Track(shards)
-        | Operator::Replicate(shards) => same(shards, text, all),
-        Operator::LockByKeys(route) => same(&route.shards, text, all),
-        Operator::Merge(route) => same(&route.shards, &route.text, &route.params),
-        Operator::Partial(route) => {
-            let parts = route
-                .parts
-                .iter()
-                .flat_map(|p| same(&p.shards, &p.select, &p.params));
-            parts
-                .chain(route.gather.iter().flat_map(|c| gather_reads(c, catalog)))
-                .collect()
-        }
-        // These are never routed here.
-        Operator::Subqueries(_) | Operator::LookupJoin(_) | Operator::Broadcast(_) => Vec::new(),
-        Operator::Lookup(both) => parts(&both.1, (text, all), catalog),
-        Operator::Gather(route) => gather_reads(route, catalog),
-        Operator::Stage(route) => gather_reads(&route.gather, catalog),
-    }
-}
-
 /// Returns the queries that read rows for a gather. The statement itself runs on the temporary tables.
-fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
+fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<ShardSql> {
     let part = |read: TableRead<'_>| {
         let copied = read.copied;
         let table = catalog.tables.get(&copied.table.name)?;
@@ -153,12 +113,7 @@ fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<Part> {
             columns.push(first.name.clone());
         }
         let text = read.select(&columns, &[], &[]);
-        let (shards, params) = (copied.shards.to_vec(), read.params());
-        Some(Part {
-            shards,
-            text,
-            params,
-        })
+        Some(ShardSql::new(&copied.shards, &text, &read.params()))
     };
     route.reads().filter_map(part).collect()
 }

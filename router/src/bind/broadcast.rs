@@ -1,10 +1,15 @@
 //! Binds a broadcast join: the rows to copy, and the shards that receive them.
 
 use crate::bind::context::RouteContext;
+use crate::bind::explain::Explanation;
 use crate::bind::gather::GatherRoute;
+use crate::bind::gather::node::fetches;
+use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::bind::operator::Operator;
+use crate::bind::scatter::Effect;
 use crate::plan::select::broadcast::Broadcast;
 use crate::plan::select::gather::GatherTable;
+use crate::plan::select::strategy::Strategy;
 use crate::plan::{KeyedTable, Shards};
 
 /// A broadcast join with the values of one execution.
@@ -32,7 +37,7 @@ impl Broadcast {
         let then = match shards[..] {
             [one] => vec![Operator::One(one)],
             _ if self.is_scatter && cx.session.select_limit.is_none() => {
-                vec![Operator::Scatter(shards.clone())]
+                vec![Operator::scatter(shards.clone(), Effect::Read)]
             }
             _ => {
                 let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));
@@ -49,5 +54,28 @@ impl Broadcast {
             gather,
             then,
         })
+    }
+}
+
+impl Node for BroadcastRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "broadcast join",
+            shards: &self.shards,
+            strategy: Some(Strategy::Broadcast),
+            needs_read_views: true,
+            steps: Steps::Statement,
+            ..self.gather.properties()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        fetches(&self.gather, out);
+        let then = "copy the fetched tables to the shards, and run the statement there";
+        out.put("then", then);
+    }
+
+    fn children(&self) -> Vec<Child<'_>> {
+        Vec::from_iter(self.then.first().map(|first| Child::Operator(first.node())))
     }
 }

@@ -5,6 +5,7 @@ pub mod estimate;
 pub mod fetch;
 pub mod leading_table;
 pub mod locking_limit;
+pub(super) mod node;
 pub mod reference_row_locks;
 pub mod schedule;
 

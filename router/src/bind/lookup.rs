@@ -2,11 +2,14 @@
 
 use crate::bind::args::Args;
 use crate::bind::context::RouteContext;
+use crate::bind::explain::Explanation;
+use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::parse::value_source::ValueSource;
 use crate::plan::global_keys::KeyTuple;
 use crate::plan::routing::lookup::{RowLookup, UniqueValue, unique_id};
 use crate::plan::select::gather::transfer_encoding::utc_text;
+use crate::plan::select::strategy::Strategy;
 use crate::plan::{Access, QueryPlan, Shards};
 use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, ShardId, Table};
 use smallvec::SmallVec;
@@ -107,7 +110,7 @@ impl RowLookup {
         sharding.shard(&key).ok().filter(|_| stays)
     }
 
-    /// Wraps `otherwise` in a lookup by id, where that avoids locks or a gather.
+    /// Prefers a lookup by id to `otherwise`, where that avoids locks or a gather.
     pub(crate) fn lookup_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
         let session = cx.session;
         // Without gap locks, a shard that lacks the row locks nothing.
@@ -121,9 +124,10 @@ impl RowLookup {
             && (self.access != Access::LockingRead || session.keeps_locks)
             && (self.access != Access::Read || has_index)
             && !session.locked_tables
+            && session.choice.allows(Strategy::Lookup)
             && !matches!(otherwise, Operator::One(_));
         match is_useful.then(|| self.lookup_route(cx)).flatten() {
-            Some(route) => Operator::Lookup(Box::new((route, otherwise))),
+            Some(route) => Operator::Lookup(Box::new(route)),
             None => otherwise,
         }
     }
@@ -224,5 +228,35 @@ impl UniqueValue {
             select: select_sharding_keys(&keys.table, &keys.row_condition(key, &[&value]), 1),
             entry,
         })
+    }
+}
+
+impl Node for LookupRoute {
+    fn properties(&self) -> Properties<'_> {
+        let (name, shards) = match self.entry {
+            Some(_) => ("global index lookup", &[][..]),
+            None => ("lookup by id", &self.shards[..]),
+        };
+        Properties {
+            name,
+            shards,
+            strategy: Some(Strategy::Lookup),
+            steps: Steps::Internal,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        if let Some((shard, sql)) = &self.entry {
+            out.put(&format!("sql on {}", out.names(&[*shard])), sql);
+        }
+        out.put("sql", &self.select);
+        let then = match self.locking {
+            Some(_) => "lock the rows and run the statement on their shard only",
+            None => {
+                "run the statement on the row's shard, or on all shards if there is no such row"
+            }
+        };
+        out.put("then", then);
     }
 }

@@ -1,13 +1,16 @@
 //! Binds a lookup join: the query of each input, and the number of rows wanted.
 
 use crate::bind::context::RouteContext;
+use crate::bind::explain::{Explanation, SHOWN_LIMIT};
 use crate::bind::filter::FilterText;
 use crate::bind::key_set::KeySet;
+use crate::bind::node::{Child, Node, Properties};
 use crate::plan::Shards;
 use crate::plan::select::lookup_join::{
     InputColumn, InputRole, JoinInput, JoinSortKey, LookupJoin,
 };
 use crate::plan::select::sql_template::SqlTemplate;
+use crate::plan::select::strategy::Strategy;
 use catalog::ShardId;
 use sql::splice::without_version_delimiters;
 use std::borrow::Cow;
@@ -110,11 +113,6 @@ impl JoinInput<FilterText> {
         )
     }
 
-    /// The query with a placeholder for each list of values, for EXPLAIN.
-    pub fn query_for_any_keys(&self, limit: u64) -> FilterText {
-        self.query_with(&vec![Some("?".to_string()); self.keys.len()], limit)
-    }
-
     fn query_with(&self, lists: &[Option<String>], limit: u64) -> FilterText {
         let is_test = matches!(self.role, InputRole::Semi | InputRole::Anti);
         let mut sql = FilterText::plain(if is_test {
@@ -147,5 +145,38 @@ impl JoinInput<FilterText> {
         sql.push(&self.order);
         sql.push_str(&format!(" LIMIT {limit}"));
         sql
+    }
+}
+
+impl Node for LookupJoinRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "lookup join",
+            shards: &self.shards,
+            strategy: Some(Strategy::LookupJoin),
+            needs_read_views: true,
+            needs_validation: true,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        let mut how = vec![format!("join {} inputs by key", self.inputs.len())];
+        how.extend((!self.sort.is_empty()).then(|| "sort".to_string()));
+        how.extend((self.offset > 0).then(|| format!("offset {}", self.offset)));
+        how.extend(self.limit.map(|limit| format!("limit {limit}")));
+        out.put("merge", how.join(", "));
+    }
+
+    fn children(&self) -> Vec<Child<'_>> {
+        let all = self.inputs.iter().map(|input| {
+            let limit = match input.role {
+                InputRole::Driver => self.first_driver_rows(SHOWN_LIMIT as u64),
+                _ => SHOWN_LIMIT as u64,
+            };
+            let any_keys = vec![Some("?".to_string()); input.keys.len()];
+            Child::Input(input.role.name(), input.query_with(&any_keys, limit))
+        });
+        all.collect()
     }
 }

@@ -6,12 +6,16 @@ use self::locking_read::LockProbe;
 use crate::analyze::comparison::Comparison;
 use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::RouteContext;
+use crate::bind::explain::Explanation;
+use crate::bind::filter::FilterText;
+use crate::bind::node::{Node, Properties, ShardSql};
 use crate::parse::value_source::ValueSource;
 use crate::plan::Shards;
 use crate::plan::select::merge::fold::Fold;
 use crate::plan::select::merge::{
     ColumnAt, Combine, Comparator, FoldedDouble, GroupMerge, Hidden, Key, Merge, Statistic,
 };
+use crate::plan::select::strategy::Strategy;
 use catalog::ShardId;
 use sql::splice::{Splices, excerpt};
 use sql::{TokenKind, TokenRange};
@@ -443,4 +447,62 @@ fn has_fixed_digits(token: u32, args: &Args<'_>) -> bool {
         }
     }
     format.len() <= FORMAT_BYTES_MAX
+}
+
+impl Node for MergeRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: if self.fold.is_some() { "fold" } else { "merge" },
+            shards: &self.shards,
+            strategy: Some(Strategy::Merge),
+            only_streams: true,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        out.put("sql", String::from_utf8_lossy(&self.text));
+        let columns = |n: usize| match n {
+            1 => "1 column".to_string(),
+            n => format!("{n} columns"),
+        };
+        let mut how = Vec::new();
+        if let Some(text) = self.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) {
+            out.put("metadata sql", String::from_utf8_lossy(text));
+        }
+        match &self.groups {
+            Some(groups) if self.fold.is_some() => {
+                how.push(match groups.keys {
+                    0 => "aggregate into one row".to_string(),
+                    n => format!("group by {}", columns(n)),
+                });
+                let order = columns(self.keys.len().saturating_sub(groups.keys));
+                how.push(format!("fold in the order of {order}"));
+            }
+            Some(groups) if groups.keys == 0 => how.push("aggregate one row per shard".to_string()),
+            Some(groups) => how.push(format!("group by {}", columns(groups.keys))),
+            None if self.keys.is_empty() => how.push("concatenate the shards' rows".to_string()),
+            None => how.push(format!("merge sort on {}", columns(self.keys.len()))),
+        }
+        if !self.output_order.is_empty() {
+            how.push(format!("then sort by {}", columns(self.output_order.len())));
+        }
+        if self.offset > 0 {
+            how.push(format!("offset {}", self.offset));
+        }
+        if let Some(limit) = self.limit {
+            how.push(format!("limit {limit}"));
+        }
+        out.put("merge", how.join(", "));
+        if self.first_locked.is_some() {
+            out.put(
+                "locks",
+                "a non-locking read determines how many rows each shard locks",
+            );
+        }
+    }
+
+    fn shard_sql(&self, _statement: FilterText) -> Vec<ShardSql> {
+        vec![ShardSql::new(&self.shards, &self.text, &self.params)]
+    }
 }

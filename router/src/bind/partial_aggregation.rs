@@ -2,8 +2,11 @@
 
 use crate::bind::args::Args;
 use crate::bind::context::RouteContext;
+use crate::bind::explain::Explanation;
 use crate::bind::filter::{FilterText, params_where};
 use crate::bind::gather::GatherRoute;
+use crate::bind::gather::node::fetches;
+use crate::bind::node::{Node, Properties, ShardSql};
 use crate::bind::operator::Operator;
 use crate::plan::select::gather::NO_LIMIT;
 use crate::plan::select::partial_aggregation::{
@@ -293,5 +296,33 @@ impl Partial {
             finish: splices.apply(args.text),
             finish_params: params_where(args, |at| !is_sent(at)),
         })))
+    }
+}
+
+impl Node for PartialRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "partial aggregation",
+            shards: &self.shards,
+            strategy: Some(self.strategy),
+            gather: self.gather.as_ref(),
+            gather_shard: Some(self.gather_shard),
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        for part in &self.parts {
+            out.put("sql", String::from_utf8_lossy(&part.select));
+        }
+        if let Some(rest) = &self.gather {
+            fetches(rest, out);
+        }
+        out.put("final sql", String::from_utf8_lossy(&self.finish));
+    }
+
+    fn shard_sql(&self, _statement: FilterText) -> Vec<ShardSql> {
+        let sql = |part: &PartRoute| ShardSql::new(&part.shards, &part.select, &part.params);
+        self.parts.iter().map(sql).collect()
     }
 }

@@ -4,11 +4,13 @@ use crate::Refusal;
 use crate::bind::args::Args;
 use crate::bind::context::{RouteContext, check_write};
 use crate::bind::operator::Operator;
+use crate::bind::scatter::Effect;
 use crate::bind::schema_tables::{self, SchemaTableEdit};
 use crate::bind::staged_write::StageRoute;
 use crate::plan::dml::staged_write::KeyTracking;
 use crate::plan::query_plan::ImpossibleConditions;
 use crate::plan::select::merge::Merge;
+use crate::plan::select::strategy::Strategy;
 use crate::plan::{Access, KeyedTable, QueryPlan, Shards, Target};
 use catalog::{Catalog, ShardId};
 use errors::{NameList, Obstacle, ReadError};
@@ -20,8 +22,25 @@ impl ImpossibleConditions {
 }
 
 impl QueryPlan {
-    /// Chooses the operator for one execution, or refuses it.
+    /// Chooses the first operator that the execution has not ruled out, or refuses the statement.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        let operator = self.by_tracking(cx)?;
+        match operator.properties().strategy {
+            Some(strategy) if !cx.session.choice.allows(strategy) => self.route_by_gather(cx),
+            _ => Ok(operator),
+        }
+    }
+
+    /// Like [`Self::route`], among the operators whose shards and SQL do not depend on rows.
+    pub fn route_without_rows(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
+        let mut cx = *cx;
+        for strategy in [Strategy::Lookup, Strategy::LookupJoin, Strategy::Subqueries] {
+            cx.session.choice.declined.insert(strategy);
+        }
+        self.route(&cx)
+    }
+
+    fn by_tracking(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let Some(cross_shard) = self.cross_shard.as_ref().filter(|c| c.tracking.is_some()) else {
             return self.by_lookup(cx);
         };
@@ -56,7 +75,7 @@ impl QueryPlan {
             Target::AllShards => self.replicate_operator(cx),
             Target::Each(shards) => Ok(match shards.as_slice() {
                 [one] => Operator::One(*one),
-                _ => Operator::Scatter(shards.clone()),
+                _ => Operator::scatter(shards.clone(), Effect::Read),
             }),
             Target::Routine(target) => target.shard(&cx.args, &|_| None).map(Operator::One),
             Target::Schema(need) => need.shard(cx.catalog, &cx.args).map(Operator::One),
@@ -116,7 +135,7 @@ impl QueryPlan {
     fn replicate_operator(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         check_write(self.flags, cx.session)?;
         let shards = cx.catalog.shards.keys().copied().collect();
-        Ok(Operator::Replicate(shards))
+        Ok(Operator::scatter(shards, Effect::Replicate))
     }
 
     /// Without gap locks, shards that search one after another may see different concurrently committed rows.
@@ -188,24 +207,15 @@ impl QueryPlan {
 
     /// A shard that can describe the statement's columns, regardless of its parameter values.
     pub fn shard_to_prepare_on(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
-        match (self.route(cx).map(Operator::unresolved), &self.target) {
-            (Ok(Operator::One(s)), _) => Some(s),
-            (Ok(Operator::Scatter(list) | Operator::Write(list)), _) => list.first().copied(),
-            (Ok(Operator::LockAllShards(list) | Operator::Track(list)), _) => list.first().copied(),
-            (Ok(Operator::LockByKeys(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Gather(route)), _) => Some(route.gather_shard),
+        match (self.route_without_rows(cx), &self.target) {
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
-            (Ok(Operator::Merge(route)), _) => route.shards.first().copied(),
-            (Ok(Operator::Partial(route)), _) => Some(route.gather_shard),
-            (Ok(Operator::Subqueries(_) | Operator::LookupJoin(_) | Operator::Broadcast(_)), _) => {
-                self.cross_shard
-                    .as_ref()?
-                    .gather
-                    .as_ref()
-                    .ok()?
-                    .gather_shard(cx)
+            (Ok(Operator::Scatter(route)), _) if route.effect == Effect::Replicate => None,
+            (Ok(operator), _) => {
+                let properties = operator.properties();
+                properties
+                    .gather_shard
+                    .or(properties.shards.first().copied())
             }
-            (Ok(Operator::Any | Operator::Replicate(_) | Operator::Lookup(_)), _) => None,
             // Without values any key is possible; every shard of the table knows its columns.
             (
                 Err(_),
@@ -232,7 +242,7 @@ impl QueryPlan {
         }
         if self.access == Access::Write {
             check_write(self.flags, session)?;
-            return Ok(Operator::Write(shards));
+            return Ok(Operator::scatter(shards, Effect::Write));
         }
         if session.cursor {
             return Err(ReadError::Cursor.into());
@@ -244,7 +254,7 @@ impl QueryPlan {
             let route = Merge::first_rows(cx, shards, limit);
             return Ok(Operator::Merge(Box::new(route)));
         }
-        Ok(Operator::Scatter(shards))
+        Ok(Operator::scatter(shards, Effect::Read))
     }
 
     fn cross_shard_refusal(

@@ -53,7 +53,7 @@ impl ReadPlan {
             }
             Strategy::TableAggregation => self.aggregation_of(choice.large_table?)?.route(cx),
             Strategy::PartialAggregation => self.partial.as_ref()?.route(cx),
-            Strategy::Merge | Strategy::Gather => None,
+            _ => None,
         };
         let in_order = [
             Strategy::LookupJoin,

@@ -3,8 +3,11 @@
 use crate::Refusal;
 use crate::bind::args::Args;
 use crate::bind::context::{RouteContext, check_write};
+use crate::bind::explain::Explanation;
 use crate::bind::filter::FilterText;
+use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
+use crate::bind::scatter::Effect;
 use crate::plan::locking::key_literals::NAMED_ROWS_MAX;
 use crate::plan::locking::key_locks::{KeyLockTable, KeyLocks};
 use crate::plan::locking::reference_locks::{DirectLockPlan, Repeatability};
@@ -89,13 +92,15 @@ impl DirectLockPlan {
             Repeatability::WithGapLocks => !has_select_limit && !cx.session.no_gap_locks,
             Repeatability::Uncertain => false,
         };
-        let everywhere = || Operator::LockAllShards(cx.catalog.shards.keys().copied().collect());
+        let everywhere = || Operator::scatter(cx.catalog.shard_ids().into(), Effect::Lock);
         if is_exact && self.is_reference_only {
             return Some(everywhere());
         }
         let shards = match self.on_shards.route(cx) {
             Ok(Operator::One(shard)) if is_exact || !may_gather => Some([shard][..].into()),
-            Ok(Operator::Scatter(shards)) if !may_gather => Some(shards),
+            Ok(Operator::Scatter(route)) if !may_gather && route.effect == Effect::Read => {
+                Some(route.shards)
+            }
             _ => None,
         };
         if let Some((keys, shards)) = self.by_keys.as_ref().zip(shards) {
@@ -120,5 +125,21 @@ impl QueryPlan {
         }
         let operator = direct_locks.route(cx, may_gather)?;
         Some(check_write(self.flags, cx.session).map(|()| operator))
+    }
+}
+
+impl Node for KeyLockRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "lock by primary key",
+            shards: &self.shards,
+            steps: Steps::Internal,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        let locked = "the reference table rows that it uses, on every shard";
+        out.put("locks", locked);
     }
 }

@@ -3,11 +3,13 @@
 use crate::analyze::predicate_pushdown::ComparedKind;
 use crate::bind::args::Args;
 use crate::bind::args::time_zone::SessionZone;
+use crate::bind::explain::Explanation;
 use crate::bind::filter::FilterText;
 use crate::bind::gather::GatherRoute;
 use crate::bind::gather::fetch::TableFetch;
+use crate::bind::node::{Node, Properties, Steps};
 use crate::parse::value_source::ValueSource;
-use crate::plan::dml::staged_write::{StagedWrite, TrackedChange, Upsert};
+use crate::plan::dml::staged_write::{StagedEffect, StagedWrite, TrackedChange, Upsert};
 use catalog::{
     Catalog, KeyColumn, KeyType, KeyUsage, KeyValue, Placement, ShardId, Table, TableName,
 };
@@ -156,4 +158,25 @@ fn equal(
     };
     let condition = FilterText::equal(&column.name, (source, tokens), kind, args)?;
     Some((key, condition))
+}
+
+impl Node for StageRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "staged write",
+            strategy: None,
+            steps: Steps::Internal,
+            ..self.gather.properties()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        self.gather.describe(out);
+        let names = Vec::from_iter(self.staged.targets.iter().map(|t| t.name.to_string()));
+        let what = match self.staged.effect {
+            StagedEffect::Changed => "changes to the temporary tables are applied to",
+            StagedEffect::Added(_) => "new rows in the temporary table are inserted into",
+        };
+        out.put("effect", format!("{what} {}", names.join(", ")));
+    }
 }

@@ -4,11 +4,14 @@ use crate::analyze::semi_join::JoinKeyType;
 use crate::analyze::subquery_join::SubqueryForm;
 use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::RouteContext;
+use crate::bind::explain::{Explanation, SHOWN_LIMIT};
 use crate::bind::filter::{FilterText, params_where};
 use crate::bind::key_set::KeySet;
+use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::parse::tokens::is_any_word;
 use crate::plan::Shards;
 use crate::plan::select::partial_aggregation::Aggregate;
+use crate::plan::select::strategy::Strategy;
 use crate::plan::select::subquery::aggregate::AggregateSubquery;
 use crate::plan::select::subquery::key_list::KeyListSubquery;
 use crate::plan::select::subquery::{Subqueries, Subquery};
@@ -221,5 +224,31 @@ impl KeyListRoute {
             (None, _, true) => b" TRUE ".to_vec(),
         };
         splices.replace(self.condition.bytes(args.tokens), condition);
+    }
+}
+
+impl Node for SubqueriesRoute {
+    fn properties(&self) -> Properties<'_> {
+        Properties {
+            name: "subqueries first",
+            shards: &self.shards,
+            strategy: Some(Strategy::Subqueries),
+            needs_read_views: true,
+            needs_validation: true,
+            steps: Steps::ViewTables,
+            ..Properties::default()
+        }
+    }
+
+    fn describe(&self, out: &mut Explanation<'_>) {
+        let then = "replan the statement with the subquery results as constants";
+        out.put("then", then);
+    }
+
+    fn children(&self) -> Vec<Child<'_>> {
+        let aggregates = self.aggregates.iter().map(|s| s.input.clone());
+        let key_lists = self.key_lists.iter().map(|s| s.input(SHOWN_LIMIT).0);
+        let all = aggregates.chain(key_lists);
+        all.map(|sql| Child::Input("subquery", sql)).collect()
     }
 }

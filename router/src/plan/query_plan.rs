@@ -170,7 +170,7 @@ impl QueryPlan {
         }
     }
 
-    /// How to read the global keys of the statement's rows, if it runs as `Operator::Track`.
+    /// How to read the global keys of the statement's rows, if it runs as a tracked write.
     pub fn tracked_change(&self) -> Option<&TrackedChange> {
         match self.cross_shard.as_ref()?.tracking.as_ref()? {
             KeyTracking::Direct(change) => Some(change),

@@ -23,8 +23,8 @@ impl PlanCost {
     /// Classifies an operator.
     pub fn of(operator: &Operator) -> PlanCost {
         match operator {
-            Operator::One(_) | Operator::Any => PlanCost::OneShard,
-            Operator::Track(shards) if shards.len() == 1 => PlanCost::OneShard,
+            Operator::Any => PlanCost::OneShard,
+            _ if operator.only_shard().is_some() => PlanCost::OneShard,
             Operator::Gather(_)
             | Operator::Stage(_)
             | Operator::LookupJoin(_)

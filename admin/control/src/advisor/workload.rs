@@ -4,6 +4,7 @@ use admin_types::advice::{StatementForecast, WorkloadForecast};
 use catalog::{Catalog, TableName};
 use router::bind::args::text_keys::TextKeyCache;
 use router::bind::args::{ParamRef, StringEncoding};
+use router::bind::scatter::Effect;
 use router::{
     Args, Operator, Plan, PlanContext, PlannedStatement, QueryPlan, RouteContext, SessionFacts,
     Target,
@@ -205,10 +206,14 @@ fn query_reach(catalog: &Catalog, sample: &SampleStatement, query: &QueryPlan) -
         match query.route(&cx) {
             Err(refusal) => Reach::Refused(refusal.to_string()),
             Ok(Operator::Lookup(_)) => Reach::WithIndex("looks up the shard of its rows first"),
-            Ok(Operator::Track(shards)) if shards.len() == 1 && !is_coincidence(&query.target) => {
+            Ok(tracked @ Operator::Scatter(_))
+                if tracked.only_shard().is_some() && !is_coincidence(&query.target) =>
+            {
                 Reach::WithIndex(INDEX_WRITE)
             }
-            Ok(Operator::Replicate(_)) => Reach::CrossShard(REFERENCE_WRITE),
+            Ok(Operator::Scatter(route)) if route.effect == Effect::Replicate => {
+                Reach::CrossShard(REFERENCE_WRITE)
+            }
             Ok(operator) => match PlanCost::of(&operator) {
                 PlanCost::OneShard if !is_coincidence(&query.target) => Reach::SingleShard,
                 PlanCost::OneShard | PlanCost::Scatter => Reach::CrossShard(SCATTER),

@@ -36,12 +36,12 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
     let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;
     let staged = insert.staged_for_keys(&cx.args);
     if let Some(staged) = staged.or_else(|| insert.staged_for_nulls(&cx, &ids)) {
-        return Box::pin(run_query_plan(s, staged, run)).await;
+        return run_query_plan(s, staged, run).await;
     }
     let known_keys = match insert.global_values(&cx.args, &ids)? {
         InsertKeys::Local => None,
         InsertKeys::Known(global, values) => Some((global, values)),
-        InsertKeys::Staged(staged) => return Box::pin(run_query_plan(s, staged, run)).await,
+        InsertKeys::Staged(staged) => return run_query_plan(s, staged, run).await,
     };
     if (known_keys.is_some() || insert.insert.ignore)
         && let Some(role) = Box::pin(internal_role::needed(s, run)).await?

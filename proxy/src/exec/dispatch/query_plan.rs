@@ -1,73 +1,137 @@
-//! Executes a query plan: routes it by the values of this execution and runs the resulting operator.
+//! Executes a query plan. This is the one loop that chooses an operator and falls back to the next.
 
-use super::{cross_shard, replica_read};
+use super::attempts::Attempts;
+use super::plan_choice::context;
+use super::replica_read::{self, ReplicaRead};
 use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
-use crate::exec::session_state::internal_role;
 use crate::exec::system::schema_tables;
 use crate::exec::transaction::procedure_check;
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session};
 use crate::worker::failover_buffer::Progress;
+use catalog::ShardId;
 use errors::{Cause, ReadError};
-use router::bind::lookup::LookupRoute;
+use futures_util::future::LocalBoxFuture;
+use router::plan::select::strategy::PlanChoice;
 use router::{Operator, QueryPlan, Refusal, Target};
-use std::pin::Pin;
 
-/// Routes a query plan and runs the chosen operator.
-pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
-    if s.branches.next.is_some() && run.plan.flags.keeps_conditions && !s.branches.in_transaction()
-    {
-        // As on a server, a statement that opens no table does not consume SET TRANSACTION.
-        let next = s.branches.next.take();
-        let done = Box::pin(run_query_plan(s, f, run)).await;
-        s.branches.next = next;
-        return done;
-    }
-    let mut routed = route(s, f, run);
-    if run.plan.text_keys.has_misses() {
-        let any = any_shard(s, run.catalog);
-        if collation_weights::fetch_missing(&s.worker, run.catalog, any).await {
-            routed = route(s, f, run);
-        }
-    }
+/// Runs a query plan on the instances that the enclosing statement uses.
+pub(crate) fn run_query_plan<'a>(
+    s: &'a mut Session,
+    f: &'a QueryPlan,
+    run: Run<'a>,
+) -> LocalBoxFuture<'a, ExecResult> {
+    Box::pin(run_with_fallbacks(s, f, None, run))
+}
+
+/// Binds and runs operators until one produces the result or fails. Each round rules something out: a
+/// strategy, the cached estimates or the replicas.
+pub(super) async fn run_with_fallbacks(
+    s: &mut Session,
+    f: &QueryPlan,
+    mut replicas: Option<ReplicaRead>,
+    run: Run<'_>,
+) -> ExecResult {
+    // As on a server, a statement that opens no table does not consume SET TRANSACTION.
+    let keeps_next = run.plan.flags.keeps_conditions && !s.branches.in_transaction();
+    let next = s.branches.next.take_if(|_| keeps_next);
+    let mut without_cursor = None;
     if let Some(bound) = run.bound
-        && declines_cursor(s, &routed, run)
+        && run.wants_cursor()
+        && declines_cursor(s, f, run).await
     {
         // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
         close_cursor(s, bound.statement);
-        let bound = Some(&bound.without_cursor());
-        return Box::pin(run_query_plan(s, f, Run { bound, ..run })).await;
+        without_cursor = Some(Box::new(bound.without_cursor()));
     }
-    let mut routed = routed?;
-    if matches!(
-        routed,
-        Operator::Scatter(_) | Operator::Merge(_) | Operator::Lookup(_)
-    ) && let Some(shard) = lookup::shard_of_reread(s, f, run)
-    {
-        routed = Operator::One(shard);
-    }
-    if internal_role::has_internal_steps(&routed, run)
-        && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
-    {
-        let statement = async |s: &mut Session| Box::pin(run_query_plan(s, f, run)).await;
-        return Box::pin(internal_role::run(s, role, statement)).await;
-    }
-    if s.worker.may_fail_over() && needs_cross_shard_admission(s, &routed) {
-        Box::pin(s.branches.admit_cross_shard(&s.worker, &mut s.client)).await;
-    }
-    let shard = match routed {
-        Operator::One(shard) if f.tables.is_empty() => {
-            shard_without_tables(s, run.catalog, f, shard)
+    let bound = without_cursor.as_deref().or(run.bound);
+    let run = Run { bound, ..run };
+    let mut attempts: Option<Box<Attempts>> = None;
+    let done = loop {
+        let choice = attempts.as_ref().map(|a| a.choice).unwrap_or_default();
+        let done = match bind(s, f, choice, run).await {
+            Ok(Operator::One(shard)) => run_on_shard(s, f, shard, run).await,
+            Ok(operator) => {
+                let attempts = attempts.get_or_insert_with(|| Attempts::new(run, run_query_plan));
+                let Some(done) = Box::pin(attempts.make(s, f, operator, run)).await else {
+                    // Never wait for connections while holding idle ones.
+                    s.branches.release_idle();
+                    continue;
+                };
+                done
+            }
+            Err(refusal) => {
+                let cause = attempts.as_mut().and_then(|a| a.gather_error.take());
+                Err(cause.unwrap_or(refusal.into()))
+            }
+        };
+        if let Some(attempts) = attempts.take() {
+            Box::pin(attempts.finish(s, &done, run)).await;
         }
-        Operator::One(shard) => shard,
-        Operator::Any => any_shard(s, run.catalog),
-        Operator::Lookup(both) => return Box::pin(run_lookup(s, f, *both, run)).await,
-        cross_shard => {
-            return Box::pin(cross_shard::run(s, f, cross_shard, (run, run_boxed))).await;
+        let needs_primaries = |read| replica_read::end(s, read, &done);
+        if !replicas.take().is_some_and(needs_primaries) {
+            break done;
         }
+        Box::pin(s.branches.rollback_all()).await;
     };
+    if next.is_some() {
+        s.branches.next = next;
+    }
+    done
+}
+
+/// Returns the first operator that `choice` allows, narrowed to one shard if the session knows which.
+async fn bind(
+    s: &Session,
+    f: &QueryPlan,
+    choice: PlanChoice,
+    run: Run<'_>,
+) -> Result<Operator, Refusal> {
+    let mut routed = route(s, f, choice, run);
+    if run.plan.text_keys.has_misses() {
+        let any = any_shard(s, run.catalog);
+        if collation_weights::fetch_missing(&s.worker, run.catalog, any).await {
+            routed = route(s, f, choice, run);
+        }
+    }
+    let operator = routed?;
+    let shard = match operator {
+        Operator::One(shard) if f.tables.is_empty() => {
+            Some(shard_without_tables(s, run.catalog, f, shard))
+        }
+        Operator::One(shard) => Some(shard),
+        Operator::Any => Some(any_shard(s, run.catalog)),
+        Operator::Lookup(_) => lookup::shard_of_reread(s, f, run),
+        _ if operator.properties().only_streams => lookup::shard_of_reread(s, f, run),
+        _ => None,
+    };
+    Ok(shard.map_or(operator, Operator::One))
+}
+
+/// Chooses the operator. The arguments of a routine may be user variables of the session.
+fn route(
+    s: &Session,
+    f: &QueryPlan,
+    choice: PlanChoice,
+    run: Run<'_>,
+) -> Result<Operator, Refusal> {
+    let cx = context(s, run, choice);
+    let Target::Routine(target) = &f.target else {
+        return f.route(&cx);
+    };
+    let mut pins = s.branches.iter().map(|b| &b.pins);
+    let are_known = pins.all(|pins| !pins.user_variables && !pins.local_variables);
+    let variable = |name: &str| {
+        let literal = s.client.settings.all.get(name).unwrap_or("NULL");
+        are_known.then(|| literal.to_string())
+    };
+    target.shard(&cx.args, &variable).map(Operator::One)
+}
+
+/// Runs the whole statement on one shard, through a pipeline if it can.
+async fn run_on_shard(s: &mut Session, f: &QueryPlan, shard: ShardId, run: Run<'_>) -> ExecResult {
     if run.plan.flags.may_show_sizes {
         let edits = f.schema_edits(run.catalog, &run.route_context(s).args);
         if !edits.is_empty() && !run.wants_cursor() {
@@ -91,55 +155,11 @@ pub(crate) async fn run_query_plan(s: &mut Session, f: &QueryPlan, run: Run<'_>)
     Box::pin(leased::run(s, shard, f.pin, run)).await
 }
 
-/// [`run_query_plan`] for the inputs of operators.
-fn run_boxed<'a>(
-    s: &'a mut Session,
-    f: &'a QueryPlan,
-    run: Run<'a>,
-) -> Pin<Box<dyn Future<Output = ExecResult> + 'a>> {
-    Box::pin(run_query_plan(s, f, run))
-}
-
-async fn run_lookup(
-    s: &mut Session,
-    f: &QueryPlan,
-    (route, fallback): (LookupRoute, Operator),
-    run: Run<'_>,
-) -> ExecResult {
-    if let Some(done) = Box::pin(lookup::run(s, f, &route, run)).await {
-        return done;
-    }
-    s.branches.release_idle();
-    Box::pin(cross_shard::run(s, f, fallback, (run, run_boxed))).await
-}
-
-/// Chooses the operator. The arguments of a routine may be user variables of the session.
-fn route(s: &Session, f: &QueryPlan, run: Run<'_>) -> Result<Operator, Refusal> {
-    let cx = run.route_context(s);
-    let Target::Routine(target) = &f.target else {
-        return f.route(&cx);
-    };
-    let mut pins = s.branches.iter().map(|b| &b.pins);
-    let are_known = pins.all(|pins| !pins.user_variables && !pins.local_variables);
-    let variable = |name: &str| {
-        let literal = s.client.settings.all.get(name).unwrap_or("NULL");
-        are_known.then(|| literal.to_string())
-    };
-    target.shard(&cx.args, &variable).map(Operator::One)
-}
-
-/// Returns true if the operator may use several primaries and has not waited for their switchovers yet.
-fn needs_cross_shard_admission(s: &Session, operator: &Operator) -> bool {
-    !matches!(operator, Operator::One(_) | Operator::Any)
-        && s.client.statement.cross_shard_use.is_none()
-        && !replica_read::avoids_primaries(s, operator)
-}
-
-/// Returns true if a requested cursor would span shards, pin the session to a replica, or keep the rows from
-/// a sink in the proxy.
-fn declines_cursor(s: &Session, routed: &Result<Operator, Refusal>, run: Run<'_>) -> bool {
-    match routed {
-        Ok(_) => run.wants_cursor() && (s.branches.is_on_replica() || !run.sink.is_client()),
+/// Returns true if a cursor would span shards, pin the session to a replica, or keep the rows from a sink in
+/// the proxy.
+async fn declines_cursor(s: &Session, f: &QueryPlan, run: Run<'_>) -> bool {
+    match bind(s, f, PlanChoice::default(), run).await {
+        Ok(_) => s.branches.is_on_replica() || !run.sink.is_client(),
         Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
     }
 }

@@ -76,7 +76,7 @@ impl Session {
         let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
         let mut cx = run.route_context(self);
         cx.session.choice = self.client.statement.choice;
-        let lines = explain(run.plan, &cx);
+        let lines = explain(run.plan, &cx, None);
         let lines = lines.into_iter().take(PLAN_LINES_MAX);
         let masked = |(item, value): (String, String)| {
             let value = mask(&item, &value, mode, flavor);

@@ -4,7 +4,8 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_level;
 use crate::metrics::count;
 use crate::registry::Kill;
-use crate::session::{ExecError, Session};
+use crate::session::client_io::OutputMark;
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ReadPreference, ShardId};
 use errors::{AvailabilityError, Cause, TransactionError};
 use router::{Access, Operator, Plan, PlannedStatement, StatementFlags};
@@ -85,14 +86,21 @@ pub(super) fn note_statement(s: &mut Session, run: Run<'_>) {
     s.client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
 }
 
-/// Lets a query use replicas if it may. If this returns true, [`end`] must follow.
-pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
+/// A query that may use replicas, with the state of the client's output before it.
+pub(super) struct ReplicaRead {
+    may_retry: bool,
+    output: OutputMark,
+    sent_bytes: u64,
+}
+
+/// Lets a query use replicas if it may. In that case [`end`] must follow.
+pub(super) fn begin(s: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
     if !s.worker.has_replicas() || s.client.statement.replica_demand.is_some() {
-        return false;
+        return None;
     }
     let chosen = preference(s, run.plan, (run.text, &run.lexed.tokens));
     if chosen.is_primary() || run.wants_cursor() {
-        return false;
+        return None;
     }
     // Such tables change on the shards without a new epoch.
     let mut altered = run.catalog.jobs.values().flat_map(|job| &job.objects);
@@ -101,17 +109,22 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> bool {
         || moving.is_some_and(|m| m.is_buffering())
     {
         count(&s.worker.shared.metrics.replica_fallbacks);
-        return false;
+        return None;
     }
     let (epoch, last_write) = (run.catalog.epoch, s.client.reads.last_write);
     let is_any = chosen == ReadPreference::Any;
     s.client.statement.replica_demand = s.worker.replica_demand(epoch, last_write, is_any);
-    true
+    Some(ReplicaRead {
+        may_retry: !s.branches.in_transaction() && run.sink.is_client(),
+        output: s.io.mark(),
+        sent_bytes: s.io.bytes().1,
+    })
 }
 
-/// Ends a query's use of replicas. `failure` is its error, if it may be retried. Returns true if it should
-/// be retried on the primaries.
-pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
+/// Ends a query's use of replicas. Returns true if it lost one in time to be retried on the primaries.
+pub(super) fn end(s: &mut Session, read: ReplicaRead, done: &ExecResult) -> bool {
+    let is_unsent = s.io.mark() == read.output && s.io.bytes().1 == read.sent_bytes;
+    let failure = done.as_ref().err().filter(|_| read.may_retry && is_unsent);
     let demand = s.client.statement.replica_demand.take();
     let has_read = s.client.statement.has_read_replica.take();
     // A query with subqueries runs in a hidden transaction, whose rollback may hide the cause.
@@ -137,12 +150,10 @@ pub(super) fn end(s: &mut Session, failure: Option<&ExecError>) -> bool {
 /// Returns true if a cross-shard operator needs no primary, and so need not wait for a switchover.
 pub(super) fn avoids_primaries(s: &Session, operator: &Operator) -> bool {
     let has_replica = |shard: &ShardId| s.client.replica_for(&s.worker, *shard).is_some();
+    let properties = operator.properties();
     !s.branches.in_transaction()
-        && match operator {
-            Operator::Scatter(shards) => shards.iter().all(has_replica),
-            Operator::Merge(route) => route.shards.iter().all(has_replica),
-            _ => false,
-        }
+        && properties.only_streams
+        && properties.shards.iter().all(has_replica)
 }
 
 /// Admits a statement to a READ ONLY transaction that has a branch on a replica.

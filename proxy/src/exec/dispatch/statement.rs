@@ -1,19 +1,19 @@
 //! Entry point for queries and DML, from clients and from other parts of the proxy.
 
 use super::admission::run_admitted;
-use super::query_plan::run_query_plan;
+use super::planned_statement::PlannedText;
+use super::query_plan::run_with_fallbacks;
 use super::{insert, missing_object, replica_read, stored_functions, temporary_join};
+use crate::exec::Run;
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
 use crate::exec::system::{account_tables, server_tables, virtual_tables};
 use crate::exec::transaction::control;
-use crate::exec::{Run, plan};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AdminError, InsertError};
-use router::{Local, Plan, QueryPlan, Refusal};
-use sql::Lexed;
+use router::{Local, Plan};
 
 /// Checks privileges and traffic rules, then executes a query or DML statement.
 pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
@@ -60,11 +60,8 @@ async fn with_stored_objects(s: &mut Session, run: Run<'_>) -> ExecResult {
 async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
     match &run.plan.plan {
         Plan::Query(f) => {
-            let mut done = if replica_read::begin(s, run) {
-                Box::pin(read_from_replicas(s, f, run)).await
-            } else {
-                run_query_plan(s, f, run).await
-            };
+            let replicas = replica_read::begin(s, run);
+            let mut done = run_with_fallbacks(s, f, replicas, run).await;
             if let (Some(offset), Ok(outcome)) = (run.plan.offset, &mut done) {
                 outcome.count_skipped(offset.rows(&run.route_context(s).args).unwrap_or(0));
             }
@@ -78,19 +75,6 @@ async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
         Plan::Refuse(r) => Err(r.clone().into()),
         _ => Box::pin(run_on_system_tables(s, run)).await,
     }
-}
-
-/// Runs a read that may use replicas, and repeats it on the primaries if it loses one in time.
-async fn read_from_replicas(s: &mut Session, f: &QueryPlan, run: Run<'_>) -> ExecResult {
-    let output = |s: &Session| (s.io.mark(), s.io.bytes().1);
-    let (before, is_autocommit) = (output(s), !s.branches.in_transaction());
-    let done = run_query_plan(s, f, run).await;
-    let may_retry = is_autocommit && done.is_err() && run.sink.is_client() && output(s) == before;
-    if !replica_read::end(s, done.as_ref().err().filter(|_| may_retry)) {
-        return done;
-    }
-    s.branches.rollback_all().await;
-    Box::pin(run_query_plan(s, f, run)).await
 }
 
 async fn run_on_system_tables(s: &mut Session, run: Run<'_>) -> ExecResult {
@@ -145,13 +129,9 @@ async fn with_session_values(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 /// Plans, admits and runs `text` in place of the client's statement, with the same parameters.
 pub(crate) async fn run_substitute(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
-    let mode = s.client.settings.mode;
-    let mut lexed = Lexed::default();
-    let flavor = s.worker.flavor.get();
-    lexed.read(text, mode, flavor).map_err(Refusal::syntax)?;
     // Tables may have moved while other proxies were queried for rows.
     let catalog = s.client.catalog(&s.worker);
-    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+    let PlannedText { lexed, plan, .. } = PlannedText::new(s, &catalog, text)?;
     let prepared = run.bound.map(|bound| {
         let known = (catalog.epoch, plan.clone());
         let other = ClientStatement::in_place_of(bound.statement, text, &lexed, known);

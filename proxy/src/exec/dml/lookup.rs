@@ -9,11 +9,12 @@ use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::ServerConns;
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED, may_starve};
 use crate::exec::lock::row_locks;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult, info_number};
 use crate::session::locked_rows::LockedRow;
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::{KeyValue, ShardId, Table};
 use router::QueryPlan;
 use router::bind::lookup::LookupRoute;
@@ -21,42 +22,34 @@ use router::plan::global_keys::OwnerHint;
 
 /// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";
+const NOT_FOUND: NoResult = NoResult::Declined("the rows were not found on one shard");
 
-/// Runs the statement on the shard that has its rows. Returns `None`, with nothing changed or sent to the
-/// client, if the rows are not all on one shard or may move off it.
-pub(crate) async fn run(
-    s: &mut Session,
-    f: &QueryPlan,
-    route: &LookupRoute,
-    run: Run<'_>,
-) -> Option<ExecResult> {
-    let is_implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
-    // A failed attempt's transaction would consume SET TRANSACTION.
-    if is_implicit && s.branches.next.is_some() {
-        return None;
-    }
-    let done = async {
+impl Execute for LookupRoute {
+    /// Runs the statement on the shard that has its rows. Declines if they are not all on one shard, or may
+    /// move off it.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let f = tree.plan;
+        let is_implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
+        if is_implicit && s.branches.next.is_some() {
+            return Err(NoResult::Declined("a miss would consume SET TRANSACTION"));
+        }
         s.branches.check_aborted().await?;
-        let shard = match locked_row(s, &route.select, run).map(|row| row.shard) {
-            Some(shard) => Some(shard),
-            None => find_shard(s, route).await?,
+        let shard = match locked_row(s, &self.select, run).map(|row| row.shard) {
+            Some(shard) => shard,
+            None => find_shard(s, self).await?.ok_or(NOT_FOUND)?,
         };
-        let Some(shard) = shard else {
-            return Ok(None);
+        let outcome = if self.locking.is_none() {
+            read(s, f, self, shard, run).await?
+        } else if f.tracked_change().is_some() {
+            let lock = async |s: &mut Session| lock_rows(s, self, shard).await;
+            Box::pin(update_delete::run(s, f, &[shard], run, lock)).await?
+        } else if is_implicit {
+            write_and_commit(s, f, self, shard, run).await?
+        } else {
+            run_in_transaction(s, f, self, shard, run).await?
         };
-        if route.locking.is_none() {
-            return read(s, f, route, shard, run).await;
-        }
-        if f.tracked_change().is_some() {
-            let lock = async |s: &mut Session| lock_rows(s, route, shard).await;
-            return Box::pin(update_delete::run(s, f, &[shard], run, lock)).await;
-        }
-        if is_implicit {
-            return write_and_commit(s, f, route, shard, run).await;
-        }
-        run_in_transaction(s, f, route, shard, run).await
-    };
-    done.await.transpose()
+        outcome.ok_or(NOT_FOUND)
+    }
 }
 
 fn locked_row<'s>(s: &'s Session, select: &str, run: Run<'_>) -> Option<&'s LockedRow> {

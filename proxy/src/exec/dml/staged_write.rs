@@ -20,6 +20,7 @@ use self::response::WriteResponse;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions, relay};
+use crate::exec::operator::{Attempt, Execute, Tree};
 use crate::exec::read::gather::connection::{GatherConn, copy_settings};
 use crate::exec::read::gather::final_query::run_request;
 use crate::exec::read::gather::source::run_steps;
@@ -31,7 +32,7 @@ use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
 use router::bind::staged_write::StageRoute;
@@ -42,44 +43,46 @@ use wire::reply::OkPacket;
 /// Savepoint around the changes inside a client's open transaction.
 const SAVEPOINT: &str = "__shardwright_stage";
 
-/// Runs a staged write and sends its response.
-pub(crate) async fn run(s: &mut Session, route: &StageRoute, run: Run<'_>) -> ExecResult {
-    leased::check_local_file(s, run)?;
-    let mut response =
-        run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, route, run).await).await;
-    if route.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
-        // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
-        let whole = route.with_whole_targets();
-        let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
-        response = Box::pin(again).await;
-    }
-    let response =
-        response.map_err(|error| error_mapping::refuse_if_ignored(&route.staged, error))?;
-    if let Some((mut gather, request)) = response.returning {
-        s.client.info.set_written(true);
-        let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
-        s.client.info.set_written(false);
-        let mut outcome = result.map_err(error_after_apply)?;
-        if response.ok.warnings > 0 {
-            outcome.conditions = response.diagnostics.into();
+impl Execute for StageRoute {
+    /// Runs a staged write and sends its response.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        leased::check_local_file(s, run)?;
+        let mut response =
+            run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, self, run).await).await;
+        if self.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
+            // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
+            let whole = self.with_whole_targets();
+            let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
+            response = Box::pin(again).await;
         }
-        outcome.insert_id = response.insert_id.or(outcome.insert_id);
-        outcome.bytes += response.bytes;
-        outcome.shards = route.gather.shards();
-        gather.close(&s.worker).await;
-        return Ok(outcome);
+        let response =
+            response.map_err(|error| error_mapping::refuse_if_ignored(&self.staged, error))?;
+        if let Some((mut gather, request)) = response.returning {
+            s.client.info.set_written(true);
+            let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
+            s.client.info.set_written(false);
+            let mut outcome = result.map_err(error_after_apply)?;
+            if response.ok.warnings > 0 {
+                outcome.conditions = response.diagnostics.into();
+            }
+            outcome.insert_id = response.insert_id.or(outcome.insert_id);
+            outcome.bytes += response.bytes;
+            outcome.shards = self.gather.shards();
+            gather.close(&s.worker).await;
+            return Ok(outcome);
+        }
+        let outcome = Outcome {
+            path: Path::MultiShard,
+            row_count: Some(response.ok.affected_rows as i64),
+            insert_id: response.insert_id,
+            conditions: response.diagnostics.into(),
+            bytes: response.bytes,
+            shards: self.gather.shards(),
+            ..Default::default()
+        };
+        s.put_ok(response.ok, run.more);
+        Ok(outcome)
     }
-    let outcome = Outcome {
-        path: Path::MultiShard,
-        row_count: Some(response.ok.affected_rows as i64),
-        insert_id: response.insert_id,
-        conditions: response.diagnostics.into(),
-        bytes: response.bytes,
-        shards: route.gather.shards(),
-        ..Default::default()
-    };
-    s.put_ok(response.ok, run.more);
-    Ok(outcome)
 }
 
 /// Reports a failure that came after the changes were applied. Any other error would make a client retry

@@ -5,12 +5,13 @@
 //! would, and then the reference rows on the first shard, where sessions queue. This only avoids deadlocks.
 
 use crate::exec::Run;
+use crate::exec::operator::{Attempt, Execute, Tree};
 use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::read::gather::source::{Sources, run_steps};
 use crate::exec::read::scatter;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::exec::transaction::cross_shard_write;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::bind::reference_locks::KeyLockRoute;
 use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
@@ -29,40 +30,42 @@ enum RowKeys {
 /// Row keys by shard and by the table's index in the route.
 type KeysByTable = BTreeMap<(ShardId, usize), RowKeys>;
 
-pub(crate) async fn run(s: &mut Session, route: &KeyLockRoute, run: Run<'_>) -> ExecResult {
-    let first = run.catalog.named_lock_shard();
-    let first = first.ok_or_else(router::plan::no_shards)?;
-    let keeps_locks = s.branches.in_transaction() || !s.client.settings.autocommit;
-    let mut locked = KeysByTable::new();
-    // A separate connection would block on the session's own table locks.
-    if keeps_locks && route.shards[..] != [first] && s.branches.locked().next().is_none() {
-        let mut expected = expected_rows(s, route, run).await?;
-        expected.retain(|_, rows| matches!(rows, RowKeys::Listed(_)));
-        let (references, own) = expected
-            .into_iter()
-            .partition(|((_, n), _)| route.tables[*n].is_reference);
-        lock(s, route, &own).await?;
-        locked = replicate_keys(&references, [first].into_iter());
-        lock(s, route, &locked).await?;
-    }
-    let before_end = async |s: &mut Session| {
-        // Release idle connections before waiting for others.
-        s.branches.release_idle();
-        let used = used_rows(s, route, run).await?;
-        let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
-        for (slot, held) in used.iter().chain(&locked) {
-            if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) =
-                (missing.get_mut(slot), held)
-            {
-                keys.retain(|key| !held.contains(key));
+impl Execute for KeyLockRoute {
+    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        let first = run.catalog.named_lock_shard();
+        let first = first.ok_or_else(router::plan::no_shards)?;
+        let keeps_locks = s.branches.in_transaction() || !s.client.settings.autocommit;
+        let mut locked = KeysByTable::new();
+        // A separate connection would block on the session's own table locks.
+        if keeps_locks && self.shards[..] != [first] && s.branches.locked().next().is_none() {
+            let mut expected = expected_rows(s, self, run).await?;
+            expected.retain(|_, rows| matches!(rows, RowKeys::Listed(_)));
+            let (references, own) = expected
+                .into_iter()
+                .partition(|((_, n), _)| self.tables[*n].is_reference);
+            lock(s, self, &own).await?;
+            locked = replicate_keys(&references, [first].into_iter());
+            lock(s, self, &locked).await?;
+        }
+        let before_end = async |s: &mut Session| {
+            // Release idle connections before waiting for others.
+            s.branches.release_idle();
+            let used = used_rows(s, self, run).await?;
+            let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
+            for (slot, held) in used.iter().chain(&locked) {
+                if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) =
+                    (missing.get_mut(slot), held)
+                {
+                    keys.retain(|key| !held.contains(key));
+                }
             }
-        }
-        if let [only] = route.shards[..] {
-            missing.retain(|(shard, _), _| *shard != only);
-        }
-        lock(s, route, &missing).await
-    };
-    scatter::run_with(s, &route.shards, run, before_end).await
+            if let [only] = self.shards[..] {
+                missing.retain(|(shard, _), _| *shard != only);
+            }
+            lock(s, self, &missing).await
+        };
+        Ok(scatter::run_with(s, &self.shards, run, before_end).await?)
+    }
 }
 
 /// Returns the union of the keys from all shards, once for each of `shards`.

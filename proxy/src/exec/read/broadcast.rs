@@ -5,51 +5,59 @@
 //! The tables are created in the hidden transaction of an autocommit read. A client's transaction cannot have
 //! them: it may be read-only or an XA branch.
 
+use super::gather;
 use super::gather::connection::{GatherConn, check_binlog_format};
 use super::gather::source::{Sources, run_steps};
 use super::gather::table_sink::TableSink;
-use super::operator::{Attempt, NoResult};
-use super::{gather, merge, partial_aggregate, scatter};
 use crate::exec::Run;
-use crate::exec::backend::leased;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
-use router::Operator;
 use router::bind::broadcast::BroadcastRoute;
-use router::bind::explain::kind_and_shards;
 use shard::{RowStream, ServerConn, ShardError};
 use std::cell::RefCell;
 
-/// Copies the small tables to the shards, and runs the statement there.
-pub(crate) async fn run(s: &mut Session, route: &BroadcastRoute, run: Run<'_>) -> Attempt {
-    let mut source = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
-    let gathered = gather::copy_rows(s, &mut source, &route.gather, run).await;
-    let bytes = gathered.map_err(|e| NoResult::from(e).unless_too_large())?;
-    let mut created = Vec::new();
-    let attempt = async {
-        create_tables(s, &source, route, &mut created).await?;
-        copy_tables(s, &mut source, route).await?;
-        run_statement(s, &mut source, route, run).await
-    };
-    let attempt = attempt.await;
-    if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
-        drop_tables(s, &created).await;
+impl Execute for BroadcastRoute {
+    /// Copies the small tables to the shards, and runs the statement there.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let mut source = GatherConn::open(s, self.gather.gather_shard, run.plan.flags).await?;
+        let gathered = gather::copy_rows(s, &mut source, &self.gather, run).await;
+        let bytes = gathered.map_err(|e| NoResult::from(e).unless_too_large())?;
+        let mut created = Vec::new();
+        let attempt = async {
+            create_tables(s, &source, self, &mut created).await?;
+            copy_tables(s, &mut source, self).await?;
+            // The alternatives share the copied tables, which another round of routing would copy again.
+            let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
+            for child in &self.then {
+                let gathered = Some(&mut source);
+                attempt = (tree.run_operator)(s, child, run, Tree { gathered, ..tree }).await;
+                if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
+                    break;
+                }
+            }
+            attempt
+        };
+        let attempt = attempt.await;
+        if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
+            drop_tables(s, &created).await;
+        }
+        s.branches.discard_broadcast();
+        if !matches!(attempt, Err(NoResult::Failed(_))) {
+            source.close(&s.worker).await;
+        }
+        let outcome = attempt?;
+        let mut shards: Vec<ShardId> = self.gather.shards();
+        shards.extend(self.shards.iter().copied());
+        shards.sort_unstable();
+        shards.dedup();
+        Ok(Outcome {
+            bytes: outcome.bytes + bytes * (1 + self.shards.len()),
+            shards: shards.into(),
+            ..outcome
+        })
     }
-    s.branches.discard_broadcast();
-    if !matches!(attempt, Err(NoResult::Failed(_))) {
-        source.close(&s.worker).await;
-    }
-    let outcome = attempt?;
-    let mut shards: Vec<ShardId> = route.gather.shards();
-    shards.extend(route.shards.iter().copied());
-    shards.sort_unstable();
-    shards.dedup();
-    Ok(Outcome {
-        bytes: outcome.bytes + bytes * (1 + route.shards.len()),
-        shards: shards.into(),
-        ..outcome
-    })
 }
 
 /// Creates the temporary tables on every shard, and records each in `created`.
@@ -130,35 +138,6 @@ async fn copy_rows(
         sink.copy_row(&rows).await?;
     }
     Ok((count, rows.bytes()))
-}
-
-/// Runs the first of the route's operators that does not decline.
-async fn run_statement(
-    s: &mut Session,
-    source: &mut GatherConn,
-    route: &BroadcastRoute,
-    run: Run<'_>,
-) -> Attempt {
-    let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
-    for operator in &route.then {
-        let profile = &s.client.statement.profile;
-        let profiled = profile.enter(kind_and_shards(operator).0, b"");
-        attempt = match operator {
-            Operator::One(shard) => Ok(leased::run(s, *shard, None, run).await?),
-            Operator::Scatter(shards) => Ok(scatter::run(s, shards, run).await?),
-            Operator::Merge(route) => Box::pin(merge::run(s, route, run)).await,
-            // Only the connection that gathered the small tables can describe a join with them.
-            Operator::Partial(route) => {
-                Box::pin(partial_aggregate::run_on(s, source, route, run)).await
-            }
-            _ => attempt,
-        };
-        super::operator::record(s, profiled, &attempt);
-        if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
-            break;
-        }
-    }
-    attempt
 }
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.

@@ -32,9 +32,10 @@ mod view_collation;
 use self::connection::GatherConn;
 use self::final_query::run_statement;
 use crate::exec::Run;
+use crate::exec::operator::{Attempt, Execute, Tree};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::multi_step::Steps;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, Session};
 use errors::SessionError;
 use router::bind::gather::GatherRoute;
 use std::time::Duration;
@@ -42,28 +43,30 @@ use std::time::Duration;
 /// Savepoint around a locking read inside a client's open transaction.
 const SAVEPOINT: &str = "__shardwright_gather";
 
-/// Gathers the rows, runs the statement on the temporary tables and relays its result.
-pub(crate) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
-    if run.plan.flags.named_locks {
-        return Box::pin(pinned_connection::with_named_locks(s, route, run)).await;
+impl Execute for GatherRoute {
+    /// Gathers the rows, runs the statement on the temporary tables and relays its result.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        if run.plan.flags.named_locks {
+            return Ok(Box::pin(pinned_connection::with_named_locks(s, self, run)).await?);
+        }
+        let mut gather = GatherConn::open(s, self.gather_shard, run.plan.flags).await?;
+        let mut work = async |s: &mut Session| copy_rows(s, &mut gather, self, run).await;
+        let bytes = if run.plan.flags.locking || self.locks_rows() {
+            // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
+            Box::pin(run_atomically(s, SAVEPOINT, work)).await?
+        } else {
+            work(s).await?
+        };
+        let mut outcome = run_statement(s, &mut gather, run).await?;
+        outcome.bytes = bytes;
+        outcome.shards = self.shards();
+        gather.close(&s.worker).await;
+        if !s.branches.in_transaction() {
+            // SET TRANSACTION applied to this statement only.
+            s.branches.next = None;
+        }
+        Ok(outcome)
     }
-    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
-    let mut work = async |s: &mut Session| copy_rows(s, &mut gather, route, run).await;
-    let bytes = if run.plan.flags.locking || route.locks_rows() {
-        // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
-        Box::pin(run_atomically(s, SAVEPOINT, work)).await?
-    } else {
-        work(s).await?
-    };
-    let mut outcome = run_statement(s, &mut gather, run).await?;
-    outcome.bytes = bytes;
-    outcome.shards = route.shards();
-    gather.close(&s.worker).await;
-    if !s.branches.in_transaction() {
-        // SET TRANSACTION applied to this statement only.
-        s.branches.next = None;
-    }
-    Ok(outcome)
 }
 
 /// Loads the temporary tables and returns the number of bytes copied.

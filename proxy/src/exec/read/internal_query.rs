@@ -1,11 +1,21 @@
 //! Internal queries that the proxy runs instead of, or ahead of, the client's statement.
 
-use crate::exec::{Run, plan};
+use crate::cached_plan::{CachedPlan, InputPlan};
+use crate::exec::{Run, complete_key, new_plan, plan};
 use crate::session::Session;
 use crate::session::prepared_statements::ClientStatement;
+use router::parse::statement_flags::StoredCalls;
 use router::{Plan, QueryPlan};
 use sql::Lexed;
+use std::rc::Rc;
 use wire::command::execute::ParamList;
+
+/// The maximum number of plans that a parent keeps. A key list needs one per power of two of its length.
+const INPUT_PLANS_MAX: usize = 32;
+/// The maximum size of the cache key of such a plan, which bounds the size of the plan.
+const KEY_BYTES_MAX: usize = 4 << 10;
+/// The free space that any such plan fits in.
+const ROOM_BYTES: usize = 32 * KEY_BYTES_MAX;
 
 /// Plans and runs a query that uses a subset of the client's parameters. The query reads no more than the
 /// client's statement, which has been admitted, and is planned against the same catalog.
@@ -19,7 +29,7 @@ pub(crate) async fn run<T>(
     lexed
         .read(text, s.client.settings.mode, s.worker.flavor.get())
         .ok()?;
-    let plan = plan(&s.worker, &s.client, run.catalog, text, &mut lexed);
+    let plan = input_plan(s, text, &mut lexed, run);
     let Plan::Query(f) = &plan.plan else {
         return None;
     };
@@ -48,4 +58,44 @@ pub(crate) async fn run<T>(
         ..run
     };
     Some(execute(s, f, inner).await)
+}
+
+/// Returns the plan that `parent` has for a query, making it on first use. Plans for which the parent has no
+/// room go to the plan cache, where they can be evicted.
+fn input_plan(s: &Session, text: &[u8], lexed: &mut Lexed, parent: Run<'_>) -> Rc<CachedPlan> {
+    let digest_bytes = lexed.key.len();
+    complete_key(&s.client, lexed);
+    let mut inputs = parent.plan.inputs.borrow_mut();
+    let mut same_key = inputs.iter().filter(|input| *input.key == *lexed.key);
+    let fits = |input: &&InputPlan| {
+        input
+            .plan
+            .ordinals
+            .key_suffix(text, &lexed.tokens)
+            .is_none()
+    };
+    if let Some(input) = same_key.find(fits) {
+        return input.plan.clone();
+    }
+    let budget = s.worker.input_plan_bytes.clone();
+    if inputs.len() == INPUT_PLANS_MAX
+        || digest_bytes > KEY_BYTES_MAX
+        || budget.available_permits() < ROOM_BYTES
+    {
+        lexed.key.truncate(digest_bytes);
+        return plan(&s.worker, &s.client, parent.catalog, text, lexed);
+    }
+    let calls = StoredCalls::Unknown;
+    let plan = new_plan(&s.worker, &s.client, parent.catalog, (text, lexed), calls);
+    let bytes = plan.bytes(lexed.tokens.len()) + lexed.key.len();
+    if plan.is_cacheable
+        && let Ok(permit) = budget.try_acquire_many_owned(bytes as u32)
+    {
+        inputs.push(InputPlan {
+            key: lexed.key[..].into(),
+            plan: plan.clone(),
+            _bytes: permit,
+        });
+    }
+    plan
 }

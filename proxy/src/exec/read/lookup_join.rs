@@ -5,8 +5,8 @@ mod joined_rows;
 mod lookup;
 
 use super::input::{InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS};
-use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::writer::SinkWriter;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, Outcome, Session};
@@ -22,44 +22,41 @@ const GROWTH: u64 = 8;
 const ROWS_MAX: u64 = 100_000;
 const NOT_NULL_FLAG: u16 = 1;
 
-/// Joins the inputs and sends the result.
-pub(crate) async fn run(
-    s: &mut Session,
-    route: &LookupJoinRoute,
-    run: Run<'_>,
-    run_query: RunQuery,
-) -> Attempt {
-    let pool = &s.worker.shared.pool;
-    let (driver_max, rows_max) = (
-        pool.gather_keys_max as u64,
-        ROWS_MAX.min(pool.gather_rows_max.get()),
-    );
-    let mut driver_rows = route.first_driver_rows(driver_max);
-    let mut inputs = Inputs::new(run, run_query);
-    let mut joined = loop {
-        let first = &route.inputs[0];
-        let driver: InputRows = inputs
-            .collect(s, first.role.name(), &first.query(&[], driver_rows))
-            .await?;
-        let has_all = (driver.len() as u64) < driver_rows;
-        if !has_all && route.wanted().is_none_or(|wanted| wanted > driver_max) {
-            return Err(TOO_MANY_ROWS);
-        }
-        let joined = join(s, &mut inputs, route, (driver, rows_max)).await?;
-        if has_all
-            || route
-                .wanted()
-                .is_some_and(|wanted| joined.len() as u64 >= wanted)
-        {
-            break joined;
-        }
-        if driver_rows > driver_max {
-            return Err(TOO_MANY_ROWS);
-        }
-        driver_rows = driver_rows.saturating_mul(GROWTH).min(driver_max + 1);
-    };
-    joined.sort(&route.sort)?;
-    Ok(inputs.finish(send(s, route, &joined, run).await?))
+impl Execute for LookupJoinRoute {
+    /// Joins the inputs and sends the result.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let pool = &s.worker.shared.pool;
+        let (driver_max, rows_max) = (
+            pool.gather_keys_max as u64,
+            ROWS_MAX.min(pool.gather_rows_max.get()),
+        );
+        let mut driver_rows = self.first_driver_rows(driver_max);
+        let mut inputs = Inputs::new(run, tree.run_query);
+        let mut joined = loop {
+            let first = &self.inputs[0];
+            let driver: InputRows = inputs
+                .collect(s, first.role.name(), &first.query(&[], driver_rows))
+                .await?;
+            let has_all = (driver.len() as u64) < driver_rows;
+            if !has_all && self.wanted().is_none_or(|wanted| wanted > driver_max) {
+                return Err(TOO_MANY_ROWS);
+            }
+            let joined = join(s, &mut inputs, self, (driver, rows_max)).await?;
+            if has_all
+                || self
+                    .wanted()
+                    .is_some_and(|wanted| joined.len() as u64 >= wanted)
+            {
+                break joined;
+            }
+            if driver_rows > driver_max {
+                return Err(TOO_MANY_ROWS);
+            }
+            driver_rows = driver_rows.saturating_mul(GROWTH).min(driver_max + 1);
+        };
+        joined.sort(&self.sort)?;
+        Ok(inputs.finish(send(s, self, &joined, run).await?))
+    }
 }
 
 /// Joins the driver's rows with all further inputs.

@@ -26,11 +26,11 @@ use self::limit_locking::LockPlan;
 use self::request::request;
 use self::shard_reads::{client_error, send};
 use self::stream_merge::{Abort, Merge, MergedRows};
-use super::operator::{Attempt, NoResult};
 use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::key_moves;
@@ -74,20 +74,22 @@ impl ServerConns for Branches {
     }
 }
 
-/// Runs the statement on each shard and merges the results.
-pub(crate) async fn run(s: &mut Session, route: &MergeRoute, run: Run<'_>) -> Attempt {
-    match merge(s, route, run).await? {
-        MergeOutcome::Done(outcome) => Ok(*outcome),
-        MergeOutcome::NoRows(shard) => {
-            key_moves::check(s)?;
-            Ok(leased::run(s, shard, None, run).await?)
+impl Execute for MergeRoute {
+    /// Runs the statement on each shard and merges the results.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        match merge(s, self, run).await? {
+            MergeOutcome::Done(outcome) => Ok(*outcome),
+            MergeOutcome::NoRows(shard) => {
+                key_moves::check(s)?;
+                Ok(leased::run(s, shard, None, run).await?)
+            }
+            MergeOutcome::Unsupported => Err(NoResult::Unsupported(
+                "the proxy cannot compare or add the values exactly",
+            )),
+            MergeOutcome::Declined => Err(NoResult::Declined(
+                "the values or the session need a server that sees all rows",
+            )),
         }
-        MergeOutcome::Unsupported => Err(NoResult::Unsupported(
-            "the proxy cannot compare or add the values exactly",
-        )),
-        MergeOutcome::Declined => Err(NoResult::Declined(
-            "the values or the session need a server that sees all rows",
-        )),
     }
 }
 

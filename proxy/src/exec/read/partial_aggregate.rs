@@ -6,9 +6,9 @@ use super::gather::connection::{GatherConn, copy_settings};
 use super::gather::result_metadata::describe_columns;
 use super::gather::temp_tables::with_gather_timeout;
 use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
-use super::operator::{Attempt, NoResult};
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::diagnostics::{self, Diagnostics};
@@ -31,15 +31,21 @@ const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
 
 const INEXACT: &str = "the aggregates cannot be combined exactly";
 
-/// Runs the statement with partial aggregation.
-pub(crate) async fn run(s: &mut Session, route: &PartialRoute, run: Run<'_>) -> Attempt {
-    check_session(s)?;
-    let mut gather = GatherConn::open(s, route.gather_shard, run.plan.flags).await?;
-    let attempt = run_on(s, &mut gather, route, run).await;
-    if !matches!(attempt, Err(NoResult::Failed(_))) {
-        gather.close(&s.worker).await;
+impl Execute for PartialRoute {
+    /// Runs the statement with partial aggregation.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        check_session(s)?;
+        // Only the connection that has the tables of a broadcast can describe a join with them.
+        if let Some(gather) = tree.gathered {
+            return run_on(s, gather, self, run).await;
+        }
+        let mut gather = GatherConn::open(s, self.gather_shard, run.plan.flags).await?;
+        let attempt = run_on(s, &mut gather, self, run).await;
+        if !matches!(attempt, Err(NoResult::Failed(_))) {
+            gather.close(&s.worker).await;
+        }
+        attempt
     }
-    attempt
 }
 
 fn check_session(s: &Session) -> Result<(), NoResult> {
@@ -53,14 +59,13 @@ fn check_session(s: &Session) -> Result<(), NoResult> {
     Ok(())
 }
 
-/// Like [`run`], with the temporary tables on a connection that the caller closes.
-pub(super) async fn run_on(
+/// Runs the statement with the temporary tables on a connection that the caller closes.
+async fn run_on(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Attempt {
-    check_session(s)?;
     let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
     let work = create_tables(s, gather, route, run);
     let columns = s.cancellable(work).await??;

@@ -4,51 +4,49 @@ mod constant;
 
 use super::input::{INEXACT_VALUE, InputKeys, InputRows, Inputs, TOO_MANY_ROWS, key_set};
 use super::internal_query;
-use super::operator::{Attempt, NoResult, RunQuery};
 use crate::exec::Run;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::session::Session;
 use router::bind::subquery::SubqueriesRoute;
 use sql::splice::Splices;
 
-/// Evaluates the subqueries, and runs the statement with their values.
-pub(crate) async fn run(
-    s: &mut Session,
-    route: &SubqueriesRoute,
-    run: Run<'_>,
-    run_query: RunQuery,
-) -> Attempt {
-    let (mut inputs, mut splices) = (Inputs::new(run, run_query), Splices::default());
-    let args = run.route_context(s).args;
-    for subquery in &route.aggregates {
-        let rows: InputRows = inputs.collect(s, "subquery", &subquery.input).await?;
-        let mut constants = Vec::new();
-        for (n, column) in rows.columns.iter().enumerate().filter(|_| rows.len() == 1) {
-            let value = rows
-                .text(0, n)?
-                .map(|v| String::from_utf8_lossy(&v).into_owned());
-            constants.push(constant::constant(subquery, column, value).ok_or(INEXACT_VALUE)?);
+impl Execute for SubqueriesRoute {
+    /// Evaluates the subqueries, and runs the statement with their values.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let (mut inputs, mut splices) = (Inputs::new(run, tree.run_query), Splices::default());
+        let args = run.route_context(s).args;
+        for subquery in &self.aggregates {
+            let rows: InputRows = inputs.collect(s, "subquery", &subquery.input).await?;
+            let mut constants = Vec::new();
+            for (n, column) in rows.columns.iter().enumerate().filter(|_| rows.len() == 1) {
+                let value = rows
+                    .text(0, n)?
+                    .map(|v| String::from_utf8_lossy(&v).into_owned());
+                constants.push(constant::constant(subquery, column, value).ok_or(INEXACT_VALUE)?);
+            }
+            subquery
+                .replace(&args, &constants, &mut splices)
+                .ok_or(INEXACT_VALUE)?;
         }
-        subquery
-            .replace(&args, &constants, &mut splices)
-            .ok_or(INEXACT_VALUE)?;
-    }
-    for subquery in &route.key_lists {
-        let (sql, rows_max) = subquery.input(s.worker.shared.pool.gather_keys_max);
-        let keys: InputKeys = inputs.collect(s, "subquery", &sql).await?;
-        if keys.values.len() + keys.nulls > rows_max {
-            return Err(TOO_MANY_ROWS);
+        for subquery in &self.key_lists {
+            let (sql, rows_max) = subquery.input(s.worker.shared.pool.gather_keys_max);
+            let keys: InputKeys = inputs.collect(s, "subquery", &sql).await?;
+            if keys.values.len() + keys.nulls > rows_max {
+                return Err(TOO_MANY_ROWS);
+            }
+            let set = key_set(s, subquery.kind, keys.values)?;
+            subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
         }
-        let set = key_set(s, subquery.kind, keys.values)?;
-        subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
+        let text = splices.apply(run.text);
+        let profiled = s.client.statement.profile.enter("statement", &text);
+        let execute =
+            async |s: &mut Session, f: &_, run: Run<'_>| (tree.run_query)(s, f, run).await;
+        let done = internal_query::run(s, (&text, &self.params), run, execute).await;
+        let outcome = done.ok_or(NoResult::Declined(
+            "the statement cannot be planned with the constants",
+        ))??;
+        let profile = &s.client.statement.profile;
+        profile.leave(profiled, &outcome.shards, outcome.output());
+        Ok(inputs.finish(outcome))
     }
-    let text = splices.apply(run.text);
-    let profiled = s.client.statement.profile.enter("statement", &text);
-    let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
-    let done = internal_query::run(s, (&text, &route.params), run, execute).await;
-    let outcome = done.ok_or(NoResult::Declined(
-        "the statement cannot be planned with the constants",
-    ))??;
-    let profile = &s.client.statement.profile;
-    profile.leave(profiled, &outcome.shards, outcome.output());
-    Ok(inputs.finish(outcome))
 }

@@ -5,9 +5,10 @@
 use super::inexact_account::held_privileges;
 use super::statement_variables::run_with_variables;
 use crate::exec::Run;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::Table;
 use router::Operator;
+use router::bind::node::Steps;
 use shard::ACTIVE_ROLE;
 use shard::account::{InternalRole, is_access_denied};
 
@@ -17,16 +18,10 @@ const VIEW_DENIED: [u16; 2] = [1356, 1449];
 /// Returns true if an operator sends more to the shards than the statement or parts of it.
 pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {
     let is_view = |name| run.catalog.tables.get(name).is_some_and(|t| t.is_view());
-    match operator {
-        Operator::One(_)
-        | Operator::Any
-        | Operator::Scatter(_)
-        | Operator::Merge(_)
-        | Operator::LookupJoin(_)
-        | Operator::Broadcast(_)
-        | Operator::Partial(_) => false,
-        Operator::Gather(_) | Operator::Subqueries(_) => run.plan.tables.iter().any(is_view),
-        _ => true,
+    match operator.properties().steps {
+        Steps::Statement => false,
+        Steps::ViewTables => run.plan.tables.iter().any(is_view),
+        Steps::Internal => true,
     }
 }
 
@@ -93,10 +88,10 @@ async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, 
 }
 
 /// Runs a statement with a role active on every connection that it uses.
-pub(crate) async fn run(
+pub(crate) async fn run<E: From<ExecError>>(
     s: &mut Session,
     role: String,
-    statement: impl AsyncFnOnce(&mut Session) -> ExecResult,
-) -> ExecResult {
+    statement: impl AsyncFnOnce(&mut Session) -> Result<Outcome, E>,
+) -> Result<Outcome, E> {
     run_with_variables(s, &[(ACTIVE_ROLE.to_string(), role)].into(), statement).await
 }

@@ -1,7 +1,7 @@
 //! Session variables that last for one statement, from SET STATEMENT and `SET_VAR` hints.
 
 use crate::session::setting_checks::check_supported;
-use crate::session::{ExecResult, Session};
+use crate::session::{ExecError, Outcome, Session};
 use crate::worker::text_caches::Assigned;
 
 /// Maximum number of texts whose values a worker caches.
@@ -17,11 +17,11 @@ pub(crate) fn cache_values(s: &Session, text: &[u8], assigned: &Assigned) {
 }
 
 /// Runs a statement with the variables set on the session, and so on every shard that it uses.
-pub(crate) async fn run_with_variables(
+pub(crate) async fn run_with_variables<E: From<ExecError>>(
     s: &mut Session,
     assigned: &Assigned,
-    statement: impl AsyncFnOnce(&mut Session) -> ExecResult,
-) -> ExecResult {
+    statement: impl AsyncFnOnce(&mut Session) -> Result<Outcome, E>,
+) -> Result<Outcome, E> {
     let before = s.client.settings.all.clone();
     let mut with = (*before).clone();
     assigned

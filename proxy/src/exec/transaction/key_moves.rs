@@ -8,15 +8,12 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::locks_gaps;
 use crate::session::key_move_watch::MoveWatch;
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::{ShardId, TableName};
+use catalog::TableName;
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
-use router::bind::gather::GatherRoute;
 use router::{Access, Operator, QueryPlan};
 use smallvec::SmallVec;
 use txn::key_moves::MoveStatus;
-
-type ReadShards = SmallVec<[ShardId; 8]>;
 
 /// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
 pub(crate) async fn begin(
@@ -36,7 +33,7 @@ pub(crate) async fn begin(
         return Ok(());
     }
     let (tables, names) = sharded_tables(run);
-    let shards = read_shards(operator);
+    let shards = operator.properties().read_shards();
     // A moving row was locked meanwhile, so it may be skipped; its lock prevents it from being taken twice.
     let may_skip = f.flags.skips_locked && f.access == Access::LockingRead && keeps_locks;
     if tables.is_empty() || shards.len() < 2 || may_skip && run.plan.tables.len() == 1 {
@@ -118,36 +115,4 @@ fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
         names.push(table.name.clone());
     }
     (bits, names)
-}
-
-/// Returns the shards on which the operator searches for rows of sharded tables.
-pub(super) fn read_shards(operator: &Operator) -> ReadShards {
-    let gather_sources = |route: &GatherRoute| {
-        let sources = route.tables.iter().flat_map(|t| t.shards.iter().copied());
-        let mut all: ReadShards = sources.collect();
-        all.sort_unstable();
-        all.dedup();
-        all
-    };
-    match operator {
-        Operator::Scatter(shards) | Operator::Write(shards) | Operator::Track(shards) => {
-            shards.clone()
-        }
-        Operator::LockByKeys(route) => route.shards.iter().copied().collect(),
-        Operator::Merge(route) => route.shards.iter().copied().collect(),
-        Operator::Partial(route) => route.shards.clone(),
-        Operator::Subqueries(route) => route.shards.clone(),
-        Operator::LookupJoin(route) => route.shards.clone(),
-        Operator::Broadcast(route) => {
-            let mut all = gather_sources(&route.gather);
-            all.extend(route.shards.iter().copied());
-            all
-        }
-        Operator::Lookup(both) => read_shards(&both.1),
-        Operator::Gather(route) => gather_sources(route),
-        Operator::Stage(route) => gather_sources(&route.gather),
-        Operator::One(_) | Operator::Any | Operator::Replicate(_) | Operator::LockAllShards(_) => {
-            ReadShards::new()
-        }
-    }
 }

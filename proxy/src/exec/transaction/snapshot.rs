@@ -1,7 +1,6 @@
 //! Consistent snapshots across shards: decides which reads get one, and begins their branches at a cut
 //! (docs/decisions/consistent-reads.md).
 
-use super::key_moves::read_shards;
 use crate::cached_plan::table_bits;
 use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_level;
@@ -9,13 +8,13 @@ use crate::session::branches::Branches;
 use crate::session::cancellation::cancellable;
 use crate::session::client_state::ConsistentRead;
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecError, Session};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::{ShardId, Table};
 use errors::TransactionError;
 use peers::call::TableBits;
 use router::parse::statement_flags::StoredCalls;
 use router::{Access, Operator, QueryPlan};
-use shard::{Begin, Isolation, NextTransaction};
+use shard::{Begin, Isolation, NextTransaction, TransactionEnd};
 use std::time::{Duration, Instant};
 use txn::TransactionMode;
 use txn::cut::{CutError, CutScope};
@@ -111,13 +110,11 @@ pub(crate) async fn open_for_read(
     if !is_wanted {
         return Ok(false);
     }
-    let mut shards = match f.access {
-        Access::Read => read_shards(operator).to_vec(),
+    let shards = match f.access {
+        Access::Read => operator.properties().read_shards().to_vec(),
         // A locking read needs the snapshot too, because its subqueries take no locks.
         _ => run.catalog.shard_ids(),
     };
-    shards.sort_unstable();
-    shards.dedup();
     if shards.len() < 2 {
         return Ok(false);
     }
@@ -133,12 +130,22 @@ pub(crate) async fn open_for_read(
 /// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
 /// the statement needs none.
 pub(crate) fn open_hidden(s: &mut Session, (f, operator): (&QueryPlan, &Operator)) -> bool {
+    s.branches.release_idle();
+    s.branches.begin_cross_shard_read(&s.client);
     // A read view would not show the uncommitted rows that the session has asked for.
     let is_needed = is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted;
     if is_needed {
         Unbegun::hidden(s, (f, operator)).install(&mut s.branches);
     }
     is_needed
+}
+
+/// Ends a hidden transaction. It changed nothing, and a COMMIT error could not follow the rows anyway.
+pub(crate) async fn close_hidden(s: &mut Session, outcome: Option<&Outcome>) {
+    if outcome.is_some_and(|outcome| outcome.error.is_none()) {
+        s.branches.release_readers(TransactionEnd::Rollback).await;
+    }
+    s.branches.rollback_all().await;
 }
 
 /// Returns true if the statement has, or would get, a hidden transaction that can create temporary tables.

@@ -1,24 +1,16 @@
 //! Explains DDL statements.
 
-use super::tables;
+use super::Explanation;
 use crate::plan::PlannedStatement;
 use crate::plan::ddl::DdlPlan;
-use catalog::Catalog;
 use sql::ddl::Ddl;
 
 /// Appends the EXPLAIN SHARD lines of a DDL statement.
-pub(super) fn explain_ddl(
-    plan: &DdlPlan,
-    planned: &PlannedStatement,
-    catalog: &Catalog,
-    out: &mut Vec<(String, String)>,
-) {
-    let mut put = |item: &str, value: String| out.push((item.to_string(), value));
-    put("kind", "ddl".to_string());
-    put("action", describe(&plan.ddl));
-    tables(catalog, &planned.tables, out);
+pub(super) fn explain_ddl(plan: &DdlPlan, planned: &PlannedStatement, out: &mut Explanation<'_>) {
+    out.put("kind", "ddl");
+    out.put("action", describe(&plan.ddl));
+    out.tables(&planned.tables);
     for step in &plan.steps {
-        let list = |names: Vec<String>| names.join(", ");
         let objects = step.objects.iter().map(|o| {
             if o.table.is_empty() {
                 format!("database {}", o.database)
@@ -26,13 +18,9 @@ pub(super) fn explain_ddl(
                 o.to_string()
             }
         });
-        let shards = step
-            .shards
-            .iter()
-            .map(|s| catalog.shard_name(*s).to_string());
-        out.push(("locks".to_string(), list(objects.collect())));
-        out.push(("shards".to_string(), list(shards.collect())));
-        out.push(("sql".to_string(), step.sql.clone()));
+        out.put("locks", Vec::from_iter(objects).join(", "));
+        out.put("shards", out.names(&step.shards));
+        out.put("sql", &step.sql);
     }
 }
 

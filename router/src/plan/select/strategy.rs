@@ -1,9 +1,9 @@
-//! The strategies for a cross-shard read, and the choice among them for one execution.
+//! The strategies for a cross-shard statement, and the choice among them for one execution.
 
 use catalog::TableId;
 
-/// A way to run a cross-shard read, in order of preference. Each may decline before it has sent a row, and
-/// the next one then runs.
+/// A way to run a cross-shard statement. Each may decline before it has sent or changed a row, and the next
+/// one then runs. Those up to the gather combine rows of several shards, and are in order of preference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strategy {
     /// The proxy merges sorted rows or groups.
@@ -20,11 +20,15 @@ pub enum Strategy {
     PartialAggregation,
     /// Rows are copied to one shard.
     Gather,
+    /// The shard of the rows is found by a unique key.
+    Lookup,
+    /// The shards run a write unchanged, between two reads of its rows' global keys.
+    TrackedWrite,
 }
 
 /// A set of strategies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Strategies(u8);
+pub struct Strategies(u16);
 
 impl Strategies {
     /// Every strategy that precedes the gather.

@@ -102,6 +102,7 @@ fuzz_target!(|data: &[u8]| {
                 args,
                 session: SessionFacts::default(),
             },
+            None,
         );
     });
 });

@@ -12,7 +12,7 @@ use super::pass::{self, PassOutcome};
 use super::probe;
 use super::temp_tables::Gathered;
 use crate::exec::Run;
-use crate::exec::read::operator::exceeds_gather_limit;
+use crate::exec::operator::exceeds_gather_limit;
 use crate::session::{ExecError, Session};
 use router::bind::gather::GatherRoute;
 use router::bind::gather::estimate::LockScope;

@@ -22,8 +22,7 @@ pub(super) async fn lock(
         return Ok(None);
     }
     let lock = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
-        let Ok(Operator::Merge(route)) = f.route(&run.route_context(s)).map(Operator::unresolved)
-        else {
+        let Ok(Operator::Merge(route)) = f.route_without_rows(&run.route_context(s)) else {
             return Ok(None);
         };
         merge::lock_first_rows(s, &route, read.may_tie, run).await

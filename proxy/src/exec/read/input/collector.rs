@@ -1,6 +1,6 @@
 //! The row sink of an input: collects a bounded result in memory.
 
-use crate::exec::read::operator::NoResult;
+use crate::exec::operator::NoResult;
 use crate::exec::sink::RowSink;
 use crate::session::Session;
 use crate::session::client_io::ClientIo;

@@ -1,7 +1,7 @@
 //! The rows of a lookup join, as references to the rows of its inputs.
 
+use crate::exec::operator::NoResult;
 use crate::exec::read::input::{INEXACT_VALUE, InputRows};
-use crate::exec::read::operator::NoResult;
 use catalog::temporal::DateTime;
 use router::analyze::semi_join::JoinKeyType;
 use router::plan::select::lookup_join::{InputColumn, InputRole, JoinSortKey, LookupKey};

@@ -1,10 +1,10 @@
 //! Looks up the rows of one input of a lookup join, in batches of keys.
 
 use super::joined_rows::Key;
+use crate::exec::operator::NoResult;
 use crate::exec::read::input::{
     INEXACT_VALUE, InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS, key_set,
 };
-use crate::exec::read::operator::NoResult;
 use crate::session::Session;
 use router::bind::filter::FilterText;
 use router::bind::key_set::KeySet;

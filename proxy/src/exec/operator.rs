@@ -1,12 +1,37 @@
-//! The interface of read operators: each either produces its whole result, or gives up before it has sent a
-//! row, so that the next strategy can run.
+//! The interface of operators: each either produces its whole result, or gives up before it has sent or
+//! changed a row, so that the next strategy can run.
 
 use crate::exec::Run;
-use crate::session::read_planning::Profiled;
+use crate::exec::read::gather::connection::GatherConn;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{Cause, ReadError};
-use router::QueryPlan;
-use std::pin::Pin;
+use futures_util::future::LocalBoxFuture;
+use router::{Operator, QueryPlan};
+
+/// An operator that the proxy can run.
+pub(crate) trait Execute {
+    /// Runs the operator, which writes its rows to `run.sink`.
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt;
+}
+
+/// An operator's access to the rest of its tree. Dispatch depends on every operator, so operators get its
+/// functions as values.
+pub(crate) struct Tree<'a> {
+    /// The plan that the operator was bound from.
+    pub plan: &'a QueryPlan,
+    /// The connection on which the parent has gathered tables.
+    pub(super) gathered: Option<&'a mut GatherConn>,
+    pub run_query: RunQuery,
+    pub run_operator: RunOperator,
+}
+
+/// Binds and runs the plan of an input, with its fallbacks.
+pub(crate) type RunQuery =
+    for<'a> fn(&'a mut Session, &'a QueryPlan, Run<'a>) -> LocalBoxFuture<'a, ExecResult>;
+
+/// Runs and profiles a child that is already bound.
+type RunOperator =
+    for<'a> fn(&'a mut Session, &'a Operator, Run<'a>, Tree<'a>) -> LocalBoxFuture<'a, Attempt>;
 
 /// The result of running an operator.
 pub(crate) type Attempt = Result<Outcome, NoResult>;
@@ -44,23 +69,3 @@ impl NoResult {
 pub(crate) fn exceeds_gather_limit(error: &ExecError) -> bool {
     matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Read(ReadError::GatherLimit { .. })))
 }
-
-/// Adds the end of an operator to the session's profile.
-pub(crate) fn record(s: &Session, operator: Profiled, attempt: &Attempt) {
-    let profile = &s.client.statement.profile;
-    match attempt {
-        Ok(outcome) => profile.leave(operator, &outcome.shards, outcome.output()),
-        Err(NoResult::Declined(why) | NoResult::Unsupported(why)) => {
-            profile.leave_declined(operator, why)
-        }
-        Err(NoResult::Failed(_)) => profile.leave_declined(operator, "it failed"),
-    }
-}
-
-/// Routes and runs any query plan. Operators are given this function to run the statements that they are
-/// composed of.
-pub(crate) type RunQuery = for<'a> fn(
-    &'a mut Session,
-    &'a QueryPlan,
-    Run<'a>,
-) -> Pin<Box<dyn Future<Output = ExecResult> + 'a>>;

@@ -1,0 +1,238 @@
+//! The attempts to run one statement across shards: what they hold, and what each rules out for the next.
+
+use super::operators::run_operator;
+use super::plan_choice::{choose, context};
+use super::replica_read;
+use crate::exec::Run;
+use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
+use crate::exec::session_state::internal_role;
+use crate::exec::transaction::{key_moves, snapshot};
+use crate::session::{ExecError, ExecResult, Session};
+use errors::{AvailabilityError, Cause, ReadError};
+use router::plan::select::strategy::{PlanChoice, Strategy};
+use router::{Access, Operator, QueryPlan};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+use tokio::sync::OwnedSemaphorePermit;
+
+/// A statement that has copied this many bytes no longer relies on its cached estimates.
+const UNDERESTIMATED_BYTES: usize = 256 << 10;
+
+/// The permission to fill temporary tables, if a statement had to ask for it.
+type Slot = Option<OwnedSemaphorePermit>;
+
+/// What protects a statement from concurrent commits. The first attempt that needs it sets it up for all.
+#[derive(PartialEq)]
+enum Protection {
+    None,
+    KeyMoveWatch,
+    /// The watch, and a consistent snapshot in a hidden transaction.
+    Snapshot,
+}
+
+/// The state that passes from one attempt to the next. [`Self::finish`] must follow the last.
+pub(super) struct Attempts {
+    pub choice: PlanChoice,
+    /// The strategy of the running attempt.
+    strategy: Option<Strategy>,
+    /// The estimates are from an earlier execution, which may have had other values.
+    has_old_estimates: bool,
+    /// Why a gather is forbidden; the statement's error unless another operator remains.
+    pub gather_error: Option<ExecError>,
+    slot: Slot,
+    protection: Protection,
+    run_query: RunQuery,
+}
+
+impl Attempts {
+    pub(super) fn new(run: Run<'_>, run_query: RunQuery) -> Box<Self> {
+        Box::new(Self {
+            choice: PlanChoice::default(),
+            strategy: None,
+            has_old_estimates: !run.plan.estimates.is_empty(),
+            gather_error: None,
+            slot: None,
+            protection: Protection::None,
+            run_query,
+        })
+    }
+
+    /// Makes one attempt. Returns `None` if the statement must be routed again.
+    pub(super) async fn make(
+        &mut self,
+        s: &mut Session,
+        f: &QueryPlan,
+        operator: Operator,
+        run: Run<'_>,
+    ) -> Option<ExecResult> {
+        if let (Some(error), Operator::Gather(_)) = (self.gather_error.take(), &operator) {
+            return Some(Err(error));
+        }
+        let attempt = async {
+            if internal_role::has_internal_steps(&operator, run)
+                && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
+            {
+                let statement = async |s: &mut Session| self.execute(s, f, operator, run).await;
+                return internal_role::run(s, role, statement).await;
+            }
+            self.execute(s, f, operator, run).await
+        };
+        let attempt = attempt.await;
+        s.client.statement.choice = self.choice;
+        match attempt {
+            Ok(outcome) => Some(Ok(outcome)),
+            Err(why) => self.rule_out(why, f, run).err().map(Err),
+        }
+    }
+
+    /// Runs `operator`, or the one that the session and the estimates prefer to it.
+    async fn execute(
+        &mut self,
+        s: &mut Session,
+        f: &QueryPlan,
+        mut operator: Operator,
+        run: Run<'_>,
+    ) -> Attempt {
+        if s.worker.may_fail_over()
+            && s.client.statement.cross_shard_use.is_none()
+            && !replica_read::avoids_primaries(s, &operator)
+        {
+            Box::pin(s.branches.admit_cross_shard(&s.worker, &mut s.client)).await;
+        }
+        let tree = Tree {
+            plan: f,
+            gathered: None,
+            run_query: self.run_query,
+            run_operator,
+        };
+        self.strategy = operator.properties().strategy;
+        if self.strategy == Some(Strategy::Lookup) {
+            // Only one shard runs the statement.
+            return run_operator(s, &operator, run, tree).await;
+        }
+        if self.strategy.is_some() {
+            let choice = choose(s, f, self.choice, run).await?;
+            if choice != self.choice {
+                self.choice = choice;
+                operator = f.route(&context(s, run, choice))?;
+                self.strategy = operator.properties().strategy;
+            }
+        }
+        if self.slot.is_none() {
+            self.slot = gather_slot(s, &operator).await?;
+        }
+        if self.protection == Protection::None {
+            self.protection = if snapshot::open_for_read(s, (f, &operator), run).await? {
+                Protection::Snapshot
+            } else {
+                Protection::KeyMoveWatch
+            };
+            key_moves::begin(s, (f, &operator), run).await?;
+        }
+        // The proxy's own time must not be attributed to a shard. It includes that of the inputs.
+        let merged = s.client.statement.merged;
+        let (attempt, busy) = timed(run_operator(s, &operator, run, tree)).await;
+        s.client.statement.merged = merged + busy;
+        attempt
+    }
+
+    /// Rules out the strategy or the estimates of an attempt, or returns the statement's error. Each can be
+    /// ruled out only once, which bounds the attempts.
+    fn rule_out(&mut self, why: NoResult, f: &QueryPlan, run: Run<'_>) -> Result<(), ExecError> {
+        let strategy = self.strategy.take().filter(|own| self.choice.allows(*own));
+        match (why, strategy) {
+            (NoResult::Declined(_), Some(strategy)) => self.choice.declined.insert(strategy),
+            (NoResult::Unsupported(_), Some(strategy)) => {
+                self.choice.declined.insert(strategy);
+                let mut unsupported = run.plan.unsupported.get();
+                unsupported.insert(strategy);
+                run.plan.unsupported.set(unsupported);
+            }
+            (NoResult::Failed(error), _) if exceeds_gather_limit(&error) => {
+                run.plan.estimates.clear();
+                if !std::mem::take(&mut self.has_old_estimates) || f.access != Access::Read {
+                    return Err(with_join_advice(f, error));
+                }
+            }
+            // Some locking reads gather only to lock fewer rows. Nothing has been read at this point.
+            (NoResult::Failed(error), Some(Strategy::Gather)) if is_gather_forbidden(&error) => {
+                self.choice.declined.insert(Strategy::Gather);
+                self.gather_error = Some(error);
+            }
+            (NoResult::Failed(error), _) => return Err(error),
+            (_, None) => {
+                let what = "the only plan was declined";
+                return Err(AvailabilityError::UnexpectedState { what }.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Releases what the attempts hold.
+    pub(super) async fn finish(self, s: &mut Session, done: &ExecResult, run: Run<'_>) {
+        if self.protection != Protection::None {
+            key_moves::end(s, done).await;
+        }
+        let outcome = done.as_ref().ok();
+        if self.protection == Protection::Snapshot {
+            snapshot::close_hidden(s, outcome).await;
+        }
+        if outcome.is_some_and(|outcome| outcome.bytes > UNDERESTIMATED_BYTES) {
+            run.plan.estimates.clear();
+        }
+    }
+}
+
+/// Waits for a gather slot if `operator` needs one. A session that holds connections does not wait: the
+/// statements that have the slots may be waiting for its locks.
+async fn gather_slot(s: &Session, operator: &Operator) -> Result<Slot, ExecError> {
+    let holds_nothing = s.branches.iter().next().is_none();
+    let Some(shard) = operator.properties().gather_shard.filter(|_| holds_nothing) else {
+        return Ok(None);
+    };
+    let pool = s.worker.pool(shard)?;
+    let waiting = s.worker.gather_slots.take(&pool);
+    Ok(Some(s.cancellable(waiting).await??))
+}
+
+fn is_gather_forbidden(error: &ExecError) -> bool {
+    let ExecError::Error(e) = error else {
+        return false;
+    };
+    matches!(e.cause(), Cause::Read(ReadError::GatherBinlogFormat { .. }))
+}
+
+/// For a join that is too large for every plan, names its tables and a sharding key that co-locates them.
+fn with_join_advice(f: &QueryPlan, error: ExecError) -> ExecError {
+    let advice = f
+        .cross_shard
+        .as_ref()
+        .and_then(|c| c.read.join_advice.as_ref());
+    if let (ExecError::Error(e), Some((tables, change))) = (&error, advice)
+        && let &Cause::Read(ReadError::GatherLimit { max, what, setting }) = e.cause()
+    {
+        let (tables, change) = (tables.clone(), change.clone());
+        return ReadError::JoinTooLarge {
+            tables,
+            max,
+            what,
+            setting,
+            change,
+        }
+        .into();
+    }
+    error
+}
+
+/// Runs `work` and measures the time spent polling it, which excludes waits.
+async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
+    let (mut work, mut busy) = (pin!(work), Duration::ZERO);
+    let done = poll_fn(|cx| {
+        let began = Instant::now();
+        let polled = work.as_mut().poll(cx);
+        busy += began.elapsed();
+        polled
+    });
+    (done.await, busy)
+}

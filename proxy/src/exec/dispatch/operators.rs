@@ -1,0 +1,72 @@
+//! Runs any operator, as the root of a tree or as a child.
+
+use crate::exec::backend::leased;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
+use crate::exec::read::validate;
+use crate::exec::transaction::snapshot;
+use crate::exec::{Run, any_shard};
+use crate::session::Session;
+use catalog::ShardId;
+use futures_util::future::LocalBoxFuture;
+use router::Operator;
+
+/// Runs an operator, and adds it to the session's profile.
+pub(super) fn run_operator<'a>(
+    s: &'a mut Session,
+    operator: &'a Operator,
+    run: Run<'a>,
+    tree: Tree<'a>,
+) -> LocalBoxFuture<'a, Attempt> {
+    Box::pin(async move {
+        let properties = operator.properties();
+        if properties.needs_validation {
+            Box::pin(validate::check(s, properties.shards, 0, run)).await?;
+        }
+        let profiled = s.client.statement.profile.enter(properties.name, b"");
+        let is_hidden =
+            properties.needs_read_views && snapshot::open_hidden(s, (tree.plan, operator));
+        let attempt = execute(s, operator, run, tree).await;
+        if is_hidden {
+            snapshot::close_hidden(s, attempt.as_ref().ok()).await;
+        }
+        let profile = &s.client.statement.profile;
+        match &attempt {
+            Ok(outcome) => profile.leave(profiled, &outcome.shards, outcome.output()),
+            Err(NoResult::Declined(why) | NoResult::Unsupported(why)) => {
+                profile.leave_declined(profiled, why)
+            }
+            Err(NoResult::Failed(_)) => profile.leave_declined(profiled, "it failed"),
+        }
+        attempt
+    })
+}
+
+fn execute<'a>(
+    s: &'a mut Session,
+    operator: &'a Operator,
+    run: Run<'a>,
+    tree: Tree<'a>,
+) -> LocalBoxFuture<'a, Attempt> {
+    match operator {
+        Operator::One(shard) => Box::pin(shard.execute(s, run, tree)),
+        Operator::Any => {
+            Box::pin(async move { any_shard(s, run.catalog).execute(s, run, tree).await })
+        }
+        Operator::Scatter(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::LockByKeys(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Merge(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Partial(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Subqueries(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::LookupJoin(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Broadcast(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Lookup(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Gather(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::Stage(route) => Box::pin(route.execute(s, run, tree)),
+    }
+}
+
+impl Execute for ShardId {
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        Ok(leased::run(s, *self, tree.plan.pin, run).await?)
+    }
+}

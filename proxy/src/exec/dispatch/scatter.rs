@@ -1,0 +1,34 @@
+//! The operator that sends a statement unchanged to several shards.
+
+use crate::exec::Run;
+use crate::exec::backend::leased;
+use crate::exec::dml::global_keys::update_delete;
+use crate::exec::lock::reference_tables;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
+use crate::exec::read::scatter;
+use crate::exec::transaction::cross_shard_write::{self, Write};
+use crate::session::Session;
+use router::bind::scatter::{Effect, ScatterRoute};
+
+impl Execute for ScatterRoute {
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let shards = &self.shards;
+        match self.effect {
+            Effect::Read => Ok(scatter::run(s, shards, run).await?),
+            Effect::Lock => Ok(reference_tables::run(s, shards, run).await?),
+            Effect::TrackedWrite => {
+                let tracked = update_delete::run(s, tree.plan, shards, run, async |_| Ok(true));
+                let outcome = Box::pin(tracked).await?;
+                outcome.ok_or(NoResult::Declined("the key changes cannot be tracked"))
+            }
+            Effect::Write | Effect::Replicate => {
+                let is_same = self.effect == Effect::Replicate;
+                let write = Write::same(shards, leased::request(s, run), is_same, tree.plan.flags);
+                let (mut outcome, _) = cross_shard_write::run(s, write, run.more).await?;
+                // A shard's local insert id is not the statement's.
+                outcome.insert_id = outcome.insert_id.filter(|_| is_same);
+                Ok(outcome)
+            }
+        }
+    }
+}
