@@ -26,3 +26,4 @@ pub mod schema_tables;
 mod shard_pruning;
 pub mod staged_write;
 pub mod subquery;
+pub mod write_by_key;

@@ -25,16 +25,16 @@ CREATE TABLE chain (k INT NOT NULL, id INT NOT NULL, next INT, PRIMARY KEY (k, i
 INSERT INTO chain VALUES (1, 2, NULL), (1, 1, 2), (2, 2, NULL), (2, 1, 2), (3, 2, NULL), (3, 1, 2)
 error 1451: DELETE FROM chain ORDER BY id DESC LIMIT 100
 SELECT * FROM chain ORDER BY k, id
--- Rows deleted by a cascade count toward neither affected rows nor LIMIT
+-- Rows deleted by a cascade do not count as affected. With LIMIT, a server would go on to other rows
 CREATE TABLE falls (k INT NOT NULL, id INT NOT NULL, up INT, PRIMARY KEY (k, id), FOREIGN KEY (k, up) REFERENCES falls (k, id) ON DELETE CASCADE) COMMENT 'shard by hash(k)'
 INSERT INTO falls SELECT a.seq, b.seq, NULLIF(b.seq - 1, 0) FROM seq_1_to_20 a, seq_1_to_3 b ORDER BY 1, 2
-refused on mysql, compensating: DELETE FROM falls WHERE k > 2 ORDER BY k, id LIMIT 5
+refused: DELETE FROM falls WHERE k > 2 ORDER BY k, id LIMIT 5
 SELECT * FROM falls ORDER BY k, id
 DELETE FROM falls ORDER BY k DESC, id DESC LIMIT 4
 BEGIN
-refused on mysql, compensating: DELETE FROM falls WHERE k > 16 ORDER BY id LIMIT 100
+refused: DELETE FROM falls WHERE k > 16 ORDER BY id LIMIT 100
 SELECT * FROM falls ORDER BY k, id
 ROLLBACK
 refused on compensating: DELETE FROM falls WHERE k > (SELECT MAX(k) + 10 FROM tree) ORDER BY id
-refused on mysql, compensating: DELETE FROM falls WHERE k > 2 ORDER BY k DESC, id LIMIT 2
+refused: DELETE FROM falls WHERE k > 2 ORDER BY k DESC, id LIMIT 2
 SELECT * FROM falls ORDER BY k, id

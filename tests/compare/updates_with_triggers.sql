@@ -1,4 +1,4 @@
--- Staged UPDATE of tables with triggers.
+-- Cross-shard UPDATE of tables with triggers.
 -- mark: skipped on postgres
 -- reads: cross-shard
 CREATE TABLE t (k INT NOT NULL, id INT NOT NULL, v INT NOT NULL, name VARCHAR(9), runs INT NOT NULL DEFAULT 0, at TIMESTAMP NULL, touched TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP, twice INT AS (v * 2) VIRTUAL, PRIMARY KEY (k, id), UNIQUE KEY (k, name)) COMMENT 'shard by hash(k)'
@@ -22,10 +22,12 @@ UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
 -- ORDER BY an expression
 UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
 -- Each row is updated once, however many rows it joins with
-UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
+UPDATE t JOIN o ON o.g = t.k SET t.v = t.v + 10
+refused: UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
 UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
 UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
-UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
+UPDATE t SET v = 102, k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
+refused: UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
 -- Other keys are updated in place
 UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
 error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
@@ -51,9 +53,9 @@ SET sql_select_limit = DEFAULT
 SET sql_mode = ''
 UPDATE t SET name = CONCAT(id, 'far too long a name') ORDER BY k, id LIMIT 2
 SHOW WARNINGS
-refused: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
+UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 SET sql_mode = DEFAULT
-refused: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
+UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 refused: UPDATE t SET k = k + 10 WHERE id = 1
 refused: UPDATE IGNORE t SET v = 1 ORDER BY k, id LIMIT 2
 refused: UPDATE t JOIN o ON o.g = t.k SET t.v = 1, o.w = 1
@@ -63,9 +65,17 @@ SELECT * FROM t ORDER BY k, id
 SELECT * FROM log ORDER BY k, n
 -- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
-UPDATE s JOIN o ON o.id = s.id SET y = g
+UPDATE s JOIN o ON o.id = s.id SET y = y + 1
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
 UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY id
+-- Without gap locks, the rows of a reference table are found once for all shards
+CREATE TABLE r (id INT NOT NULL PRIMARY KEY, y INT, was INT) COMMENT 'shard by reference'
+INSERT INTO r VALUES (1, 1, NULL), (2, 2, NULL), (3, 3, NULL)
+CREATE TRIGGER remembers BEFORE UPDATE ON r FOR EACH ROW SET NEW.was = OLD.y
+SET TRANSACTION ISOLATION LEVEL READ COMMITTED
+UPDATE r SET y = y + 1 WHERE y > 1
+UPDATE r JOIN o ON o.g = r.id SET y = y * 2 WHERE o.id < 3
+SELECT o.id, r.* FROM o, r ORDER BY 1, 2
 SET timestamp = DEFAULT

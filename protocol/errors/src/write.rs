@@ -10,9 +10,10 @@ area! {
          modify every row, add WHERE TRUE";
 
     /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
-    /// changes are applied to the shards. Triggers would see different changes than on a single server if the
-    /// statement updates the sharding key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
-    /// trigger to correct a row that the temporary table rejects.
+    /// changes are applied to the shards. That is impossible for an UPDATE, which is staged if it takes
+    /// values from another table, changes the sharding key or several tables, or reads a view or a derived
+    /// table, for example. Other statements must not use IGNORE or RETURNING, or rely on a BEFORE trigger to
+    /// correct a row that the temporary table rejects.
     StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This cross-shard write is not supported because {table} has triggers; modify the rows by their keys";
 
@@ -43,8 +44,7 @@ area! {
     /// and counted. The statement was rolled back.
     StagedOrder { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Foreign keys make this cross-shard DELETE depend on the order of the rows of {table}; order by \
-         plain columns only, without RETURNING and without combining a subquery with LIMIT, or delete the \
-         rows of one sharding key value at a time";
+         plain columns only, without RETURNING or LIMIT, or delete the rows of one sharding key value at a time";
 
     /// A staged write applies a key change by deleting and reinserting the row, which would trigger the
     /// foreign key's checks and actions.

@@ -63,6 +63,7 @@ impl LookupJoin {
             items: input.items.render(args),
             source: input.source.render(args),
             order: input.order.render(args),
+            lock: input.lock,
         };
         Some(LookupJoinRoute {
             shards: shards.into(),
@@ -143,7 +144,7 @@ impl JoinInput<FilterText> {
         sql.push(&self.source);
         sql.push_str(&conditions);
         sql.push(&self.order);
-        sql.push_str(&format!(" LIMIT {limit}"));
+        sql.push_str(&format!(" LIMIT {limit}{}", self.lock));
         sql
     }
 }

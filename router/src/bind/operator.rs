@@ -11,6 +11,7 @@ use crate::bind::reference_locks::KeyLockRoute;
 use crate::bind::scatter::{AnyShard, Effect, ScatterRoute};
 use crate::bind::staged_write::StageRoute;
 use crate::bind::subquery::SubqueriesRoute;
+use crate::bind::write_by_key::WriteByKeyRoute;
 use crate::plan::Shards;
 use catalog::ShardId;
 
@@ -39,6 +40,8 @@ pub enum Operator {
     Lookup(Box<LookupRoute>),
     /// Rows are copied into temporary tables on one shard, where the statement runs.
     Gather(Box<GatherRoute>),
+    /// An input finds and locks the rows of an UPDATE or DELETE, and their shards write them by primary key.
+    WriteByKey(Box<WriteByKeyRoute>),
     /// A staged write: the statement runs on temporary tables, and its changes are then applied to the
     /// shards.
     Stage(Box<StageRoute>),
@@ -59,6 +62,7 @@ impl Operator {
             Self::Broadcast(route) => &**route,
             Self::Lookup(route) => &**route,
             Self::Gather(route) => &**route,
+            Self::WriteByKey(route) => &**route,
             Self::Stage(route) => &**route,
         }
     }

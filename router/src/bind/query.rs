@@ -37,6 +37,9 @@ impl QueryPlan {
         for strategy in [Strategy::Lookup, Strategy::LookupJoin, Strategy::Subqueries] {
             cx.session.choice.declined.insert(strategy);
         }
+        if self.can_gather() {
+            cx.session.choice.declined.insert(Strategy::WriteByKey);
+        }
         self.route(&cx)
     }
 
@@ -178,13 +181,20 @@ impl QueryPlan {
         self.gather_operator(cx, &[], obstacle)
     }
 
-    /// Builds the gather or staged write operator, or the refusal.
+    /// Builds the write by key, or else the gather or staged write, or the refusal.
     fn gather_operator(
         &self,
         cx: &RouteContext<'_>,
         shards: &[ShardId],
         obstacle: Option<Obstacle>,
     ) -> Result<Operator, Refusal> {
+        let by_key = self
+            .cross_shard
+            .as_ref()
+            .and_then(|plan| plan.by_key.as_ref()?.route(cx));
+        if let Some(route) = by_key {
+            return Ok(Operator::WriteByKey(Box::new(route)));
+        }
         let staged = self.cross_shard.as_ref().and_then(|t| t.staged.as_ref());
         match self.cross_shard.as_ref().map(|t| &t.gather) {
             Some(Ok(_)) if cx.session.cursor && staged.is_none() => Err(ReadError::Cursor.into()),

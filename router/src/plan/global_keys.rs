@@ -110,24 +110,41 @@ impl GlobalKeys {
         catalog: &Catalog,
         table: &Arc<Table>,
     ) -> Result<Option<Arc<Self>>, Refusal> {
-        let Some(sharding) = table.sharding() else {
+        let Some(mut all) = table.sharding().and_then(|_| Self::without_keys(table)) else {
             return Ok(None);
         };
+        for key in &table.definition.unique_keys {
+            all.add_key(catalog, key)?;
+        }
+        all.keys.sort_by_key(|key| key.name != "PRIMARY");
+        Ok(Some(Arc::new(all)))
+    }
+
+    /// Tracks only the sharding key; `None` if the definition has no column types.
+    fn without_keys(table: &Arc<Table>) -> Option<Self> {
         let mut all = Self {
             table: table.clone(),
             columns: Vec::new(),
             keys: Vec::new(),
             has_untracked_key: false,
         };
-        if all.track(sharding.key.iter().map(|k| &*k.name)).is_none() {
-            // The definition has no column types.
-            return Ok(None);
-        }
-        for key in &table.definition.unique_keys {
-            all.add_key(catalog, key)?;
-        }
-        all.keys.sort_by_key(|key| key.name != "PRIMARY");
-        Ok(Some(Arc::new(all)))
+        let key = table.sharding().into_iter().flat_map(|s| &s.key);
+        all.track(key.map(|k| &*k.name))?;
+        Some(all)
+    }
+
+    /// Tracks what locates a row of any table, its sharding key and primary key, and enforces nothing.
+    pub(crate) fn locator(table: &Arc<Table>) -> Option<Self> {
+        let mut all = Self::without_keys(table)?;
+        let mut keys = table.definition.unique_keys.iter();
+        let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
+        let columns = all.track(primary.columns.iter().map(String::as_str))?;
+        all.keys.push(TrackedKey {
+            name: primary.name.clone(),
+            columns,
+            enforcement: KeyEnforcement::None,
+        });
+        Some(all)
     }
 
     fn add_key(&mut self, catalog: &Catalog, key: &UniqueKey) -> Result<(), Refusal> {

@@ -7,6 +7,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::staged_write::{KeyTracking, StagedWrite, TrackedChange};
+use crate::plan::dml::write_by_key::WriteByKey;
 use crate::plan::locking::reference_locks::DirectLockPlan;
 use crate::plan::routing::impossible_where::ImpossibleCondition;
 use crate::plan::routing::lookup::RowLookup;
@@ -113,6 +114,8 @@ pub struct CrossShardPlan {
     pub read: ReadPlan,
     /// How changes to the temporary tables are applied to the shards; `None` for a read.
     pub staged: Option<StagedWrite>,
+    /// The plan that precedes the staged write of an UPDATE or DELETE.
+    pub(crate) by_key: Option<WriteByKey>,
     /// Set if the statement may change a global key.
     pub tracking: Option<KeyTracking>,
     /// How a FOR UPDATE on reference tables may run without a gather.
@@ -130,6 +133,7 @@ impl CrossShardPlan {
             gather,
             read: ReadPlan::default(),
             staged: None,
+            by_key: None,
             tracking: None,
             direct_locks: None,
         }
@@ -176,6 +180,13 @@ impl QueryPlan {
             KeyTracking::Direct(change) => Some(change),
             KeyTracking::Staged | KeyTracking::Optional => None,
         }
+    }
+
+    /// True if the statement has a gather or staged write to fall back on.
+    pub fn can_gather(&self) -> bool {
+        self.cross_shard
+            .as_ref()
+            .is_some_and(|plan| plan.gather.is_ok())
     }
 
     /// True if, when routed to a single shard, the statement is sent verbatim and needs no work by the proxy.

@@ -25,6 +25,7 @@ impl PlanCost {
         match operator {
             Operator::Any => PlanCost::OneShard,
             _ if operator.only_shard().is_some() => PlanCost::OneShard,
+            Operator::WriteByKey(route) if route.join.is_some() => PlanCost::Gather,
             Operator::Gather(_)
             | Operator::Stage(_)
             | Operator::LookupJoin(_)

@@ -1,6 +1,7 @@
 //! Subqueries in DML wait for, skip and lock the same rows as on a single server.
 
-use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::cluster::{Cluster, connect, error_of, shared};
+use crate::harness::wait::until_row_lock_waits;
 use crate::locking::locking_reads::{Site, fill, locked, sites};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -164,6 +165,72 @@ pub async fn check_updating_workers([ours, theirs]: &[Site; 2]) {
         );
         run(&mut c, &["ROLLBACK"]).await;
         run(&mut other, &["ROLLBACK"]).await;
+    }
+}
+
+#[tokio::test]
+async fn concurrent_consumers_claim_each_job_once() {
+    let [site, _] = sites().await;
+    let consume = async |level: &str| {
+        let mut c = site.session().await;
+        run(
+            &mut c,
+            &[&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}")],
+        )
+        .await;
+        let mut claimed = 0;
+        for _ in 0..5 {
+            let claim = "UPDATE t SET done = done + 1 WHERE done = 0 ORDER BY id LIMIT ?";
+            let done = changed(&mut c, claim).await;
+            assert!(matches!(done, Ok(2) | Err(1213)), "{done:?}");
+            claimed += done.unwrap_or(0);
+        }
+        claimed
+    };
+    let (first, second) = tokio::join!(consume("READ COMMITTED"), consume("REPEATABLE READ"));
+    let jobs = "SELECT COUNT(*), MAX(done) FROM t WHERE done > 0";
+    let jobs = site.session().await.query_first(jobs).await.unwrap();
+    assert_eq!(jobs, Some((first + second, 1)));
+}
+
+#[tokio::test]
+async fn the_input_of_a_write_waits_for_changes_and_shares_the_rows_it_only_reads() {
+    let [site, _] = sites().await;
+    let (mut c, mut other) = site.pair().await;
+    for sql in [
+        "UPDATE t JOIN u ON t.id = u.v SET t.done = 1 WHERE u.id = 20",
+        "UPDATE t SET done = 1 WHERE id IN (SELECT v FROM u WHERE id = 20)",
+        "UPDATE t SET done = 1 WHERE id = (SELECT v FROM u WHERE id = 20)",
+    ] {
+        let plan: Vec<(String, String)> = c.query(format!("EXPLAIN SHARD {sql}")).await.unwrap();
+        assert!(
+            plan.iter().any(|(_, kind)| kind == "write by primary key"),
+            "{plan:?}"
+        );
+        run(
+            &mut c,
+            &[
+                "UPDATE u SET v = 20 WHERE id = 20",
+                "BEGIN",
+                "SELECT COUNT(*) FROM u",
+            ],
+        )
+        .await;
+        run(&mut other, &["BEGIN", "UPDATE u SET v = 70 WHERE id = 20"]).await;
+        let meanwhile = async {
+            until_row_lock_waits(shared(), &site.database, 1).await;
+            run(&mut other, &["COMMIT"]).await;
+        };
+        assert_eq!(tokio::join!(changed(&mut c, sql), meanwhile).0, Ok(1));
+        let done: Vec<u32> = c.query("SELECT id FROM t WHERE done = 1").await.unwrap();
+        assert_eq!(done, [70], "{sql}");
+        assert_eq!(locked(&mut other).await, [[70], [20]], "{sql}");
+        run(
+            &mut other,
+            &["SELECT v FROM u WHERE id = 20 LOCK IN SHARE MODE NOWAIT"],
+        )
+        .await;
+        run(&mut c, &["ROLLBACK"]).await;
     }
 }
 

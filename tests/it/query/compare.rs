@@ -405,7 +405,7 @@ async fn staged_writes_preserve_row_order() {
     p.file("ordered_dml").await;
     // For these statements the proxy cannot determine the row order, or which rows are returned.
     for sql in [
-        "DELETE FROM tree ORDER BY -id LIMIT 3",
+        "DELETE FROM tree ORDER BY -id LIMIT 3 RETURNING id",
         "DELETE FROM falls WHERE ROWNUM() <= 2 ORDER BY k, id",
         "DELETE FROM falls ORDER BY k, id LIMIT 3 RETURNING id",
         "DELETE FROM falls WHERE k IN (SELECT MIN(k) FROM tree) ORDER BY id LIMIT 3",

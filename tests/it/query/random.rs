@@ -507,6 +507,25 @@ async fn nested_reads_agree() {
 }
 
 #[tokio::test]
+async fn writes_with_an_input_agree_by_key_and_staged() {
+    for seed in seeds_or(1..3) {
+        let (mut test, mut grammar) = filled("with_input", seed).await;
+        for _ in 0..statements() / 5 {
+            let sql = grammar.write_with_input();
+            let prepared = grammar.rng.chance(40);
+            for plan in ["auto", "gather"] {
+                let choice = format!("SET shardwright_query_plan = '{plan}'");
+                test.ours.query_drop(choice).await.unwrap();
+                test.both("BEGIN").await;
+                test.run(&sql, prepared).await;
+                test.compare_tables().await;
+                test.both("ROLLBACK").await;
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn update_and_delete_warnings_agree() {
     let mut warnings = 0;
     for seed in seeds_or(1..3) {

@@ -19,7 +19,11 @@ pub struct StagedCorpus {
 }
 
 /// The corpora of staged writes.
-pub const CORPORA: [StagedCorpus; 8] = [
+pub const CORPORA: [StagedCorpus; 9] = [
+    StagedCorpus {
+        name: "writes_by_key",
+        with_values: "UPDATE t JOIN o ON o.g = t.id SET v = v + ? WHERE o.id < ?",
+    },
     StagedCorpus {
         name: "dml_reading_views",
         with_values: "UPDATE t JOIN totals ON total > id SET v = ? WHERE t_id = 1 AND id < ?",

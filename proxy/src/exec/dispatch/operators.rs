@@ -61,6 +61,7 @@ fn execute<'a>(
         Operator::Broadcast(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Lookup(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Gather(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::WriteByKey(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Stage(route) => Box::pin(route.execute(s, run, tree)),
     }
 }

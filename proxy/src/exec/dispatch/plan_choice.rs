@@ -33,6 +33,9 @@ pub(crate) async fn choose(
     if stale_types::may_affect(run) {
         choice.declined = choice.declined.union(Strategies::ALL_BUT_GATHER);
     }
+    if s.client.plan_mode == PlanMode::Gather && f.can_gather() {
+        choice.declined.insert(Strategy::WriteByKey);
+    }
     let Some(plan) = f.cross_shard.as_ref().filter(|_| f.access == Access::Read) else {
         return Ok(choice);
     };

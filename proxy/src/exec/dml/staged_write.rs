@@ -5,13 +5,11 @@
 //! locked. The server executes the statement, with its checks, warnings and row counts. Each changed row is
 //! then written to its shard by primary key, or inserted there.
 
-mod cascade;
 mod error_mapping;
 mod insert;
 mod key_changes;
 mod response;
 mod returning;
-mod row_by_row;
 mod row_routing;
 mod update_delete;
 mod writer;
@@ -27,7 +25,6 @@ use crate::exec::read::gather::source::run_steps;
 use crate::exec::read::gather::temp_tables::create_target;
 use crate::exec::read::gather::{request, row_copy};
 use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::transaction::cross_shard_write::common_time;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -36,7 +33,7 @@ use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{TransactionError, WriteError};
 use router::bind::staged_write::StageRoute;
-use router::plan::dml::staged_write::{CascadeHandling, StagedEffect, StagedWrite, StagingTable};
+use router::plan::dml::staged_write::{StagedEffect, StagingTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -48,11 +45,11 @@ impl Execute for StageRoute {
     async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
         leased::check_local_file(s, run)?;
         let mut response =
-            run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, self, run).await).await;
+            run_atomically(s, SAVEPOINT, async |s| run_once(s, self, run).await).await;
         if self.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
             // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
             let whole = self.with_whole_targets();
-            let again = run_atomically(s, SAVEPOINT, async |s| run_to_limit(s, &whole, run).await);
+            let again = run_atomically(s, SAVEPOINT, async |s| run_once(s, &whole, run).await);
             response = Box::pin(again).await;
         }
         let response =
@@ -96,29 +93,11 @@ fn error_after_apply(error: ExecError) -> ExecError {
     TransactionError::ReturnedRowsLost { cause }.into()
 }
 
-/// Repeats a DELETE with LIMIT while cascades remove some of its rows, because a server would delete that
-/// many other rows instead.
-async fn run_to_limit(
-    s: &mut Session,
-    route: &StageRoute,
-    run: Run<'_>,
-) -> Result<WriteResponse, ExecError> {
-    let mut response = run_once(s, route, run, u64::MAX).await?;
-    while response.cascaded > 0 && route.staged.order.cascaded == CascadeHandling::Replaced {
-        let further = Box::pin(run_once(s, route, run, response.cascaded)).await?;
-        response.ok.affected_rows += further.ok.affected_rows;
-        response.bytes += further.bytes;
-        response.cascaded = further.cascaded;
-    }
-    Ok(response)
-}
-
-/// Stages and applies the statement once. At most `rows_max` of the deleted rows are deleted on the shards.
+/// Stages and applies the statement once.
 async fn run_once(
     s: &mut Session,
     route: &StageRoute,
     run: Run<'_>,
-    rows_max: u64,
 ) -> Result<WriteResponse, ExecError> {
     check_read_only(s, route).await?;
     let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
@@ -126,7 +105,7 @@ async fn run_once(
     let result = if run.plan.flags.loads {
         load_data(s, &mut gather, run).await
     } else {
-        run_statement(s, &mut gather, &route.staged, run).await
+        run_statement(s, &mut gather, run).await
     };
     let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
     if route.staged.upsert.is_some() {
@@ -145,41 +124,42 @@ async fn run_once(
         ok,
         diagnostics,
         bytes,
-        cascaded: 0,
         returning: None,
     };
     let settings = copy_settings(&s.worker);
     gather.conn()?.plan_session(&settings, None);
     for staging in &changing {
-        match (&route.staged.effect, &route.staged.row_by_row) {
-            (StagedEffect::Changed, Some(rows)) => {
-                row_by_row::write(s, &mut gather, staging, (rows, run), &mut response).await?;
-            }
-            (StagedEffect::Changed, None) => {
-                let staged = (&route.staged, rows_max);
-                let written = update_delete::write(s, &mut gather, staging, staged, run).await;
+        match &route.staged.effect {
+            StagedEffect::Changed => {
+                let written =
+                    update_delete::write(s, &mut gather, staging, &route.staged, run).await;
                 // Changes that cannot be rolled back are not retried.
-                response.cascaded += written.map_err(|error| {
+                let cascaded = written.map_err(|error| {
                     if changing.iter().all(|c| c.target.is_transactional) {
                         error
                     } else {
                         error_mapping::refuse_if_ignored(&route.staged, error)
                     }
                 })?;
+                response.ok.affected_rows = response.ok.affected_rows.saturating_sub(cascaded);
             }
-            (StagedEffect::Added(added), _) => {
+            StagedEffect::Added(added) => {
                 insert::write(s, &mut gather, staging, (added, run), &mut response).await?;
             }
         }
     }
     if route.staged.effect == StagedEffect::Changed {
         for staging in &changing {
-            let changes = (&route.staged, rows_max == u64::MAX);
-            Box::pin(key_changes::apply(s, &mut gather, staging, changes, run)).await?;
+            Box::pin(key_changes::apply(
+                s,
+                &mut gather,
+                staging,
+                &route.staged,
+                run,
+            ))
+            .await?;
         }
     }
-    let affected = &mut response.ok.affected_rows;
-    *affected = rows_max.min(*affected).saturating_sub(response.cascaded);
     finish_returning(s, gather, (route, &changing), run, response).await
 }
 
@@ -337,15 +317,9 @@ async fn with_diagnostics(
 async fn run_statement(
     s: &mut Session,
     gather: &mut GatherConn,
-    staged: &StagedWrite,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let mut request = request::build(s, gather, run).await?;
-    if staged.row_by_row.is_some() {
-        request = row_by_row::request(s, &request, run)?;
-        // The triggers on the shards will see the same time.
-        gather.set_time(common_time(s));
-    }
+    let request = request::build(s, gather, run).await?;
     let (_, login) = gather.pool_and_login()?;
     let conn = gather.conn_for(&s.client)?;
     if run.plan.flags.last_insert_id {

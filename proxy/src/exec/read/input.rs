@@ -3,13 +3,13 @@
 
 mod collector;
 
-pub(super) use collector::TOO_MANY_ROWS;
+pub(crate) use collector::TOO_MANY_ROWS;
 
 use self::collector::{Collection, Collector};
 use super::gather::pushdown_error::is_expression_error;
 use super::internal_query;
 use crate::exec::Run;
-use crate::exec::operator::{NoResult, RunQuery};
+use crate::exec::operator::{Execute, NoResult, RunQuery, Tree};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
@@ -18,6 +18,7 @@ use router::analyze::semi_join::JoinKeyType;
 use router::bind::args::ParamRef;
 use router::bind::filter::FilterText;
 use router::bind::key_set::KeySet;
+use router::bind::node::Node;
 use smallvec::SmallVec;
 use std::ops::Range;
 use wire::cells::RowShape;
@@ -29,14 +30,14 @@ const BYTES_MAX: usize = 16 << 20;
 /// The maximum size of the keys of one input. Their literals must fit any `max_allowed_packet` in use.
 const KEY_BYTES_MAX: usize = 128 << 10;
 
-pub(super) const OTHER_COLUMNS: NoResult =
+pub(crate) const OTHER_COLUMNS: NoResult =
     NoResult::Declined("a table has other columns than the catalog shows");
-pub(super) const INEXACT_VALUE: NoResult =
+pub(crate) const INEXACT_VALUE: NoResult =
     NoResult::Declined("a value cannot be written as an equivalent literal");
 
 /// The rows of an input.
 #[derive(Debug)]
-pub(super) struct InputRows {
+pub(crate) struct InputRows {
     pub columns: Vec<ResultColumn>,
     format: RowFormat,
     bytes: Vec<u8>,
@@ -62,12 +63,12 @@ impl Collection for InputRows {
 }
 
 impl InputRows {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }
 
     /// Appends the rows of the same query for other values.
-    pub(super) fn append(&mut self, other: Self) {
+    pub(crate) fn append(&mut self, other: Self) {
         let shift = self.bytes.len();
         self.rows
             .extend(other.rows.iter().map(|r| r.start + shift..r.end + shift));
@@ -82,7 +83,7 @@ impl InputRows {
     }
 
     /// Replaces `out` with the cells of a row.
-    pub(super) fn cells<'r>(
+    pub(crate) fn cells<'r>(
         &'r self,
         row: usize,
         out: &mut Vec<Option<&'r [u8]>>,
@@ -95,7 +96,7 @@ impl InputRows {
     }
 
     /// Returns the [`cell_text`] of a value.
-    pub(super) fn text(&self, row: usize, column: usize) -> Result<Option<Vec<u8>>, NoResult> {
+    pub(crate) fn text(&self, row: usize, column: usize) -> Result<Option<Vec<u8>>, NoResult> {
         cell_text(&self.shape(), &self.bytes[self.rows[row].clone()], column)
     }
 }
@@ -130,7 +131,7 @@ fn cell_text(shape: &RowShape<'_>, row: &[u8], column: usize) -> Result<Option<V
 }
 
 /// The values in the first column of an input, for a [`key_set`].
-pub(super) struct InputKeys {
+pub(crate) struct InputKeys {
     columns: Vec<ResultColumn>,
     format: RowFormat,
     bytes: usize,
@@ -168,7 +169,7 @@ impl Collection for InputKeys {
 }
 
 /// Runs the inputs of one operator.
-pub(super) struct Inputs<'r> {
+pub(crate) struct Inputs<'r> {
     run: Run<'r>,
     run_query: RunQuery,
     /// The size of the rows collected so far.
@@ -179,7 +180,7 @@ pub(super) struct Inputs<'r> {
 }
 
 impl<'r> Inputs<'r> {
-    pub(super) fn new(run: Run<'r>, run_query: RunQuery) -> Self {
+    pub(crate) fn new(run: Run<'r>, run_query: RunQuery) -> Self {
         Self {
             run,
             run_query,
@@ -190,23 +191,46 @@ impl<'r> Inputs<'r> {
     }
 
     /// Runs an input. `role` is its name in a profile.
-    pub(super) async fn collect<C: Collection>(
+    pub(crate) async fn collect<C: Collection>(
         &mut self,
         s: &mut Session,
         role: &'static str,
         sql: &FilterText,
     ) -> Result<C, NoResult> {
-        let bytes_max = BYTES_MAX.min(s.worker.shared.pool.gather_bytes_max.size());
-        let profiled = s.client.statement.profile.enter(role, &sql.text);
-        let sink = Collector::<C>::new(s, self.run.format(), bytes_max.saturating_sub(self.bytes));
-        let run = self.run.with_sink(&sink);
         let run_query = self.run_query;
         let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
-        let done = internal_query::run(s, (&sql.text, &sql.params), run, execute).await;
-        let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
-        let outcome = outcome
-            .and_then(Outcome::into_result)
-            .map_err(input_error)?;
+        let input = async |s: &mut Session, run: Run<'_>| {
+            let done = internal_query::run(s, (&sql.text, &sql.params), run, execute).await;
+            let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
+            outcome.and_then(Outcome::into_result).map_err(input_error)
+        };
+        self.collect_from(s, role, &sql.text, input).await
+    }
+
+    /// Runs an input that was bound with its parent.
+    pub(crate) async fn collect_child<C: Collection>(
+        &mut self,
+        s: &mut Session,
+        child: &(impl Execute + Node),
+        tree: Tree<'_>,
+    ) -> Result<C, NoResult> {
+        let input =
+            async |s: &mut Session, run: Run<'_>| Box::pin(child.execute(s, run, tree)).await;
+        self.collect_from(s, child.properties().name, b"", input)
+            .await
+    }
+
+    async fn collect_from<C: Collection>(
+        &mut self,
+        s: &mut Session,
+        role: &'static str,
+        sql: &[u8],
+        input: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<Outcome, NoResult>,
+    ) -> Result<C, NoResult> {
+        let bytes_max = BYTES_MAX.min(s.worker.shared.pool.gather_bytes_max.size());
+        let profiled = s.client.statement.profile.enter(role, sql);
+        let sink = Collector::<C>::new(s, self.run.format(), bytes_max.saturating_sub(self.bytes));
+        let outcome = input(s, self.run.with_sink(&sink)).await?;
         let profile = &s.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
         self.received += outcome.bytes;
@@ -216,7 +240,7 @@ impl<'r> Inputs<'r> {
     }
 
     /// Adds the shards and bytes of the inputs to the operator's outcome.
-    pub(super) fn finish(self, mut outcome: Outcome) -> Outcome {
+    pub(crate) fn finish(self, mut outcome: Outcome) -> Outcome {
         outcome.shards.extend(self.shards);
         outcome.shards.sort_unstable();
         outcome.shards.dedup();
@@ -240,7 +264,7 @@ fn input_error(error: ExecError) -> NoResult {
 }
 
 /// Returns values of an input as lookup keys.
-pub(super) fn key_set(
+pub(crate) fn key_set(
     s: &Session,
     kind: JoinKeyType,
     values: Vec<Vec<u8>>,

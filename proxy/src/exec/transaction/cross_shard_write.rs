@@ -133,6 +133,7 @@ pub(crate) fn common_time(s: &Session) -> Option<String> {
 }
 
 /// The combined result of all parts of a write.
+#[derive(Default)]
 pub(crate) struct WriteResult {
     pub ok: OkPacket,
     /// The response of each part.

@@ -9,6 +9,7 @@ use catalog::ShardId;
 use futures_util::future::join_all;
 use shard::{BranchName, ShardError};
 use std::time::{Duration, Instant};
+use txn::TransactionMode;
 use txn::undo::setup::UndoSetup;
 
 /// Maximum wait for the logins, so that an unresponsive server does not cost two connect timeouts.
@@ -80,18 +81,45 @@ impl Branches {
         if unchecked.len() < 2 {
             return Ok(());
         }
-        let checking = unchecked.into_iter().map(|shard| async move {
-            let _admitted = worker.use_primary(Some(shard), &client.info);
-            for table in tables.iter() {
-                if worker.ensure_undo_log(shard, table, true).await? != UndoSetup::Ready {
-                    break;
-                }
-            }
-            Ok::<_, ShardError>(())
-        });
-        match join_all(checking).await.into_iter().find_map(Result::err) {
+        match check_undo_logs(worker, client, unchecked).await {
             Some(error) => Err(self.abort(error).await),
             None => Ok(()),
         }
     }
+
+    /// Like [`Self::warm_undo_logs`], before it is known which of `shards` will be participants. Every
+    /// failure is left to the acquisition to report.
+    pub(crate) async fn create_undo_logs(
+        &self,
+        worker: &Worker,
+        client: &ClientState,
+        shards: &[ShardId],
+    ) {
+        if self.mode(worker, client) == TransactionMode::Compensating {
+            let mut shards = shards.to_vec();
+            // A lone shard is the coordinator, unless the transaction has used another.
+            let may_be_participant = shards.len() > 1 || self.is_begun();
+            shards.retain(|shard| may_be_participant && worker.is_up(*shard));
+            check_undo_logs(worker, client, shards).await;
+        }
+    }
+}
+
+/// Sets up the running statement's undo logs on `shards` in parallel. Returns the first failure.
+async fn check_undo_logs(
+    worker: &Worker,
+    client: &ClientState,
+    shards: Vec<ShardId>,
+) -> Option<ShardError> {
+    let tables = &client.statement.write_set.borrow().tables.clone();
+    let checking = shards.into_iter().map(|shard| async move {
+        let _admitted = worker.use_primary(Some(shard), &client.info);
+        for table in tables.iter() {
+            if worker.ensure_undo_log(shard, table, true).await? != UndoSetup::Ready {
+                break;
+            }
+        }
+        Ok(())
+    });
+    join_all(checking).await.into_iter().find_map(Result::err)
 }

@@ -5,7 +5,6 @@ mod apply_order;
 mod delete_returning;
 mod foreign_key_actions;
 mod key_tracking;
-mod per_row_update;
 mod reference_search;
 mod row_statement;
 mod staging_table;
@@ -15,7 +14,6 @@ mod upsert;
 pub use apply_order::{CascadeHandling, ChangeOrder};
 pub use delete_returning::without_condition;
 pub use key_tracking::{KeyTracking, TrackedChange};
-pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
 pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use row_statement::RowStatement;
 pub use staging_table::{ROW_COLUMN, StagingDefinition, StagingTable};
@@ -62,8 +60,6 @@ pub struct StagedWrite {
     pub order: ChangeOrder,
     /// Set for an INSERT that updates existing rows as well as adding new ones.
     pub upsert: Option<Upsert>,
-    /// Set for an UPDATE of a table with triggers.
-    pub row_by_row: Option<RowByRow>,
 }
 
 /// How a staged write changes the rows of a target.
@@ -159,9 +155,7 @@ impl Planner<'_> {
             }
             other => return other,
         };
-        let checked = self.check_change(analysis, &why);
-        let cross_shard = checked.and_then(|s| self.staged(self, keyed, analysis, why, s));
-        match (cross_shard, forward) {
+        match (self.change_plan(keyed, analysis, &why), forward) {
             // The row may have to move, whichever shards the conditions select.
             (Ok(cross_shard), Ok(f)) if moves => Ok(Plan::Query(QueryPlan {
                 cross_shard: Some(Box::new(cross_shard)),
@@ -195,6 +189,24 @@ impl Planner<'_> {
         has_word(self.text, self.tokens, word)
     }
 
+    /// Plans an UPDATE or DELETE as a write by key and as a staged write. Fails if neither is possible.
+    fn change_plan(
+        self,
+        keyed: Vec<KeyedTable>,
+        analysis: Option<&Analysis<'_>>,
+        why: &str,
+    ) -> Result<CrossShardPlan, Refusal> {
+        let staged = self.check_change(analysis, why)?;
+        let plan = self.staged(self, keyed, analysis, why.into(), staged.clone());
+        match analysis.and_then(|a| self.write_by_key(a, &staged, plan.is_ok())) {
+            None => plan,
+            by_key => Ok(CrossShardPlan {
+                by_key,
+                ..plan.unwrap_or_else(CrossShardPlan::refused)
+            }),
+        }
+    }
+
     /// Plans the changes of an UPDATE or DELETE, or refuses it if staging cannot reproduce them.
     fn check_change(
         self,
@@ -204,7 +216,6 @@ impl Planner<'_> {
         let mut targets = self.targets(analysis);
         let staged = StagedWrite {
             order: self.change_order(analysis, &mut targets),
-            row_by_row: analysis.and_then(RowByRow::of),
             targets,
             upsert: None,
             effect: StagedEffect::Changed,
@@ -328,7 +339,6 @@ impl Planner<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
-            row_by_row: None,
         };
         let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
         let why = staging_reason(insert);
@@ -391,7 +401,6 @@ impl Planner<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
-            row_by_row: None,
         };
         let why = "its rows go to multiple shards".to_string();
         let cross_shard = self.staged(computed, Vec::new(), None, why, staged)?;

@@ -80,6 +80,8 @@ pub struct JoinInput<Sql> {
     pub(crate) source: Sql,
     /// ORDER BY, or nothing.
     pub(crate) order: Sql,
+    /// A locking clause, or nothing.
+    pub(crate) lock: &'static str,
 }
 
 /// A sort column that the proxy compares, because it is not the driver's.

@@ -44,6 +44,12 @@ impl SqlTemplate {
         }
     }
 
+    /// An ORDER BY clause, or nothing if there are no items.
+    pub(crate) fn order_by(items: Vec<Self>) -> Self {
+        let keyword = if items.is_empty() { "" } else { " ORDER BY " };
+        Self::default().text(keyword).then(Self::list(items))
+    }
+
     /// Joins templates with commas.
     pub(crate) fn list(items: Vec<Self>) -> Self {
         let joined = items

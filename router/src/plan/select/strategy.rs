@@ -18,6 +18,8 @@ pub enum Strategy {
     TableAggregation,
     /// The shards aggregate co-located joins.
     PartialAggregation,
+    /// Rows are locked by a read, and then written by primary key.
+    WriteByKey,
     /// Rows are copied to one shard.
     Gather,
     /// The shard of the rows is found by a unique key.

@@ -104,6 +104,42 @@ impl Grammar {
         self.done(Kind::Write, false, sql)
     }
 
+    /// Returns an UPDATE or DELETE with LIMIT, a join or a subquery, whose values come from its own rows.
+    pub fn write_with_input(&mut self) -> Sql {
+        let mut from = self.from();
+        let name = from.table.name;
+        from.alias = name;
+        let other = self.rng.pick(&TABLES).name;
+        let bound = self.rng.below(30);
+        let not = *self.rng.pick(&["", "", "NOT"]);
+        let mut tables = name.to_string();
+        let mut condition = match self.rng.below(5) {
+            0 => format!("v > {bound}"),
+            1 => format!("v {not} IN (SELECT u.v FROM {other} u WHERE u.v < {bound})"),
+            2 => format!(
+                "v < {bound} AND {not} EXISTS (SELECT 1 FROM {other} u WHERE u.v = {name}.v)"
+            ),
+            _ => {
+                let join = self.rng.pick(&["JOIN", "LEFT JOIN"]);
+                tables = format!("{other} u {join} {name} ON u.v = {name}.v");
+                format!("u.v > {bound}")
+            }
+        };
+        if tables == name && from.table.unique && self.rng.chance(50) {
+            condition += &format!(
+                " ORDER BY v DESC, {} LIMIT {}",
+                from.key(),
+                1 + self.rng.below(5)
+            );
+        }
+        let head = match self.rng.below(2) {
+            0 => format!("UPDATE {tables} SET {name}.v = {name}.v + 1000"),
+            _ if tables == name => format!("DELETE FROM {name}"),
+            _ => format!("DELETE {name} FROM {tables}"),
+        };
+        self.done(Kind::Write, false, format!("{head} WHERE {condition}"))
+    }
+
     /// Returns a write with rarely used syntax.
     pub fn rare_write(&mut self) -> Sql {
         let mut from = self.from();

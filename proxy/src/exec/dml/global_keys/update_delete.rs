@@ -97,9 +97,8 @@ async fn execute(
     let count = old.len() as u64;
     // Without gap locks, a row that is committed meanwhile may take the place of one that was read.
     let may_choose = limit.is_some_and(|limit| count > limit || count == limit && !locks_gaps(s));
-    let can_stage = f.cross_shard.as_ref().is_some_and(|c| c.gather.is_ok());
     let needs_staging = if change.deletes {
-        !is_complete && can_stage
+        !is_complete && f.can_gather()
     } else {
         !is_complete || may_choose
     };
@@ -123,6 +122,21 @@ async fn execute(
     release(s, cx, (&old, &new)).await?;
     claim(s, cx, (&old, &new)).await?;
     Ok(done)
+}
+
+/// Maintains the global keys of rows that were all deleted, or updated without a change of primary key.
+pub(in crate::exec::dml) async fn update_entries(
+    s: &mut Session,
+    cx: KeyContext<'_>,
+    old: &[KeyedRow],
+    deletes: bool,
+) -> Result<(), ExecError> {
+    if deletes || cx.keys.global().next().is_none() {
+        return release(s, cx, (old, &[])).await;
+    }
+    let new = read_after(s, cx, old).await?;
+    release(s, cx, (old, &new)).await?;
+    claim(s, cx, (old, &new)).await
 }
 
 /// Locks up to `rows` of the statement's rows on each shard and returns their keys, and whether

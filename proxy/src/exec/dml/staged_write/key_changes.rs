@@ -14,10 +14,10 @@ pub(super) async fn apply(
     s: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
-    (staged, is_whole): (&StagedWrite, bool),
+    staged: &StagedWrite,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    let Some(keys) = GlobalKeys::of(run.catalog, &staging.table)?.filter(|_| is_whole) else {
+    let Some(keys) = GlobalKeys::of(run.catalog, &staging.table)? else {
         return Ok(());
     };
     let cx = KeyContext {

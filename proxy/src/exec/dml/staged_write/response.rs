@@ -12,8 +12,6 @@ pub(super) struct WriteResponse {
     /// LAST_INSERT_ID(), if the statement changes it.
     pub insert_id: Option<u64>,
     pub bytes: usize,
-    /// Rows that a cascade deleted before the statement reached them. They do not count as affected.
-    pub cascaded: u64,
     /// For RETURNING, the connection that holds the rows and the request that reads them.
     pub returning: Option<(GatherConn, Request)>,
 }

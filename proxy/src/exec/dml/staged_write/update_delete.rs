@@ -1,6 +1,5 @@
 //! Applies a staged UPDATE or DELETE: writes the rows that changed in the temporary table to their shards.
 
-use super::cascade::cascaded;
 use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Writer, counted};
 use crate::exec::Run;
@@ -128,19 +127,16 @@ struct Applier<'a, 's> {
     /// Some of the moved rows change shard.
     leaves_shard: bool,
     order: &'a ChangeOrder,
-    /// How many more rows may be deleted.
-    rows_left: u64,
     /// The statement may also insert rows.
     adds: bool,
 }
 
-/// Applies the changes to the shards, deleting at most the first `rows_max` deleted rows. Returns how many of
-/// those a cascade had already deleted.
+/// Applies the changes to the shards. Returns how many of the deleted rows a cascade had already deleted.
 pub(super) async fn write(
     s: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
-    (staged, rows_max): (&StagedWrite, u64),
+    staged: &StagedWrite,
     run: Run<'_>,
 ) -> Result<u64, ExecError> {
     let mut triggers = staging.table.definition.triggers.iter();
@@ -174,7 +170,6 @@ pub(super) async fn write(
             moves: false,
             leaves_shard: false,
             order,
-            rows_left: rows_max,
             adds: staged.upsert.is_some(),
         };
         let result = applier.apply(gather).await;
@@ -184,11 +179,11 @@ pub(super) async fn write(
         let found = [sums[REWRITE].affected / 2, sums[INSERT].affected];
         let expected = applier.expected;
         if found == [expected[REWRITE], expected[INSERT]] {
-            cascaded(
-                order,
+            Ok(order.cascaded.missing_rows(
                 &staging.table,
-                (expected[DELETE], sums[DELETE].affected),
-            )
+                expected[DELETE],
+                sums[DELETE].affected,
+            )?)
         } else {
             let table = staging.table.name.to_string();
             Err(WriteError::StagedRowsMissing { table }.into())
@@ -242,17 +237,13 @@ impl Applier<'_, '_> {
             let exists = mark.first().is_some_and(|m| m.1.is_some());
             match (self.classifier.classify(old, new, exists), reinsert) {
                 (ChangeKind::Unchanged, _) | (ChangeKind::Deleted | ChangeKind::Updated, true) => {}
-                (ChangeKind::Deleted, false) if self.rows_left == 0 => {}
                 (ChangeKind::Deleted, false)
                     if self.order.is_order_unknown && self.expected[DELETE] > 0 =>
                 {
                     let table = self.classifier.table.name.to_string();
                     return Err(WriteError::StagedOrder { table }.into());
                 }
-                (ChangeKind::Deleted, false) => {
-                    self.rows_left -= 1;
-                    self.put(DELETE, old).await?;
-                }
+                (ChangeKind::Deleted, false) => self.put(DELETE, old).await?,
                 (ChangeKind::Updated, false) => {
                     self.observe_id(old, new).await?;
                     self.put(REWRITE, new).await?;

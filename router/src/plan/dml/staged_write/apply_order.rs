@@ -7,6 +7,7 @@ use crate::parse::tokens::is_word;
 use crate::plan::Planner;
 use catalog::Table;
 use catalog::definition::Action;
+use errors::WriteError;
 use sql::cursor::Cursor;
 use sql::lexer::{Op, TokenKind};
 use sql::parse::verb_at;
@@ -31,10 +32,21 @@ pub enum CascadeHandling {
     Never,
     /// The row does not count as affected.
     NotCounted,
-    /// The row does not count toward LIMIT either: the statement runs again for as many further rows.
-    Replaced,
     /// The statement is refused, because the rows for RETURNING, or those beyond LIMIT, are unknown.
     Refused,
+}
+
+impl CascadeHandling {
+    /// Checks that the shards `found` the `expected` rows. Returns how many a cascade had already deleted.
+    pub fn missing_rows(self, table: &Table, expected: u64, found: u64) -> Result<u64, WriteError> {
+        let table = table.name.to_string();
+        match (self, expected.checked_sub(found)) {
+            (_, Some(0)) => Ok(0),
+            (Self::NotCounted, Some(missing)) => Ok(missing),
+            (Self::Refused, Some(_)) => Err(WriteError::StagedOrder { table }),
+            _ => Err(WriteError::StagedRowsMissing { table }),
+        }
+    }
 }
 
 impl<'a> Planner<'a> {
@@ -64,16 +76,11 @@ impl<'a> Planner<'a> {
         order.is_order_unknown = !is_known && targets.iter().any(|t| refers(t, t));
         let mut keys = targets.iter().flat_map(|t| &t.definition.foreign_keys);
         if keys.any(|k| k.on_delete == Action::Cascade) {
-            let is_repeatable = !self.flags.non_deterministic
-                && !self.flags.writes_user_variables
-                && !self.has_word(b"SELECT");
-            order.cascaded = match self.clause("LIMIT").is_some() {
-                _ if self.has_word(b"RETURNING") || !is_known => CascadeHandling::Refused,
-                _ if self.has_word(b"ROWNUM") => CascadeHandling::Refused,
-                false => CascadeHandling::NotCounted,
-                // On MySQL, it depends on the server's plan whether such a row counts toward LIMIT.
-                true if is_repeatable && self.ctx.flavor.mariadb => CascadeHandling::Replaced,
-                true => CascadeHandling::Refused,
+            let is_limited = self.clause("LIMIT").is_some() || self.has_word(b"ROWNUM");
+            order.cascaded = if is_limited || self.has_word(b"RETURNING") || !is_known {
+                CascadeHandling::Refused
+            } else {
+                CascadeHandling::NotCounted
             };
         }
         order

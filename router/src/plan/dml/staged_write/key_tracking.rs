@@ -73,8 +73,7 @@ impl Planner<'_> {
                 _ => Vec::new(),
             };
             let why = "it may change a key that is unique across shards";
-            let staged = self.check_change(analysis, why);
-            let staged = staged.and_then(|s| self.staged(self, keyed, analysis, why.into(), s));
+            let staged = self.change_plan(keyed, analysis, why);
             Box::new(staged.unwrap_or_else(CrossShardPlan::refused))
         });
         cross_shard.tracking = Some(match analysis.and_then(|a| self.tracked_change(a, keys)) {

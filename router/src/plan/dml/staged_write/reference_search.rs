@@ -20,10 +20,8 @@ impl Planner<'_> {
         match self.names.tables.first() {
             Some(table) if is_everywhere && !changes_one_row(table, self.text, self.tokens) => {
                 let why = "without gap locks, each shard could match different rows";
-                let staged = self.check_change(analysis, why);
-                let staged =
-                    staged.and_then(|s| self.staged(self, Vec::new(), analysis, why.into(), s));
-                let cross_shard = staged
+                let cross_shard = self
+                    .change_plan(Vec::new(), analysis, why)
                     .unwrap_or_else(|_| CrossShardPlan::refused(searched_write_refusal(table)));
                 let cross_shard = Some(Box::new(cross_shard));
                 QueryPlan { cross_shard, ..f }

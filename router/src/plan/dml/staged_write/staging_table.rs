@@ -1,6 +1,6 @@
 //! The staging table of a write's target, and the statements that determine how its rows changed.
 
-use super::apply_order::{CascadeHandling, ChangeOrder};
+use super::apply_order::ChangeOrder;
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::select::gather::NO_LIMIT;
 use crate::plan::select::gather::transfer_encoding::TransferEncoding;
@@ -88,7 +88,7 @@ impl StagingTable {
 
     /// The ORDER BY items on the columns of `alias`; empty if any order will do.
     pub(super) fn sorted_by(&self, order: &ChangeOrder, alias: &str) -> Vec<String> {
-        if order.columns.is_empty() && order.cascaded != CascadeHandling::Replaced {
+        if order.columns.is_empty() {
             return Vec::new();
         }
         let given = order

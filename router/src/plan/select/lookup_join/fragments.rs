@@ -2,6 +2,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind};
+use crate::analyze::dml::may_change;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::subquery_join::{KeyEquality, SubqueryForm, SubqueryJoin};
 use catalog::Placement;
@@ -262,5 +263,11 @@ fn is_colocated<'a>(
             _ => false,
         }
     };
-    !keys.is_empty() && set.iter().any(is_joined_to)
+    // The target of a write is read alone, because a locking clause applies to all tables of its SELECT.
+    let is_written = |i: &TableInstanceId| {
+        let instance = &a.instances[*i];
+        let block = &a.blocks[instance.block];
+        block.query.is_none() && may_change(block, instance)
+    };
+    !set.iter().chain([&i]).any(is_written) && !keys.is_empty() && set.iter().any(is_joined_to)
 }

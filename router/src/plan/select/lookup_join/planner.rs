@@ -3,7 +3,7 @@
 use super::fragments::{Fragment, JoinGraph};
 use super::{InputColumn, InputRole, JoinInput, JoinSortKey, LookupJoin, LookupKey};
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, Block, ItemKind, Query};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, ItemKind, OrderItem};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::limit_pushdown::tie_breakers;
 use crate::analyze::semi_join::JoinKeyType;
@@ -29,7 +29,8 @@ struct Draft {
 struct JoinPlanner<'s, 'a> {
     a: &'s Analysis<'a>,
     block: &'s Block<'a>,
-    query: &'s Query<'a>,
+    order_by: &'s [OrderItem<'a>],
+    has_limit: bool,
     inputs: Vec<Draft>,
 }
 
@@ -51,15 +52,17 @@ impl Planner<'_> {
         let (limit, offset) =
             MergePlanner::of_block(a, a.instances[*block.instances.first()?].block)?
                 .limit_operands()?;
-        let graph = JoinGraph::of(a, block)?;
+        let mut graph = JoinGraph::of(a, block)?;
         let mut planner = JoinPlanner {
             a,
             block,
-            query,
+            order_by: &query.order_by,
+            has_limit: query.limit.is_some(),
             inputs: Vec::new(),
         };
         let (driver, is_sorted) = planner.driver(&graph)?;
-        planner.add_inputs(&graph, driver)?;
+        planner.add_fragment(&graph.fragments.remove(driver), InputRole::Driver, &[])?;
+        planner.add_lookups(&graph)?;
         let output = planner.add_items()?;
         let sort = if is_sorted {
             planner.sort_driver().map(|()| Vec::new())
@@ -68,7 +71,11 @@ impl Planner<'_> {
         }?;
         planner.break_ties();
         (planner.inputs.len() > 1 && planner.are_lookups_simple()).then(|| LookupJoin {
-            inputs: planner.inputs.into_iter().map(Draft::finish).collect(),
+            inputs: planner
+                .inputs
+                .into_iter()
+                .map(|input| input.finish(""))
+                .collect(),
             output,
             sort,
             limit,
@@ -78,22 +85,90 @@ impl Planner<'_> {
     }
 }
 
-impl Draft {
-    fn finish(self) -> JoinInput<SqlTemplate> {
-        let order = if self.order.is_empty() {
-            SqlTemplate::default()
-        } else {
-            SqlTemplate::default()
-                .text(" ORDER BY ")
-                .then(SqlTemplate::list(self.order))
+impl LookupJoin {
+    /// Plans the join that locks the rows of an UPDATE or DELETE, and returns `width` `items` of its
+    /// `target`. It may return a row more than once, so a subquery can be its driver.
+    pub(in crate::plan) fn for_write(
+        a: &Analysis<'_>,
+        target: TableInstanceId,
+        items: &str,
+        width: usize,
+    ) -> Option<Self> {
+        let block = a.blocks.first()?;
+        let mut graph = JoinGraph::of(a, block)?;
+        // A read of a single shard sees that shard's time.
+        let reads_clock = |e: &&AnalyzedExpr<'_>| a.properties(e).effects.clock;
+        let mut conditions = a.blocks.iter().flat_map(Block::source_conditions);
+        let clocks = a
+            .blocks
+            .iter()
+            .flat_map(Block::expressions)
+            .filter(reads_clock)
+            .count();
+        // Any other subquery would be read without locks.
+        if graph.subqueries.len() != a.queries.len()
+            || conditions.any(|c| c.has_unresolved || clocks > 1 && reads_clock(&c))
+        {
+            return None;
+        }
+        let subquery_limits = graph.subqueries.iter().filter_map(|s| s.limit).collect();
+        let mut planner = JoinPlanner {
+            a,
+            block,
+            order_by: &[],
+            has_limit: false,
+            inputs: Vec::new(),
         };
+        if let Some((driver, _)) = planner.driver(&graph) {
+            planner.add_fragment(&graph.fragments.remove(driver), InputRole::Driver, &[])?;
+        } else {
+            let is_selective = |s: &SubqueryJoin<'_, '_>| {
+                !s.is_negated && a.selectivity(&s.filters) > Selectivity::AllRows
+            };
+            let mut driver = graph
+                .subqueries
+                .remove(graph.subqueries.iter().position(is_selective)?);
+            graph.equalities.append(&mut driver.keys);
+            planner.add_subquery(&driver)?;
+        }
+        planner.add_lookups(&graph)?;
+        let first = planner.add_item(
+            planner.input_of(target)?,
+            SqlTemplate::default().text(items),
+            width,
+        );
+        let locking = |input: Draft| {
+            let is_target = input.instances == [target];
+            input.finish(if is_target {
+                " FOR UPDATE"
+            } else {
+                " LOCK IN SHARE MODE"
+            })
+        };
+        let columns = first.column..first.column + width;
+        (planner.inputs.len() > 1).then(|| Self {
+            inputs: planner.inputs.into_iter().map(locking).collect(),
+            output: columns
+                .map(|column| InputColumn { column, ..first })
+                .collect(),
+            sort: Vec::new(),
+            limit: None,
+            offset: None,
+            subquery_limits,
+        })
+    }
+}
+
+impl Draft {
+    fn finish(self, lock: &'static str) -> JoinInput<SqlTemplate> {
         JoinInput {
             role: self.role,
             width: self.width,
             keys: self.keys,
             items: SqlTemplate::list(self.items),
             source: self.source,
-            order,
+            order: SqlTemplate::order_by(self.order),
+            lock,
         }
     }
 }
@@ -106,11 +181,7 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
     /// Returns the index of the most selective fragment, and whether it can also provide the sort order.
     fn driver(&self, graph: &JoinGraph<'s, 'a>) -> Option<(usize, bool)> {
         let sorts = |fragment: &Fragment<'_, '_>| {
-            let mut order = self
-                .query
-                .order_by
-                .iter()
-                .map(|o| self.block.resolved(&o.value));
+            let mut order = self.order_by.iter().map(|o| self.block.resolved(&o.value));
             order.all(|e| e.is_some_and(|e| fragment.covers(e)))
         };
         let inner = graph
@@ -127,23 +198,17 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
         let rival = semi_joins
             .map(|s| self.a.selectivity(&s.block.source_conditions()))
             .max();
-        let is_page = is_sorted && self.query.limit.is_some();
+        let is_page = is_sorted && self.has_limit;
         // A range may select any share of a table, so the first rows in order are the better guess.
-        let yields_to_page =
-            !is_sorted && self.query.limit.is_some() && selectivity == Selectivity::Filtered;
+        let yields_to_page = !is_sorted && self.has_limit && selectivity == Selectivity::Filtered;
         let is_few = (selectivity > Selectivity::AllRows || is_page) && rival <= Some(selectivity);
         (is_few && !yields_to_page).then_some((driver, is_sorted))
     }
 
-    fn add_inputs(&mut self, graph: &JoinGraph<'s, 'a>, driver: usize) -> Option<()> {
-        self.add_fragment(&graph.fragments[driver], InputRole::Driver, &[])?;
-        let others = graph
-            .fragments
-            .iter()
-            .enumerate()
-            .filter(|(n, _)| *n != driver);
+    /// Adds the fragments and subqueries that remain in `graph` after the driver.
+    fn add_lookups(&mut self, graph: &JoinGraph<'s, 'a>) -> Option<()> {
         let (mut pending, nullable): (Vec<_>, Vec<_>) =
-            others.map(|(_, f)| f).partition(|f| f.outer_keys.is_none());
+            graph.fragments.iter().partition(|f| f.outer_keys.is_none());
         let mut used = 0;
         while !pending.is_empty() {
             let keys_of = |fragment: &Fragment<'_, '_>| {
@@ -194,7 +259,9 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
     }
 
     fn add_subquery(&mut self, join: &SubqueryJoin<'s, 'a>) -> Option<()> {
-        let role = if join.is_negated {
+        let role = if self.inputs.is_empty() {
+            InputRole::Driver
+        } else if join.is_negated {
             InputRole::Anti
         } else {
             InputRole::Semi
@@ -322,7 +389,7 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
 
     /// Gives the statement's ORDER BY to the driver.
     fn sort_driver(&mut self) -> Option<()> {
-        for item in &self.query.order_by {
+        for item in self.order_by {
             let value = self.block.resolved(&item.value)?;
             let is_of_tables = value
                 .columns
@@ -350,8 +417,9 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
 
     /// Plans a sort of the joined rows, which is possible by integers and dates.
     fn sort_in_proxy(&mut self) -> Option<Vec<JoinSortKey>> {
-        let (a, block, query) = (self.a, self.block, self.query);
-        let keys = query.order_by.iter().map(|item| {
+        let a = self.a;
+        let block = self.block;
+        let keys = self.order_by.iter().map(|item| {
             let column = a.base_column(block.resolved(&item.value)?.plain_column()?)?;
             let kind = JoinKeyType::of(column.definition)
                 .filter(|k| matches!(k, JoinKeyType::Integer | JoinKeyType::DateTime))?;
@@ -367,13 +435,13 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
     /// Completes the order of each input with the primary keys of its tables, so that the pages of a result
     /// neither repeat nor lose rows.
     fn break_ties(&mut self) {
-        let (a, order_by) = (self.a, &self.query.order_by);
+        let (a, order_by) = (self.a, self.order_by);
         let sorted = order_by
             .iter()
             .filter_map(|o| a.base_column(self.block.resolved(&o.value)?.plain_column()?));
         let sorted = Vec::from_iter(sorted);
         let is_descending = order_by.last().is_some_and(|o| o.is_descending);
-        let is_paged = !order_by.is_empty() || self.query.limit.is_some();
+        let is_paged = !order_by.is_empty() || self.has_limit;
         for input in self
             .inputs
             .iter_mut()

@@ -1,0 +1,245 @@
+//! Plans an UPDATE or DELETE as a locking read of its rows' keys, followed by writes by primary key
+//! (Vitess's DML with input; docs/decisions/cross-shard-writes.md).
+
+use crate::analyze::Analysis;
+use crate::analyze::block::{AnalyzedExpr, Block, BlockKind, Body};
+use crate::analyze::condition::source;
+use crate::analyze::dml::{changed_columns, changed_instances, is_multi_table_delete};
+use crate::analyze::instance::{TableInstance, TableInstanceId};
+use crate::analyze::semi_join::JoinKeyType;
+use crate::parse::value_source::ValueSource;
+use crate::plan::dml::staged_write::{CascadeHandling, StagedWrite};
+use crate::plan::global_keys::GlobalKeys;
+use crate::plan::routing::query_planner::keyed;
+use crate::plan::select::lookup_join::LookupJoin;
+use crate::plan::select::sql_template::SqlTemplate;
+use crate::plan::{KeyedTable, Planner};
+use catalog::{Placement, SameName, ShardId, Table};
+use sql::ident::quote_name;
+use sql::{Flavor, TokenKind};
+use std::sync::Arc;
+
+/// A planned write by primary key. It has at least one of the inputs `join` and `query`.
+#[derive(Debug, Clone)]
+pub(crate) struct WriteByKey {
+    pub target: WriteTarget,
+    /// The sharded tables, including the target.
+    pub keyed: Vec<KeyedTable>,
+    /// The shard of the first unsharded table.
+    pub unsharded_on: Option<ShardId>,
+    pub flavor: Flavor,
+    pub join: Option<LookupJoin>,
+    /// A SELECT up to its ORDER BY.
+    pub query: Option<SqlTemplate>,
+    pub limit: Option<ValueSource>,
+    /// The write up to its WHERE.
+    pub head: SqlTemplate,
+    /// ORDER BY, or nothing. The write has it too, for unique keys, foreign keys and triggers.
+    pub order: SqlTemplate,
+}
+
+/// The table of a write by primary key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WriteTarget {
+    /// The columns that the input returns. They include the global keys if the write may change those.
+    pub keys: Arc<GlobalKeys>,
+    /// True for a DELETE.
+    pub deletes: bool,
+    /// How to treat a row that a cascade has already deleted.
+    pub cascaded: CascadeHandling,
+}
+
+impl Planner<'_> {
+    /// Plans a statement that changes one table, with values from each row itself. Unless it `can_stage`,
+    /// the plan may lock more than a staged write would.
+    pub(super) fn write_by_key(
+        self,
+        a: &Analysis<'_>,
+        staged: &StagedWrite,
+        can_stage: bool,
+    ) -> Option<WriteByKey> {
+        let block = a.blocks.first()?;
+        let [instance] = changed_instances(a)?[..] else {
+            return None;
+        };
+        let table = instance.table()?;
+        let is_target =
+            |i: &TableInstanceId| a.instances[*i].table().is_some_and(|t| t.id == table.id);
+        let [target] = Vec::from_iter((0..a.instances.len()).filter(is_target))[..] else {
+            return None;
+        };
+        let is_joined = block.instances.len() > 1 || is_multi_table_delete(a);
+        let is_ordered = !block.order_by.is_empty() || block.limit.is_some();
+        if staged.ignores
+            || staged.returning
+            || can_stage && table.placement == Placement::Reference
+            || is_joined && (is_ordered || reads_assigned_column(a, block))
+            || !self.can_split_write(a)
+            || !needs_only_own_row(block, target)
+            || !self.triggers_allow_write_by_key(table)
+        {
+            return None;
+        }
+        let keys = self.input_keys(block, table)?;
+        let qualifier = quote_name(&instance.label) + ".";
+        let mut items = keys.select_list(&qualifier);
+        if block.limit.is_some() && block.order_by.is_empty() {
+            items += &use_of_all_columns(table);
+        }
+        // The names become part of statements in the client's character set.
+        if !items.is_ascii() || !table.name.quoted().is_ascii() {
+            return None;
+        }
+        let join =
+            LookupJoin::for_write(a, target, &items, keys.columns.len()).filter(|_| !is_ordered);
+        // FOR UPDATE would lock the other tables of a join exclusively.
+        let query =
+            input_query(block, &items).filter(|_| !can_stage || !is_joined && join.is_none());
+        let order = block
+            .order_by
+            .iter()
+            .map(|item| Some(SqlTemplate::default().excerpt(item.tokens?)));
+        (join.is_some() || query.is_some()).then_some(WriteByKey {
+            target: WriteTarget {
+                keys,
+                deletes: matches!(block.kind, BlockKind::Delete(_)),
+                cascaded: staged.order.cascaded,
+            },
+            keyed: keyed(a),
+            unsharded_on: a.instances.iter().find_map(|i| match i.placement()? {
+                Placement::Single(shard) => Some(*shard),
+                _ => None,
+            }),
+            flavor: self.ctx.flavor,
+            join,
+            query,
+            limit: match &block.limit {
+                Some(limit) => Some(source(a.tokens, limit.expr)?),
+                None => None,
+            },
+            head: write_head(block, instance)?,
+            order: SqlTemplate::order_by(order.collect::<Option<_>>()?),
+        })
+    }
+
+    /// True if the statement's parts mean the same as statements of their own, and all its reads can lock.
+    fn can_split_write(self, a: &Analysis<'_>) -> bool {
+        let flags = self.flags;
+        let is_plain_table = |t: &Arc<Table>| {
+            !(t.is_view()
+                || t.definition.non_transactional
+                || self.ctx.catalog.is_adapted(&t.placement))
+        };
+        let has_effects =
+            flags.writes_user_variables || flags.sets_last_insert_id || flags.named_locks;
+        let varies =
+            flags.non_deterministic || flags.server_specific || flags.uses_session_values();
+        !(has_effects || varies || flags.locking || flags.may_block || a.has_unknown_syntax)
+            && a.is_exactly_analyzed()
+            && sql::parse::verb_at(self.text, self.tokens) == 0
+            && !self.has_call(b"PARTITION")
+            && self.tokens.iter().all(|t| t.kind != TokenKind::Hint)
+            && a.instances
+                .iter()
+                .all(|i| i.table().is_some_and(is_plain_table))
+            && a.queries.iter().all(|q| matches!(q.body, Body::Block(_)))
+            && a.calls
+                .iter()
+                .all(|c| c.function.is_some() && !c.is_stored && !c.is_full_text())
+    }
+
+    /// The columns that the input must return; `None` if rows may move, or cannot be named by literals.
+    fn input_keys(self, block: &Block<'_>, table: &Arc<Table>) -> Option<Arc<GlobalKeys>> {
+        let locator = GlobalKeys::locator(table)?;
+        let mut primary = locator.primary()?.columns.iter();
+        if !primary.all(|at| JoinKeyType::of(&locator.columns[*at].column).is_some()) {
+            return None;
+        }
+        let mut is_tracked = !table.options.global_indexes.is_empty();
+        if let BlockKind::Update(update) = block.kind {
+            let changed = changed_columns(update);
+            is_tracked = changed.iter().any(|c| table.is_globally_unique_column(c));
+            let is_fixed = |name: &String| {
+                table
+                    .sharding()
+                    .is_some_and(|s| s.key_index(name).is_some())
+                    || table
+                        .definition
+                        .column(name)
+                        .is_none_or(|c| c.auto_increment)
+                    || is_tracked && locator.position(name).is_some()
+            };
+            if changed.iter().any(is_fixed) {
+                return None;
+            }
+        }
+        if is_tracked {
+            GlobalKeys::of(self.ctx.catalog, table).ok()?
+        } else {
+            Some(Arc::new(locator))
+        }
+    }
+}
+
+/// True if a shard can evaluate SET and ORDER BY on a row of the target alone.
+fn needs_only_own_row(block: &Block<'_>, target: TableInstanceId) -> bool {
+    let is_own = |e: &AnalyzedExpr<'_>| {
+        e.queries.is_empty()
+            && e.instances.iter().all(|i| *i == target)
+            && (!e.has_unresolved || block.instances.len() == 1)
+    };
+    // In the input, a constant could be taken for a position in the select list.
+    let is_sort_key = |e: &AnalyzedExpr<'_>| is_own(e) && !e.columns.is_empty();
+    block.assignments.iter().all(|set| is_own(&set.value))
+        && block.order_by.iter().all(|item| is_sort_key(&item.value))
+}
+
+/// True if a value may depend on an earlier assignment, whose effect a multi-table UPDATE may not see.
+fn reads_assigned_column<'a>(a: &Analysis<'a>, block: &Block<'a>) -> bool {
+    block.assignments.iter().enumerate().any(|(n, set)| {
+        let mut read = set.value.columns.iter().filter_map(|c| a.base_column(c));
+        read.any(|column| {
+            let column = column.definition;
+            let mut earlier = block.assignments[..n]
+                .iter()
+                .filter_map(|set| set.column.last());
+            earlier.any(|name| column.generated.is_some() || name.value.is_name(&column.name))
+        })
+    })
+}
+
+/// A select item that rules out covering indexes, which would start with other rows than the write.
+fn use_of_all_columns(table: &Table) -> String {
+    let columns = table.definition.columns.iter();
+    let stored = columns.filter(|c| c.generated.is_none() && c.name.is_ascii());
+    let tests = stored.map(|c| format!(", ISNULL({})", quote_name(&c.name)));
+    format!(", COALESCE(0{})", String::from_iter(tests))
+}
+
+fn input_query(block: &Block<'_>, items: &str) -> Option<SqlTemplate> {
+    let clauses = block.clauses?;
+    let tables = match block.kind {
+        BlockKind::Update(_) => clauses.items?,
+        _ => clauses.using.or(clauses.from)?,
+    };
+    let select = SqlTemplate::default().text(format!("SELECT {items} FROM "));
+    let select = select.excerpt(tables.content);
+    Some(match clauses.conditions {
+        Some(conditions) => select.text(" ").excerpt(conditions.whole),
+        None => select,
+    })
+}
+
+fn write_head(block: &Block<'_>, target: &TableInstance) -> Option<SqlTemplate> {
+    let mut table = target.table()?.name.quoted();
+    let deletes = matches!(block.kind, BlockKind::Delete(_));
+    // MariaDB allows an alias only in the multi-table form of DELETE.
+    if target.database.is_none() && !(deletes && block.order_by.is_empty()) {
+        table += &format!(" AS {}", quote_name(&target.label));
+    }
+    if deletes {
+        return Some(SqlTemplate::default().text(format!("DELETE FROM {table}")));
+    }
+    let head = SqlTemplate::default().text(format!("UPDATE {table} FORCE INDEX (PRIMARY) SET "));
+    Some(head.excerpt(block.clauses?.set?.content))
+}
