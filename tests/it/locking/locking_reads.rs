@@ -437,7 +437,9 @@ async fn deleted_rows_leave_no_unlocked_gap_and_a_lock_timeout_fails_only_the_st
     // The reader's snapshot keeps the deleted rows in the index.
     run(&mut reader, &["BEGIN", "SELECT COUNT(*) FROM t"]).await;
     let no_wait = "SET innodb_lock_wait_timeout = 0";
-    run(&mut other, &[no_wait, "DELETE FROM t WHERE id < 100"]).await;
+    // Writes that must succeed may wait for other tests, with which they share the global row lock table.
+    let wait = "SET innodb_lock_wait_timeout = 20";
+    run(&mut other, &["DELETE FROM t WHERE id < 100", no_wait]).await;
     let first = "SELECT id FROM t ORDER BY id LIMIT 1 FOR UPDATE";
     run(&mut c, &[no_wait, "BEGIN", first]).await;
     for id in (5..100).step_by(5) {
@@ -447,8 +449,8 @@ async fn deleted_rows_leave_no_unlocked_gap_and_a_lock_timeout_fails_only_the_st
     run(&mut c, &["ROLLBACK"]).await;
     for id in [100, 110, 120, 130] {
         let delete = format!("DELETE FROM t WHERE id = {id}");
-        run(&mut other, &["BEGIN", &delete]).await;
-        run(&mut c, &["BEGIN", "UPDATE u SET done = 1"]).await;
+        run(&mut other, &[wait, "BEGIN", &delete]).await;
+        run(&mut c, &[wait, "BEGIN", "UPDATE u SET done = 1", no_wait]).await;
         for sql in [
             "SELECT id FROM t ORDER BY id LIMIT 4 FOR UPDATE NOWAIT",
             "DELETE FROM t ORDER BY id LIMIT 4",
