@@ -128,7 +128,7 @@ pub(crate) fn plan(
     lexed: &mut Lexed,
 ) -> Rc<CachedPlan> {
     complete_key(client, lexed);
-    if client.ddl.filling.is_some() {
+    if client.ddl.filling.is_some() || client.statement.temporary_shard.is_some() {
         // This session's catalog has a table that other sessions must not see.
         return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     }

@@ -7,6 +7,7 @@ pub mod explain;
 pub mod filter;
 pub mod gather;
 pub mod insert;
+pub mod insert_select;
 pub mod key_set;
 pub mod lookup;
 pub mod lookup_join;

@@ -41,7 +41,7 @@ use std::sync::Arc;
 
 pub use dml::insert::InsertPlan;
 pub use query_plan::{Access, KeyedTable, Pin, QueryPlan, Shards, Target};
-pub use routing::temporary_tables::TemporaryPlan;
+pub use routing::temporary_tables::{TemporaryPlan, with_temporary_table};
 pub use utility::local::Local;
 pub use utility::show::shard_of_table;
 

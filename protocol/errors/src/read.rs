@@ -193,12 +193,11 @@ area! {
         "MATCH ... AGAINST relevance is not supported in a cross-shard statement; use IN BOOLEAN MODE, and \
          only as a WHERE condition";
 
-    /// A temporary table exists on a single connection to a single shard. The proxy can copy rows from other
-    /// shards to that connection, but only outside a transaction and only if the statement does not modify
-    /// them.
+    /// A cross-shard statement can read a temporary table or insert into it. It cannot update or delete its
+    /// rows, fill it by a locking read, or also use named locks.
     CrossShardTemporary { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Temporary table {table} cannot be combined with rows of other shards in this way; read it outside \
-         a transaction and without shardwright_consistent_read, or on its own in IN (SELECT ...)";
+        "Temporary table {table} cannot be combined with rows of other shards in this way; copy those rows \
+         into another temporary table first";
 
     /// The proxy's parser limits the nesting depth and the number of operators in a statement.
     TooComplex { what: &'static str, max: usize } = ER_NOT_SUPPORTED_YET, Unsupported, No:

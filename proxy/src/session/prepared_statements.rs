@@ -63,14 +63,30 @@ impl ClientStatement {
     ) -> Self {
         Self {
             id: other.id,
+            columns: other.columns,
+            params: other.params,
+            ..Self::internal(&other.database, &other.settings, text, lexed, plan)
+        }
+    }
+
+    /// Creates a statement of the proxy's own, without parameters.
+    pub(crate) fn internal(
+        database: &CurrentDatabase,
+        settings: &Rc<Settings>,
+        text: &[u8],
+        lexed: &Lexed,
+        plan: (u64, Rc<CachedPlan>),
+    ) -> Self {
+        Self {
+            id: 0,
             text: text.into(),
             lexed: lexed.clone(),
-            database: other.database.clone(),
-            settings: other.settings.clone(),
+            database: database.clone(),
+            settings: settings.clone(),
             plan: RefCell::new(plan),
-            columns: other.columns,
+            columns: 0,
             sent_columns: None,
-            params: other.params,
+            params: 0,
             types: RefCell::default(),
             cursor: Cell::new(None),
             cursor_epoch: Cell::new(None),

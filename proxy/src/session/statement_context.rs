@@ -7,6 +7,7 @@ use crate::cached_plan::WriteSet;
 use crate::epoch_tracker::EpochGuard;
 use crate::statistics::recorder::RunningStatement;
 use crate::worker::replica_selection::ReplicaDemand;
+use catalog::ShardId;
 use router::plan::select::strategy::PlanChoice;
 use shard::ShardCalls;
 use std::cell::{Cell, LazyCell, OnceCell, RefCell};
@@ -45,6 +46,8 @@ pub(crate) struct StatementContext {
     pub has_read_replica: Cell<bool>,
     /// The statement keeps what it reads, so the queries that it runs internally need the primary.
     pub needs_primary: bool,
+    /// The shard of the session's temporary tables, if the statement combines them with other shards' rows.
+    pub temporary_shard: Option<ShardId>,
 }
 
 impl StatementContext {

@@ -289,11 +289,7 @@ impl GatherTable {
             table: self.clone(),
             shards,
             fetches: fetches(true),
-            lock: if self.is_shared {
-                b"LOCK IN SHARE MODE".to_vec()
-            } else {
-                lock.unwrap_or_default()
-            },
+            lock: lock.unwrap_or_default(),
             relevance: None,
             fallback_fetches: None,
             pushdown_failed: false,

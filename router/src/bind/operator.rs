@@ -2,6 +2,7 @@
 
 use crate::bind::broadcast::BroadcastRoute;
 use crate::bind::gather::GatherRoute;
+use crate::bind::insert_select::InsertSelectRoute;
 use crate::bind::lookup::LookupRoute;
 use crate::bind::lookup_join::LookupJoinRoute;
 use crate::bind::merge::MergeRoute;
@@ -38,6 +39,8 @@ pub enum Operator {
     Broadcast(Box<BroadcastRoute>),
     /// The rows are looked up by id, and their shard runs the statement.
     Lookup(Box<LookupRoute>),
+    /// The rows of an input are inserted.
+    InsertSelect(Box<InsertSelectRoute>),
     /// Rows are copied into temporary tables on one shard, where the statement runs.
     Gather(Box<GatherRoute>),
     /// An input finds and locks the rows of an UPDATE or DELETE, and their shards write them by primary key.
@@ -61,6 +64,7 @@ impl Operator {
             Self::LookupJoin(route) => &**route,
             Self::Broadcast(route) => &**route,
             Self::Lookup(route) => &**route,
+            Self::InsertSelect(route) => &**route,
             Self::Gather(route) => &**route,
             Self::WriteByKey(route) => &**route,
             Self::Stage(route) => &**route,

@@ -34,7 +34,12 @@ impl QueryPlan {
     /// Like [`Self::route`], among the operators whose shards and SQL do not depend on rows.
     pub fn route_without_rows(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let mut cx = *cx;
-        for strategy in [Strategy::Lookup, Strategy::LookupJoin, Strategy::Subqueries] {
+        for strategy in [
+            Strategy::Lookup,
+            Strategy::LookupJoin,
+            Strategy::InsertSelect,
+            Strategy::Subqueries,
+        ] {
             cx.session.choice.declined.insert(strategy);
         }
         if self.can_gather() {
@@ -206,7 +211,7 @@ impl QueryPlan {
                     upsert.narrow(&mut gather, table, &cx.args);
                 }
                 Ok(match staged.cloned() {
-                    Some(staged) => Operator::Stage(Box::new(StageRoute { gather, staged })),
+                    Some(staged) => StageRoute::operator(gather, staged, cx),
                     None => Operator::Gather(Box::new(gather)),
                 })
             }

@@ -3,11 +3,14 @@
 use crate::analyze::predicate_pushdown::ComparedKind;
 use crate::bind::args::Args;
 use crate::bind::args::time_zone::SessionZone;
+use crate::bind::context::RouteContext;
 use crate::bind::explain::Explanation;
 use crate::bind::filter::FilterText;
 use crate::bind::gather::GatherRoute;
 use crate::bind::gather::fetch::TableFetch;
+use crate::bind::insert_select::InsertSelectRoute;
 use crate::bind::node::{Node, Properties, Steps};
+use crate::bind::operator::Operator;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::staged_write::{StagedEffect, StagedWrite, TrackedChange, Upsert};
 use catalog::{
@@ -26,6 +29,22 @@ pub struct StageRoute {
 }
 
 impl StageRoute {
+    /// The staged write, or the operator that is preferred to it.
+    pub(super) fn operator(
+        gather: GatherRoute,
+        mut staged: StagedWrite,
+        cx: &RouteContext<'_>,
+    ) -> Operator {
+        if let StagedEffect::Added(added) = &mut staged.effect {
+            added.reads_unlocked &= cx.session.no_gap_locks;
+        }
+        let stage = Self { gather, staged };
+        match InsertSelectRoute::of(&stage, cx) {
+            Some(route) => Operator::InsertSelect(Box::new(route)),
+            None => Operator::Stage(Box::new(stage)),
+        }
+    }
+
     /// This route, fetching all rows of the target tables: any row may conflict with a changed one.
     pub fn with_whole_targets(&self) -> Self {
         let mut whole = self.clone();

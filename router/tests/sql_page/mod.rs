@@ -70,7 +70,7 @@ const SECTIONS: [(&str, &[&str], &str); 11] = [
     ),
     (
         "Staged writes",
-        &["staged write"],
+        &["staged write", "insert select"],
         "The write runs on temporary tables, and its changes are then applied to the shards atomically.",
     ),
     (

@@ -28,6 +28,7 @@ impl PlanCost {
             Operator::WriteByKey(route) if route.join.is_some() => PlanCost::Gather,
             Operator::Gather(_)
             | Operator::Stage(_)
+            | Operator::InsertSelect(_)
             | Operator::LookupJoin(_)
             | Operator::Broadcast(_) => PlanCost::Gather,
             _ => PlanCost::Scatter,

@@ -86,6 +86,18 @@ pub async fn columns_of(
     Ok(info.unwrap_or_default().definition.columns)
 }
 
+/// Reads the columns of a temporary table, which information_schema does not list, without their defaults.
+pub async fn temporary_columns(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<Vec<Column>, ShardError> {
+    let shown = conn.shown_columns(&name.quoted()).await?;
+    Ok(shown
+        .iter()
+        .map(|(name, shown)| column::from_shown(name, shown))
+        .collect())
+}
+
 /// Reads every table and view of a database.
 pub async fn database(conn: &mut ServerConn, name: &str) -> Result<TableInfos, ShardError> {
     let scope = Scope {

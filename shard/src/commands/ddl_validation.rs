@@ -78,21 +78,31 @@ impl ServerConn {
     }
 
     async fn shown_column(&mut self, table: &str, column: &str) -> Result<ShownColumn, ShardError> {
+        let mut all = self.shown_columns(table).await?.into_iter();
+        let found = all.find_map(|(name, shown)| name.is_name(column).then_some(shown));
+        found.ok_or_else(|| self.broken("a column in the catalog is missing from the table"))
+    }
+
+    /// Returns the name and definition of each column of the quoted `table`.
+    pub async fn shown_columns(
+        &mut self,
+        table: &str,
+    ) -> Result<Vec<(String, ShownColumn)>, ShardError> {
         let response = self.run(&format!("SHOW FULL COLUMNS FROM {table}")).await?;
         let (_, rows) = response.rows().map_err(|e| self.broken(e))?;
-        let found = rows.iter().find_map(|row| {
+        let columns = rows.iter().filter_map(|row| {
             let cell = |n: usize| Some(String::from_utf8_lossy(row.get(n)?.as_ref()?).into_owned());
-            cell(0).filter(|name| name.is_name(column))?;
-            Some(ShownColumn {
+            let shown = ShownColumn {
                 data_type: cell(1)?,
                 collation: cell(2).unwrap_or_default(),
                 nullable: cell(3)? == "YES",
                 default: cell(5),
                 // For a temporary table, MySQL prints the string NULL instead of nothing.
                 extra: cell(6).filter(|e| e != "NULL").unwrap_or_default(),
-            })
+            };
+            Some((cell(0)?, shown))
         });
-        found.ok_or_else(|| self.broken("a column in the catalog is missing from the table"))
+        Ok(columns.collect())
     }
 
     /// Returns true if a row's values in `columns` have no matching row in `referred` of `parent`.

@@ -1,6 +1,6 @@
 //! Small statements over tables and queries that the proxy supplies. Callers pass quoted names.
 
-use crate::conn::{ServerConn, ServerResponse};
+use crate::conn::ServerConn;
 use crate::error::ShardError;
 use sql::insert::InsertVerb;
 
@@ -10,16 +10,6 @@ impl ServerConn {
         self.run(&format!("SELECT 1 FROM {table} WHERE 1 = 0"))
             .await
             .map(drop)
-    }
-
-    /// Returns the columns of a query and at most `limit` rows.
-    pub async fn first_rows(
-        &mut self,
-        query: &str,
-        limit: usize,
-    ) -> Result<ServerResponse, ShardError> {
-        self.run(&format!("SELECT * FROM ({query}) AS v LIMIT {limit}"))
-            .await
     }
 
     /// Copies all rows from one table into another; both must have `columns`.

@@ -524,7 +524,7 @@ async fn single_shard_corpus_agrees() {
 
 #[tokio::test]
 async fn schema_changes_in_a_session_agree() {
-    for name in ["schema_changes", "temporary"] {
+    for name in ["schema_changes", "temporary", "insert_select"] {
         let mut p = Pair::new(name).await;
         p.file(name).await;
         p.check(15);

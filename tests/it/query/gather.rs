@@ -88,6 +88,7 @@ async fn gathered_rows_and_bytes_are_limited() {
         text.contains("50 rows") && text.contains("gather_rows_max"),
         "{text}"
     );
+    insert_select_is_not_limited(&mut c).await;
     c.query_drop("DELETE FROM t WHERE id = 51").await.unwrap();
     let values: Option<u32> = c
         .query_first("SELECT COUNT(DISTINCT v, 1) FROM t")
@@ -170,6 +171,41 @@ async fn gather_has_a_timeout() {
     assert_eq!(rows, Some(20));
     drop((c, other, proxy));
     cluster.stop();
+}
+
+/// Copies `t`, whose 51 rows are more than the proxy may gather.
+async fn insert_select_is_not_limited(c: &mut Conn) {
+    let create =
+        "CREATE TABLE archive (id INT, v INT, pad TEXT, PRIMARY KEY (v, id)) SHARD BY HASH (v)";
+    c.query_drop(create).await.unwrap();
+    for (sql, rows) in [
+        (
+            "INSERT INTO archive SELECT id, v, REPEAT('x', 50000) FROM t",
+            51,
+        ),
+        (
+            "INSERT INTO archive SELECT id + 100, v, '' FROM archive",
+            51,
+        ),
+        (
+            "INSERT INTO archive SELECT SUM(id), v + 10, NULL FROM t GROUP BY v",
+            10,
+        ),
+        ("CREATE TABLE copied SELECT * FROM t", 51),
+        ("CREATE TEMPORARY TABLE own SELECT * FROM t", 51),
+        ("DROP TEMPORARY TABLE own", 0),
+        ("SET shardwright_query_plan = gather", 0),
+    ] {
+        c.query_drop(sql).await.expect(sql);
+        assert_eq!(c.affected_rows(), rows, "{sql}");
+    }
+    assert_eq!(
+        error_of(c, "INSERT INTO copied SELECT * FROM t").await.0,
+        3170
+    );
+    c.query_drop("SET shardwright_query_plan = auto")
+        .await
+        .unwrap();
 }
 
 /// Checks the byte limits of a proxy that may gather and load at most 2 MB.

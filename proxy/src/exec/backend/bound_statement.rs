@@ -34,6 +34,22 @@ pub(crate) struct BoundStatement<'a> {
 }
 
 impl BoundStatement<'_> {
+    /// Binds a one-off statement that has no parameters.
+    pub(crate) fn without_params(statement: &ClientStatement) -> BoundStatement<'_> {
+        BoundStatement {
+            statement,
+            params: SmallVec::new(),
+            refs: Vec::new(),
+            nulls: &[],
+            values: &[],
+            types: Vec::new(),
+            long: Vec::new(),
+            flags: 0,
+            has_declined_cursor: false,
+            key: ONCE,
+        }
+    }
+
     /// Returns the request for the unchanged execution.
     pub(crate) fn request(&self) -> Request {
         self.execution(self.statement.text.clone(), self.key, self.flags)

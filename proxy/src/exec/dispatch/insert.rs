@@ -100,7 +100,10 @@ async fn execute(
     if run.plan.flags.writes_user_variables {
         return Err(errors::WriteError::UserVariables.into());
     }
-    if route.parts.len() > 1 && !route.replicated && !last_insert_id::is_id_known(run, generated) {
+    if route.parts.len() > 1
+        && !route.replicated
+        && !last_insert_id::is_id_known(run, !generated.is_empty())
+    {
         return Err(errors::ReadError::LastInsertId.into());
     }
     let (replicated, insert_id) = (route.replicated, route.insert_id);
@@ -145,7 +148,7 @@ async fn respond_with_id_lookup(
     let first = last_insert_id::first_inserted(
         s,
         (table, lookup_shards),
-        generated,
+        generated.iter().copied(),
         (&mut done.ok, &mut done.warnings),
     )
     .await;

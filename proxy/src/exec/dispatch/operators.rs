@@ -60,6 +60,7 @@ fn execute<'a>(
         Operator::LookupJoin(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Broadcast(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Lookup(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::InsertSelect(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Gather(route) => Box::pin(route.execute(s, run, tree)),
         Operator::WriteByKey(route) => Box::pin(route.execute(s, run, tree)),
         Operator::Stage(route) => Box::pin(route.execute(s, run, tree)),

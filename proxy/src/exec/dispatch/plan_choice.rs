@@ -30,6 +30,9 @@ pub(crate) async fn choose(
     run: Run<'_>,
 ) -> Result<PlanChoice, ExecError> {
     choice.declined = choice.declined.union(run.plan.unsupported.get());
+    if s.client.plan_mode == PlanMode::Gather {
+        choice.declined.insert(Strategy::InsertSelect);
+    }
     if stale_types::may_affect(run) {
         choice.declined = choice.declined.union(Strategies::ALL_BUT_GATHER);
     }

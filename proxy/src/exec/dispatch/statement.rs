@@ -44,7 +44,7 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
         dispatch_plan(s, run).await
     };
     if may_have_temporary {
-        return Box::pin(temporary_join::retry_if_missed(s, done, run, self::run)).await;
+        return Box::pin(temporary_join::retry_if_missed(s, done, run, dispatch_plan)).await;
     }
     done
 }
@@ -71,7 +71,7 @@ async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
             Box::pin(with_session_values(s, run)).await
         }
         Plan::Insert(i) => Box::pin(insert::run(s, i, run)).await,
-        Plan::Temporary(t) => Box::pin(temporary_join::run(s, t, run, self::run)).await,
+        Plan::Temporary(t) => Box::pin(temporary_join::run(s, t, run, dispatch_plan)).await,
         Plan::Refuse(r) => Err(r.clone().into()),
         _ => Box::pin(run_on_system_tables(s, run)).await,
     }

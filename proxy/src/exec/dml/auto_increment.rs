@@ -8,12 +8,19 @@ use rebalance::fence_deregistered_proxies;
 /// The largest `auto_increment_increment` that a server accepts.
 const STEP_MAX: u64 = 65_535;
 
+/// Evenly spaced ids, which take no memory per row.
+pub(crate) type IdRange = std::iter::StepBy<std::ops::Range<u64>>;
+
+pub(crate) fn no_ids() -> IdRange {
+    (0..0).step_by(1)
+}
+
 /// Allocates `count` ids spaced by the session's, or else the servers', `auto_increment_increment`.
 pub(crate) async fn allocate_ids(
     s: &Session,
     table: &Table,
     count: u64,
-) -> Result<Vec<u64>, ExecError> {
+) -> Result<IdRange, ExecError> {
     let set = |name: &str, default: u64| -> u64 {
         let value = s.client.settings.all.get(name);
         value
@@ -28,7 +35,8 @@ pub(crate) async fn allocate_ids(
     // A range of this length contains exactly `count` ids with the right offset.
     let range = s.client.ids.generate(table, count * step);
     let range = s.cancellable(range).await??;
-    Ok(range.filter(|id| id % step == offset).collect())
+    let skipped = (offset + step - range.start % step) % step;
+    Ok((range.start.saturating_add(skipped)..range.end).step_by(step as usize))
 }
 
 /// Reserves explicit ids whose rows the statement has written. On success no proxy will ever generate one of

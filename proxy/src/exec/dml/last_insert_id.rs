@@ -23,29 +23,30 @@ const UNSURE_CODE: &str = "1105";
 pub(crate) async fn first_inserted(
     s: &mut Session,
     (table, shards): (&Table, &[ShardId]),
-    generated: &[u64],
+    generated: impl Iterator<Item = u64> + Clone,
     (ok, warnings): (&mut OkPacket, &mut Diagnostics),
 ) -> Option<u64> {
+    let first = generated.clone().next();
     let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);
     // With `CLIENT_FOUND_ROWS` an unchanged row counts like a new one.
     let are_all_new = !s.client.class.found_rows && ok.info.starts_with(all_new.as_bytes());
     if ok.affected_rows == 0 || are_all_new {
-        return generated.first().copied().filter(|_| ok.affected_rows > 0);
+        return first.filter(|_| ok.affected_rows > 0);
     }
     look_up(s, table, shards, generated).await.unwrap_or_else(|_| {
         let text = "LAST_INSERT_ID() may be the id of a row that was not inserted: the table could not be \
             read";
         warnings.warn(UNSURE_CODE, text.to_string());
         ok.warnings = ok.warnings.saturating_add(1);
-        generated.first().copied()
+        first
     })
 }
 
 /// Returns false if LAST_INSERT_ID(expr) could differ from a single server's once the rows go to several
 /// shards: no shard reports whether its rows were the last to set a value.
-pub(crate) fn is_id_known(run: Run<'_>, generated: &[u64]) -> bool {
+pub(crate) fn is_id_known(run: Run<'_>, generates_ids: bool) -> bool {
     !run.plan.flags.sets_last_insert_id
-        || !generated.is_empty()
+        || generates_ids
             && router::plan::dml::insert::sets_id_row_by_row(run.text, &run.lexed.tokens)
 }
 
@@ -53,7 +54,7 @@ async fn look_up(
     s: &mut Session,
     table: &Table,
     shards: &[ShardId],
-    generated: &[u64],
+    generated: impl Iterator<Item = u64>,
 ) -> Result<Option<u64>, ShardError> {
     let Some(id) = &table.auto_increment else {
         return Ok(None);
@@ -69,7 +70,9 @@ async fn look_up(
         .partition(|shard| s.branches.locked().any(|locked| locked == *shard));
     let worker = &s.worker;
     let class = s.client.class;
-    for ids in generated.chunks(IDS_MAX) {
+    let mut generated = generated.peekable();
+    while generated.peek().is_some() {
+        let ids = &Vec::from_iter(generated.by_ref().take(IDS_MAX));
         let read =
             async |conn: &mut ServerConn| conn.smallest_stored(&table.name, &id.column, ids).await;
         // No lease waits for another, so the pools need no order.

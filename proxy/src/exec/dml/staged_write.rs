@@ -7,6 +7,7 @@
 
 mod error_mapping;
 mod insert;
+mod insert_select;
 mod key_changes;
 mod response;
 mod returning;
@@ -30,10 +31,10 @@ use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
 use crate::session::{ExecError, Outcome, Session};
-use catalog::{Placement, ShardId, Table};
+use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
 use router::bind::staged_write::StageRoute;
-use router::plan::dml::staged_write::{StagedEffect, StagingTable};
+use router::plan::dml::staged_write::{StagedEffect, StagingDefinition, StagingTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -54,32 +55,42 @@ impl Execute for StageRoute {
         }
         let response =
             response.map_err(|error| error_mapping::refuse_if_ignored(&self.staged, error))?;
-        if let Some((mut gather, request)) = response.returning {
-            s.client.info.set_written(true);
-            let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
-            s.client.info.set_written(false);
-            let mut outcome = result.map_err(error_after_apply)?;
-            if response.ok.warnings > 0 {
-                outcome.conditions = response.diagnostics.into();
-            }
-            outcome.insert_id = response.insert_id.or(outcome.insert_id);
-            outcome.bytes += response.bytes;
-            outcome.shards = self.gather.shards();
-            gather.close(&s.worker).await;
-            return Ok(outcome);
-        }
-        let outcome = Outcome {
-            path: Path::MultiShard,
-            row_count: Some(response.ok.affected_rows as i64),
-            insert_id: response.insert_id,
-            conditions: response.diagnostics.into(),
-            bytes: response.bytes,
-            shards: self.gather.shards(),
-            ..Default::default()
-        };
-        s.put_ok(response.ok, run.more);
-        Ok(outcome)
+        respond(s, self, response, run).await
     }
+}
+
+/// Sends the response to a write that has been applied.
+async fn respond(
+    s: &mut Session,
+    route: &StageRoute,
+    response: WriteResponse,
+    run: Run<'_>,
+) -> Attempt {
+    if let Some((mut gather, request)) = response.returning {
+        s.client.info.set_written(true);
+        let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
+        s.client.info.set_written(false);
+        let mut outcome = result.map_err(error_after_apply)?;
+        if response.ok.warnings > 0 {
+            outcome.conditions = response.diagnostics.into();
+        }
+        outcome.insert_id = response.insert_id.or(outcome.insert_id);
+        outcome.bytes += response.bytes;
+        outcome.shards = route.gather.shards();
+        gather.close(&s.worker).await;
+        return Ok(outcome);
+    }
+    let outcome = Outcome {
+        path: Path::MultiShard,
+        row_count: Some(response.ok.affected_rows as i64),
+        insert_id: response.insert_id,
+        conditions: response.diagnostics.into(),
+        bytes: response.bytes,
+        shards: route.gather.shards(),
+        ..Default::default()
+    };
+    s.put_ok(response.ok, run.more);
+    Ok(outcome)
 }
 
 /// Reports a failure that came after the changes were applied. Any other error would make a client retry
@@ -101,7 +112,9 @@ async fn run_once(
 ) -> Result<WriteResponse, ExecError> {
     check_read_only(s, route).await?;
     let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
-    let (bytes, changing) = prepare_tables(s, &mut gather, route, run).await?;
+    let gathered =
+        row_copy::copy(s, &mut gather, (&route.gather, Some(&route.staged)), run).await?;
+    let changing = prepare_targets(s, &mut gather, route, gathered.targets).await?;
     let result = if run.plan.flags.loads {
         load_data(s, &mut gather, run).await
     } else {
@@ -123,7 +136,7 @@ async fn run_once(
         insert_id,
         ok,
         diagnostics,
-        bytes,
+        bytes: gathered.bytes,
         returning: None,
     };
     let settings = copy_settings(&s.worker);
@@ -224,28 +237,26 @@ fn shard_with(table: &Table, any: ShardId) -> ShardId {
     }
 }
 
-/// Copies the rows, and creates empty temporary tables for the tables that are only written.
-async fn prepare_tables(
+/// Adds empty temporary tables to `targets` for the tables that are only written, and prepares them all.
+async fn prepare_targets(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &StageRoute,
-    run: Run<'_>,
-) -> Result<(usize, Vec<StagingTable>), ExecError> {
+    mut targets: Vec<(TableName, StagingDefinition)>,
+) -> Result<Vec<StagingTable>, ExecError> {
     let staged = &route.staged;
-    let gather_route = &route.gather;
-    let mut gathered = row_copy::copy(s, gather, (gather_route, Some(staged)), run).await?;
     run_steps(s, gather.thread(), async |mut sources| {
         for table in &staged.targets {
             let name = &table.name;
-            if gathered.targets.iter().any(|(n, _)| n == name) {
+            if targets.iter().any(|(n, _)| n == name) {
                 continue;
             }
-            let shard = shard_with(table, gather_route.gather_shard);
+            let shard = shard_with(table, route.gather.gather_shard);
             let target = create_target(&mut sources, gather, shard, name, staged).await?;
-            gathered.targets.push((name.clone(), target));
+            targets.push((name.clone(), target));
         }
         let mut changing = Vec::new();
-        for (name, target) in gathered.targets {
+        for (name, target) in targets {
             let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
                 continue;
             };
@@ -265,7 +276,7 @@ async fn prepare_tables(
             changing.push(staging);
         }
         changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
-        Ok((gathered.bytes, changing))
+        Ok(changing)
     })
     .await
 }

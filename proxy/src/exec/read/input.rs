@@ -253,7 +253,7 @@ impl<'r> Inputs<'r> {
 }
 
 /// The statement itself may never evaluate the expression that failed in an input.
-fn input_error(error: ExecError) -> NoResult {
+pub(in crate::exec) fn input_error(error: ExecError) -> NoResult {
     match &error {
         ExecError::Error(e) if e.class() == ErrorClass::Unsupported => {
             NoResult::Declined("an input is not supported")

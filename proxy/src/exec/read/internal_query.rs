@@ -1,6 +1,7 @@
 //! Internal queries that the proxy runs instead of, or ahead of, the client's statement.
 
 use crate::cached_plan::{CachedPlan, InputPlan};
+use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::{Run, complete_key, new_plan, plan};
 use crate::session::Session;
 use crate::session::prepared_statements::ClientStatement;
@@ -9,6 +10,7 @@ use router::{Plan, QueryPlan};
 use sql::Lexed;
 use std::rc::Rc;
 use wire::command::execute::ParamList;
+use wire::resultset::RowFormat;
 
 /// The maximum number of plans that a parent keeps. A key list needs one per power of two of its length.
 const INPUT_PLANS_MAX: usize = 32;
@@ -21,7 +23,18 @@ const ROOM_BYTES: usize = 32 * KEY_BYTES_MAX;
 /// client's statement, which has been admitted, and is planned against the same catalog.
 pub(crate) async fn run<T>(
     s: &mut Session,
+    sql: (&[u8], &[u16]),
+    run: Run<'_>,
+    execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
+) -> Option<T> {
+    run_in_format(s, sql, run.format(), run, execute).await
+}
+
+/// Like [`run`], but can get binary rows for a statement that is not prepared.
+pub(crate) async fn run_in_format<T>(
+    s: &mut Session,
     (text, params): (&[u8], &[u16]),
+    format: RowFormat,
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
@@ -43,12 +56,23 @@ pub(crate) async fn run<T>(
         statement.params = params.len();
         statement
     });
+    let is_binary = format == RowFormat::Binary;
+    let internal = || {
+        ClientStatement::internal(
+            &s.client.database,
+            &s.client.settings.plain,
+            text,
+            &lexed,
+            (run.catalog.epoch, plan.clone()),
+        )
+    };
+    let statement = statement.or_else(|| is_binary.then(internal));
     let (nulls, types, values) = list.into_parts();
     let bound = match run.bound.zip(statement.as_ref()) {
         Some((all, statement)) => {
             Some(all.with_param_subset(statement, params, (&nulls, types, &values, long))?)
         }
-        None => None,
+        None => statement.as_ref().map(BoundStatement::without_params),
     };
     let inner = Run {
         text,

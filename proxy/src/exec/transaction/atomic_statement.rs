@@ -17,7 +17,17 @@ pub(crate) async fn run_atomically<T>(
     } else {
         control::savepoint(s, savepoint).await?
     }
-    let done = writes(s).await;
+    let done = async {
+        if let Some(shard) = s.client.statement.temporary_shard {
+            // The first shard needs no XA branch, in which MySQL forbids temporary tables.
+            let acquiring = s
+                .branches
+                .acquire_to_read(&s.worker, &s.client, shard, false);
+            acquiring.await?;
+        }
+        writes(s).await
+    };
+    let done = done.await;
     match (implicit, done) {
         (_, Err(ExecError::Gone)) => Err(ExecError::Gone),
         (true, Ok(done)) => control::commit_all(s).await.map(|()| done),

@@ -108,7 +108,10 @@ pub(crate) async fn open_for_read(
         ConsistentRead::On => is_hidden,
     };
     if !is_wanted {
-        return Ok(false);
+        // The session's own connections keep a read view only in a transaction.
+        let is_in_session =
+            s.client.statement.temporary_shard.is_some() && f.access == Access::Read;
+        return Ok(is_in_session && open_hidden(s, (f, operator)));
     }
     let shards = match f.access {
         Access::Read => operator.properties().read_shards().to_vec(),

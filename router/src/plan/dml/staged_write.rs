@@ -28,8 +28,10 @@ use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::tokens::{has_word, is_word};
 use crate::plan::dml::insert::{DuplicateHandling, source_column_rewrites};
+use crate::plan::dml::insert_select::InsertInput;
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::query_plan::CrossShardPlan;
+use crate::plan::routing::temporary_tables::is_temporary;
 use crate::plan::select::gather::reopen::subquery_reads_target;
 use crate::plan::select::gather::{ResultUse, partition_refusal};
 use crate::plan::{Access, KeyedTable, Plan, Planner, QueryPlan, Target};
@@ -90,6 +92,10 @@ pub struct Added {
     pub handling: DuplicateHandling,
     /// A row specifies DEFAULT for the AUTO_INCREMENT column.
     pub has_default_id: bool,
+    /// A query fills a temporary table, and so takes no locks. Binding clears this from REPEATABLE READ up.
+    pub reads_unlocked: bool,
+    /// The query, if its result can fill the staging table directly.
+    pub input: Option<Arc<InsertInput>>,
 }
 
 impl StagedWrite {
@@ -106,6 +112,8 @@ impl StagedWrite {
     pub fn lock_of(&self, table: &TableName) -> &'static [u8] {
         if self.changes_rows_of(table) {
             b"FOR UPDATE"
+        } else if matches!(&self.effect, StagedEffect::Added(added) if added.reads_unlocked) {
+            b""
         } else {
             b"LOCK IN SHARE MODE"
         }
@@ -230,6 +238,10 @@ impl Planner<'_> {
         let assignments = analysis.and_then(|a| a.blocks.first());
         let assignments = assignments.map_or(&[][..], |b| &b.assignments);
         for table in &staged.targets {
+            if is_temporary(table) {
+                let table = table.name.to_string();
+                return Err(ReadError::CrossShardTemporary { table }.into());
+            }
             if table.definition.lacks_primary_key() {
                 let table = table.name.to_string();
                 return Err(WriteError::StagedWithoutKey { table }.into());
@@ -274,6 +286,10 @@ impl Planner<'_> {
         insert: &Insert,
         table: &Arc<Table>,
     ) -> Result<Plan, Refusal> {
+        if is_temporary(table) && self.flags.locking {
+            let table = table.name.to_string();
+            return Err(ReadError::CrossShardTemporary { table }.into());
+        }
         if self.has_subquery_on_duplicate(insert) && self.can_stage_subqueries(insert, table) {
             self.staged_upsert(insert, table, "ON DUPLICATE KEY UPDATE has a subquery")
         } else {
@@ -316,10 +332,13 @@ impl Planner<'_> {
             .map(|p| Analysis::of(self.ctx, self.text, self.tokens, p));
         let refusal = analysis.as_ref().and_then(|a| a.refusal.as_ref());
         if let Some(refusal) = refusal.filter(|r| r.class() != ErrorClass::Unsupported) {
-            // The table is unknown, or is a session's temporary table, which a gather cannot see.
+            // The table is unknown, or is a session's temporary table.
             return Err(refusal.clone());
         }
         let analysis = analysis.as_ref().filter(|a| a.refusal.is_none());
+        let input = analysis
+            .filter(|_| seq_shard.is_none())
+            .and_then(|a| self.insert_input(insert, table, a));
         let of_query = source_column_rewrites(self, (insert, table), (&names, analysis))?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
         let keys = GlobalKeys::of(self.ctx.catalog, table)?;
@@ -334,6 +353,8 @@ impl Planner<'_> {
                 params_before: insert.params_in_rows,
                 handling: DuplicateHandling::of(self, keys.as_deref(), insert)?,
                 has_default_id: super::insert::has_default_id(insert, table),
+                reads_unlocked: has_query && is_temporary(table),
+                input: input.map(Arc::new),
             }),
             returning: false,
             ignores: false,
@@ -396,6 +417,8 @@ impl Planner<'_> {
                 params_before: 0,
                 handling: DuplicateHandling::of_verb(load.replace, !load.replace),
                 has_default_id: false,
+                reads_unlocked: false,
+                input: None,
             }),
             returning: false,
             ignores: false,

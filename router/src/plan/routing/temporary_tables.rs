@@ -2,66 +2,51 @@
 //! only a session's connection knows whether it has a temporary table of that name.
 
 use crate::Refusal;
-use crate::analyze::context::PlanContext;
-use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::has_word;
 use crate::plan::{Plan, Planner};
-use catalog::TableName;
+use catalog::definition::{Column, TableDefinition};
+use catalog::{Catalog, Placement, ShardId, Table, TableId, TableName};
 use errors::{Cause, NameError};
-use sql::insert::InsertSource;
-use sql::{Statement, Token};
+use sql::Statement;
+use std::sync::Arc;
 
-/// How to run the statement if the unknown table is a temporary table.
+/// Temporary tables have ids from here on, which the catalog never allocates.
+const FIRST_ID: u64 = 1 << 63;
+
+/// A statement that can be planned only if its unknown table is a temporary table.
 #[derive(Debug, Clone)]
 pub struct TemporaryPlan {
     /// The unknown table.
     pub table: TableName,
     /// The error for a session that has no such temporary table.
     pub refusal: Refusal,
-    /// An `IN (SELECT ...)` on the table may be replaced by a value list without changing the meaning of the
-    /// rest.
-    pub takes_values: bool,
-    /// True for an UPDATE or DELETE without RETURNING.
-    pub returns_no_rows: bool,
-    /// The token index from which the statement only reads, so that rows can be gathered on the session's
-    /// connection. `None` if it locks or modifies other tables.
-    pub query: Option<usize>,
 }
 
-impl TemporaryPlan {
-    /// Plans a statement in which `table` is not in the catalog.
-    pub fn of(
-        ctx: PlanContext<'_>,
-        (text, tokens): (&[u8], &[Token]),
-        (statement, flags): (&Statement, StatementFlags),
-        table: TableName,
-    ) -> Self {
-        let has = |w: &[u8]| has_word(text, tokens, w);
-        let uses_session = flags.uses_session_values() || flags.last_insert_id;
-        let query = match statement {
-            Statement::Query => (!flags.locking).then_some(0),
-            Statement::Insert(Some(insert)) => {
-                let database = insert.table.database.as_deref().or(ctx.database);
-                let known = ctx
-                    .catalog
-                    .table(database.unwrap_or_default(), &insert.table.name);
-                known.is_none().then_some(match insert.source {
-                    InsertSource::Select(at) => at as usize,
-                    _ => 0,
-                })
-            }
-            _ => None,
-        };
-        Self {
-            refusal: Refusal::no_such_table(&table.database, &table.table),
-            table,
-            // With a WITH clause, the name may refer to a CTE.
-            takes_values: !uses_session && !has(b"WITH"),
-            returns_no_rows: matches!(statement, Statement::Update | Statement::Delete)
-                && !has(b"RETURNING"),
-            query,
-        }
-    }
+/// Returns a private copy of `catalog` in which a temporary table is an unsharded table without keys.
+pub fn with_temporary_table(
+    catalog: &Catalog,
+    name: &TableName,
+    shard: ShardId,
+    columns: Vec<Column>,
+) -> Catalog {
+    let table = Table {
+        id: TableId(FIRST_ID + catalog.tables.len() as u64),
+        name: name.clone(),
+        placement: Placement::Single(shard),
+        definition: Arc::new(TableDefinition {
+            columns,
+            ..TableDefinition::default()
+        }),
+        auto_increment: None,
+        options: Arc::default(),
+    };
+    let mut catalog = catalog.clone();
+    Arc::make_mut(&mut catalog.tables).insert(name.clone(), Arc::new(table));
+    catalog
+}
+
+/// True for a table that [`with_temporary_table`] has added.
+pub(crate) fn is_temporary(table: &Table) -> bool {
+    table.id.0 >= FIRST_ID
 }
 
 impl Planner<'_> {
@@ -74,12 +59,7 @@ impl Planner<'_> {
         if matches!(statement, Statement::Show(_)) {
             return Plan::Refuse(refusal);
         }
-        let (sql, table) = ((self.text, self.tokens), TableName::new(database, table));
-        Plan::Temporary(Box::new(TemporaryPlan::of(
-            self.ctx,
-            sql,
-            (statement, self.flags),
-            table,
-        )))
+        let table = TableName::new(database, table);
+        Plan::Temporary(Box::new(TemporaryPlan { table, refusal }))
     }
 }

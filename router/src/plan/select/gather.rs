@@ -38,7 +38,7 @@ use full_text::FullTextPredicates;
 use leading_table::LeadingPlan;
 use reopen::avoid_reopen;
 use sql::ident::name_of;
-use sql::{Lexed, Op, Token, TokenKind};
+use sql::{Lexed, Op, TokenKind};
 use std::sync::Arc;
 use tie_breakers::TieBreakers;
 use transfer_encoding::TransferEncoding;
@@ -89,8 +89,6 @@ pub struct GatherTable {
     pub must_be_merged: bool,
     /// Column defaults are observable: through `DEFAULT(column)`, or in a table created from this one.
     pub shows_defaults: bool,
-    /// The rows are read with shared locks although the statement has no locking clause.
-    pub(crate) is_shared: bool,
     /// Shards compute columns at read time, so their values may depend on session settings.
     pub has_computed_columns: bool,
     /// The temporary table needs no indexes: the statement scans it once and exposes no key metadata.
@@ -195,11 +193,6 @@ impl Gather {
     pub(crate) fn run_on_sequence_shard(&mut self, shard: ShardId) {
         (self.place, self.uses_sequences, self.leading) = (Some(shard), true, None);
     }
-
-    /// Reads all rows with shared locks.
-    pub(crate) fn lock_all_shared(&mut self) {
-        self.tables.iter_mut().for_each(|t| t.is_shared = true);
-    }
 }
 
 /// Refuses to gather for a statement with a `PARTITION (...)` clause.
@@ -236,48 +229,6 @@ pub fn gather_for_new_table(
         tables.for_each(|t| t.shows_defaults = true);
     }
     Ok(gather)
-}
-
-/// Plans the gather for an INSERT into a session's temporary table. The row source starts at token `from`,
-/// and is read with shared locks if `with_shared_locks` is set.
-pub fn gather_for_temporary_insert(
-    ctx: PlanContext<'_>,
-    (text, tokens): (&[u8], &[Token]),
-    from: usize,
-    with_shared_locks: bool,
-) -> Result<Gather, Refusal> {
-    let query = tokens.get(from..).unwrap_or_default();
-    let names = referenced_tables(ctx.catalog, ctx.database, text, query);
-    let planner = Planner {
-        ctx,
-        text,
-        tokens: query,
-        flags: StatementFlags::of(text, query),
-        names: &names,
-    };
-    let why = "its result is stored in a temporary table".to_string();
-    planner.check_view_values(None, ResultUse::Stored, &why)?;
-    if !with_shared_locks {
-        return planner.plan_gather(Vec::new(), None, why);
-    }
-    // Without the conditions, entire tables would be locked.
-    let parsed = sql::parse::parse(text, tokens, ctx.mode).ok();
-    let analysis = parsed.as_ref().map(|p| Analysis::of(ctx, text, tokens, p));
-    let analysis = analysis.as_ref().filter(|a| a.is_understood);
-    let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
-    let mut gather = planner.plan_gather(keyed, analysis, why)?;
-    gather.lock_all_shared();
-    Ok(gather)
-}
-
-/// Refuses a locking read that fills a temporary table.
-pub fn check_unlocked(text: &[u8], lexed: &Lexed) -> Result<(), Refusal> {
-    if !StatementFlags::of(text, &lexed.tokens).locking {
-        return Ok(());
-    }
-    let why = "its result is stored in a temporary table".to_string();
-    let block = "it locks rows".to_string();
-    Err(ReadError::CannotGather { why, block }.into())
 }
 
 impl Planner<'_> {
@@ -462,7 +413,6 @@ impl Planner<'_> {
             is_view: t.is_view(),
             must_be_merged: t.is_view() && self.locks_through_views(),
             shows_defaults: self.has_call(b"DEFAULT"),
-            is_shared: false,
             needs_no_index: false,
             encoding: TransferEncoding::in_session_zone(t),
             uses,

@@ -79,7 +79,7 @@ impl Planner<'_> {
     }
 
     /// True if parts of the statement give the same results as statements of their own, on any shard.
-    fn is_decomposable(self, a: &Analysis<'_>) -> bool {
+    pub(in crate::plan) fn is_decomposable(self, a: &Analysis<'_>) -> bool {
         let flags = self.flags;
         let has_effects = flags.stored_code || flags.non_deterministic || flags.may_block;
         !(self.needs_session() || has_effects || a.system)

@@ -20,6 +20,8 @@ pub enum Strategy {
     PartialAggregation,
     /// Rows are locked by a read, and then written by primary key.
     WriteByKey,
+    /// The result of a query fills the staging table of an INSERT.
+    InsertSelect,
     /// Rows are copied to one shard.
     Gather,
     /// The shard of the rows is found by a unique key.

@@ -6,6 +6,7 @@ use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Totals, Writer, counted};
 use crate::exec::Run;
 use crate::exec::backend::insert_id;
+use crate::exec::dml::auto_increment::{IdRange, no_ids};
 use crate::exec::dml::global_keys::{KeyContext, claim, duplicates};
 use crate::exec::dml::last_insert_id::is_id_known;
 use crate::exec::dml::{auto_increment, last_insert_id};
@@ -31,7 +32,7 @@ struct Ids {
     /// The index of the AUTO_INCREMENT column.
     at: usize,
     /// The ids that the proxy allocated, in order; `None` if the table's server generates them.
-    generated: Option<std::vec::IntoIter<u64>>,
+    generated: Option<IdRange>,
     /// NO_AUTO_VALUE_ON_ZERO: 0 is an explicit value.
     zero_is_value: bool,
     /// The first generated id.
@@ -49,7 +50,7 @@ struct Inserter<'a> {
     run: Run<'a>,
     ids: Option<Ids>,
     /// The ids that the proxy allocated for the statement.
-    allocated: &'a [u64],
+    allocated: &'a IdRange,
     sum: Totals,
     /// The value that LAST_INSERT_ID(expr) set in ON DUPLICATE KEY UPDATE.
     by_expression: Option<u64>,
@@ -65,7 +66,7 @@ pub(super) async fn write(
 ) -> Result<(), ExecError> {
     let ids = ids(s, gather, staging, added).await?;
     let generated = ids.as_ref().and_then(|ids| ids.generated.clone());
-    let allocated = generated.as_ref().map_or(&[][..], |ids| ids.as_slice());
+    let allocated = &generated.unwrap_or_else(no_ids);
     let gives_ids = ids.as_ref().is_some_and(|ids| ids.has_explicit);
     let mut inserter = Inserter {
         staging,
@@ -110,8 +111,10 @@ pub(super) async fn write(
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
         (response.insert_id, response.ok.last_insert_id) = (by_expression, last_id);
     }
-    let ids = added.returning.map_or(&[][..], |_| allocated);
-    if let Some(assign_ids) = staging.assign_ids(ids, s.client.settings.zero_is_value) {
+    if added.returning.is_some()
+        && let Some(assign_ids) =
+            staging.assign_ids(allocated.clone(), s.client.settings.zero_is_value)
+    {
         gather.conn()?.run(&assign_ids).await?;
     }
     Ok(())
@@ -148,7 +151,11 @@ impl Inserter<'_> {
         if handling == DuplicateHandling::Error {
             self.step(s, gather, &staging.new_rows(), &[]).await?;
         }
-        let mut new_rows = NewRows::of(staging, self.allocated, s.client.settings.zero_is_value);
+        let mut new_rows = NewRows::of(
+            staging,
+            self.allocated.clone(),
+            s.client.settings.zero_is_value,
+        );
         while let Some((numbers, rows)) = new_rows.next(s, gather, cx).await? {
             if handling == DuplicateHandling::Error {
                 claim(s, cx, (&[], &rows)).await?;
@@ -211,8 +218,8 @@ impl Inserter<'_> {
                 )
                 .await?;
                 writer.flush().await?;
-                let set =
-                    set_by_tail(&mut writer, of_tail, is_id_known(run, self.allocated)).await?;
+                let is_known = is_id_known(run, self.allocated.clone().next().is_some());
+                let set = set_by_tail(&mut writer, of_tail, is_known).await?;
                 self.by_expression = insert_id::evaluated(set).or(self.by_expression);
                 Ok(())
             };
@@ -255,19 +262,24 @@ fn flags_of(range: TokenRange, run: Run<'_>) -> StatementFlags {
 async fn report_id(
     s: &mut Session,
     (staging, added, run): (&StagingTable, &Added, Run<'_>),
-    allocated: &[u64],
+    allocated: &IdRange,
     response: &mut WriteResponse,
 ) -> Result<(), ExecError> {
     let is_load = run.plan.flags.loads;
-    let is_whole =
-        is_load && response.ok.affected_rows == allocated.len() as u64 && response.ok.warnings == 0;
-    if (added.ignore || added.on_duplicate.is_some()) && !allocated.is_empty() && !is_whole {
+    let count = allocated.clone().count() as u64;
+    let is_whole = is_load && response.ok.affected_rows == count && response.ok.warnings == 0;
+    if (added.ignore || added.on_duplicate.is_some()) && count > 0 && !is_whole {
         let counted = counted(run.catalog, &staging.table);
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
         let reported = (&mut response.ok, &mut response.diagnostics);
-        response.insert_id =
-            last_insert_id::first_inserted(s, (&staging.table, shards), allocated, reported).await;
+        response.insert_id = last_insert_id::first_inserted(
+            s,
+            (&staging.table, shards),
+            allocated.clone(),
+            reported,
+        )
+        .await;
         response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     let rows_end = added
@@ -414,10 +426,10 @@ async fn ids(
             s.worker.shared.ids.observe(staging.table.id, max).await?;
         }
         let allocated = match missing {
-            0 => Vec::new(),
+            0 => no_ids(),
             n => auto_increment::allocate_ids(s, &staging.table, n).await?,
         };
-        generated = Some(allocated.into_iter());
+        generated = Some(allocated);
     }
     Ok(Some(Ids {
         at,
@@ -493,8 +505,6 @@ fn report(
         let warnings = sum.diagnostics.count() as u16;
         response.ok.warnings = response.ok.warnings.saturating_add(warnings);
         response.diagnostics.add(sum.diagnostics);
-    }
-    if counts_itself {
         response.ok.info = with_warnings(&response.ok.info, response.ok.warnings);
     }
     let Some(ids) = ids.filter(|_| response.ok.affected_rows > 0) else {

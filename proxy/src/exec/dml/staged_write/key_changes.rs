@@ -1,6 +1,7 @@
 //! The values of global keys that a staged write removes and adds, read from its temporary tables.
 
 use crate::exec::Run;
+use crate::exec::dml::auto_increment::{IdRange, no_ids};
 use crate::exec::dml::global_keys::{KeyContext, VALUES_MAX, claim, release};
 use crate::exec::read::gather::connection::GatherConn;
 use crate::session::{ExecError, Session};
@@ -35,7 +36,7 @@ pub(super) async fn apply(
     {
         claim(s, cx, (&old, &new)).await?;
     }
-    let mut added = NewRows::of(staging, &[], false);
+    let mut added = NewRows::of(staging, no_ids(), false);
     while staged.upsert.is_some()
         && let Some((_, rows)) = added.next(s, gather, cx).await?
     {
@@ -70,17 +71,17 @@ async fn next_changes(
 pub(super) struct NewRows<'a> {
     staging: &'a StagingTable,
     /// The ids for the remaining rows that have none.
-    generated: std::slice::Iter<'a, u64>,
+    generated: IdRange,
     /// NO_AUTO_VALUE_ON_ZERO: 0 is an explicit id.
     zero_is_value: bool,
     after: u64,
 }
 
 impl<'a> NewRows<'a> {
-    pub(super) fn of(staging: &'a StagingTable, generated: &'a [u64], zero_is_value: bool) -> Self {
+    pub(super) fn of(staging: &'a StagingTable, generated: IdRange, zero_is_value: bool) -> Self {
         Self {
             staging,
-            generated: generated.iter(),
+            generated,
             zero_is_value,
             after: 0,
         }

@@ -6,6 +6,7 @@ use crate::session::diagnostics::Diagnostics;
 use wire::reply::OkPacket;
 
 /// The counts, warnings and rows that a staged write reports to the client.
+#[derive(Default)]
 pub(super) struct WriteResponse {
     pub ok: OkPacket,
     pub diagnostics: Diagnostics,

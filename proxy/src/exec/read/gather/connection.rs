@@ -75,7 +75,7 @@ pub(in crate::exec) async fn check_binlog_format(
 enum Owner {
     /// Leased for this statement only.
     Statement(Lease),
-    /// Borrowed from the session, which has its own temporary tables on it.
+    /// Borrowed from the session, which has named locks on it.
     Session(Branch),
     /// Returned to the session.
     Returned,
@@ -125,7 +125,7 @@ impl GatherConn {
         Ok(Self::on(s, Owner::Statement(lease))?)
     }
 
-    /// Uses the session's own connection, which holds the session's temporary tables.
+    /// Uses the session's own connection, which holds the session's named locks.
     pub(in crate::exec) fn from_session(s: &Session, branch: Branch) -> Result<Self, ShardError> {
         Self::on(s, Owner::Session(branch))
     }

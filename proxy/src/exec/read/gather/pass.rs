@@ -11,6 +11,7 @@ use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::{ExecError, Session};
 use catalog::{Table, TableName};
 use router::bind::gather::GatherRoute;
+use router::plan::dml::staged_write::StagedWrite;
 use txn::TransactionMode;
 
 /// The outcome of a gather pass.
@@ -36,14 +37,9 @@ pub(super) async fn run(
     let mut budget = Budget::new(&s.worker);
     gather.clear(&s.worker).await?;
     let steps = s.client.statement.steps.clone();
-    // In mode `compensating`, a shard that only supplies rows must not become the coordinator.
-    let writes = locking.staged.is_some_and(|staged| {
-        s.branches.mode(&s.worker, &s.client) != TransactionMode::Compensating
-            || staged
-                .targets
-                .iter()
-                .any(|t| reads_table_or_parent(route, t))
-    });
+    let writes = locking
+        .staged
+        .is_some_and(|staged| reads_as_writer(s, route, staged));
     loop {
         let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
         let sources = Sources::for_reads(worker, client, &mut s.branches, count_reads(route));
@@ -93,6 +89,20 @@ pub(super) async fn run(
     s.cancellable(views).await??;
     let (bytes, targets) = (budget.bytes, fetcher.targets);
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
+}
+
+/// Returns true if the source shards of a write must be set up for writing. In mode `compensating`, a shard
+/// that only supplies rows must not become the coordinator.
+pub(in crate::exec) fn reads_as_writer(
+    s: &Session,
+    route: &GatherRoute,
+    staged: &StagedWrite,
+) -> bool {
+    s.branches.mode(&s.worker, &s.client) != TransactionMode::Compensating
+        || staged
+            .targets
+            .iter()
+            .any(|t| reads_table_or_parent(route, t))
 }
 
 /// Returns true if the route reads `target`, or a table to which its foreign keys refer.

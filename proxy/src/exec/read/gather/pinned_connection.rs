@@ -1,18 +1,16 @@
-//! Runs a gather on the session's pinned connection, which holds its temporary tables or named locks.
+//! Runs a gather on the session's pinned connection, which holds its named locks.
 
 use super::connection::{GatherConn, check_binlog_format};
 use super::final_query::run_statement;
 use super::row_copy;
 use crate::exec::Run;
-use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::bind::gather::GatherRoute;
-use shard::Begin;
 
 /// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait
 /// for its locks, and share no snapshot.
-pub(in crate::exec) fn is_possible(s: &Session) -> bool {
+fn is_possible(s: &Session) -> bool {
     s.client.settings.autocommit
         && !s.client.transactions.consistent_read.is_on()
         && !s.branches.in_transaction()
@@ -37,7 +35,7 @@ pub(super) async fn with_named_locks(
 }
 
 /// Copies the rows to the session's connection on the gather shard and runs the statement there.
-pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
     let shard = route.gather_shard;
     let conn = s.branches.held(shard)?.conn()?;
     check_binlog_format(conn, &s.worker, shard).await?;
@@ -51,10 +49,10 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
     // Interrupting the statement in the middle of a response also closes the connection.
     let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
     let pinned_before = pinned(s);
-    let gathered = fill(s, &mut gather, route, run).await;
+    let gathered = row_copy::copy(s, &mut gather, (route, None), run).await;
     let had_lost = had_lost || pinned(s) < pinned_before;
     let result = match gathered {
-        Ok(()) => run_statement(s, &mut gather, run).await,
+        Ok(_) => run_statement(s, &mut gather, run).await,
         Err(error) => Err(error),
     };
     if let Some(branch) = gather.into_branch(&s.worker).await {
@@ -65,32 +63,4 @@ pub(in crate::exec) async fn run(s: &mut Session, route: &GatherRoute, run: Run<
         shards: route.shards(),
         ..outcome
     })
-}
-
-/// Loads the temporary tables. Shared locks must last until all rows are read, which needs a transaction; its
-/// lock waits are monitored for deadlocks, and it uses a second connection on the gather shard.
-async fn fill(
-    s: &mut Session,
-    gather: &mut GatherConn,
-    route: &GatherRoute,
-    run: Run<'_>,
-) -> Result<(), ExecError> {
-    let shares = route.locks_rows() && !run.plan.flags.locking;
-    if shares {
-        s.branches.transaction = Transaction::Open(OpenTransaction::by(Begin {
-            snapshot: false,
-            read_only: Some(true),
-        }));
-    }
-    let gathered = row_copy::copy(s, gather, (route, None), run).await;
-    if shares {
-        s.branches.rollback_all().await;
-        if gathered.is_ok() {
-            // The connections go to other sessions, whose lock waits must not be attributed to this
-            // statement.
-            s.branches.watch = None;
-        }
-        s.branches.release_idle();
-    }
-    gathered.map(drop)
 }

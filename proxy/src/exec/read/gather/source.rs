@@ -98,8 +98,10 @@ impl<'s> Sources<'s> {
         (tables, filtered): (usize, bool),
     ) -> Self {
         branches.begin_cross_shard_read(client);
-        // Other connections would wait for the session's own locks.
-        let in_session = branches.in_transaction() || branches.locked().next().is_some();
+        // Other connections would wait for the session's own locks, and lack its temporary tables.
+        let in_session = branches.in_transaction()
+            || branches.locked().next().is_some()
+            || client.statement.temporary_shard.is_some();
         // Changing autocommit would end the transaction.
         let mut settings = adjust_for_copy(if in_session {
             (*client.settings.plain).clone()
@@ -321,6 +323,9 @@ impl<'s> Sources<'s> {
     /// Acquires the connections of an optional read with a timeout, because all holders of pooled connections
     /// may be waiting for one more. Returns false on failure.
     pub(in crate::exec) async fn try_acquire(&mut self, shards: &[ShardId]) -> bool {
+        if self.client.statement.temporary_shard.is_some() && !self.in_session {
+            return false;
+        }
         let wait = self.worker.shared.pool.probe_wait_ms.millis();
         let acquired = tokio::time::timeout(wait, self.acquire(shards)).await;
         matches!(acquired, Ok(Ok(())))

@@ -8,8 +8,20 @@ use catalog::TableName;
 use errors::{AvailabilityError, ReadError, SessionError};
 use futures_util::future::join_all;
 use shard::{Batch, RowStream, ServerConn};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use wire::column::ResultColumn;
+use wire::rows::RowsEnd;
+
+const INEXACT: AvailabilityError = AvailabilityError::UnexpectedState {
+    what: "a temporary table cannot store the rows exactly",
+};
+
+/// Makes a sink fail on a warning, or on values that it must not convert.
+pub(in crate::exec) struct Conversion<'c> {
+    pub accepts: &'c dyn Fn(&[ResultColumn]) -> bool,
+    /// The number of rows stored so far.
+    pub rows: Cell<u64>,
+}
 
 /// Inserts binary-protocol rows in batches, with one batch in flight per connection.
 pub(in crate::exec) struct TableSink<'c> {
@@ -19,6 +31,8 @@ pub(in crate::exec) struct TableSink<'c> {
     /// Why an operator's rows were not inserted.
     error: RefCell<Option<ExecError>>,
     steps: &'c Steps,
+    /// Set if the table's types are not those of the rows.
+    pub conversion: Option<&'c Conversion<'c>>,
 }
 
 impl<'c> TableSink<'c> {
@@ -35,6 +49,7 @@ impl<'c> TableSink<'c> {
             columns: RefCell::default(),
             error: RefCell::default(),
             steps,
+            conversion: None,
         }
     }
 
@@ -69,6 +84,7 @@ impl<'c> TableSink<'c> {
         let mut targets = self.targets.take();
         let sending = targets.iter_mut().map(|(conn, batch)| async {
             if batch.is_full_for(conn).await? {
+                self.confirm(conn, batch).await?;
                 batch.send(conn).await?;
             }
             Ok(())
@@ -78,26 +94,37 @@ impl<'c> TableSink<'c> {
         sent.into_iter().collect()
     }
 
+    /// Waits for the batch in flight.
+    async fn confirm(&self, conn: &mut ServerConn, batch: &mut Batch) -> Result<(), ExecError> {
+        if let Some((ok, conversion)) = batch.finish(conn).await?.zip(self.conversion) {
+            conversion.rows.update(|rows| rows + ok.affected_rows);
+            if ok.warnings > 0 {
+                return Err(INEXACT.into());
+            }
+        }
+        Ok(())
+    }
+
     /// Inserts the remaining rows if their producer's `result` is a success, and returns that result. Even
     /// after an error, no response stays pending.
     pub(in crate::exec) async fn finish<T, E: From<ExecError>>(
-        mut self,
+        self,
         result: Result<T, E>,
     ) -> Result<T, E> {
         let result = result.and_then(|done| self.error.take().map_or(Ok(done), |e| Err(e.into())));
-        let targets = self.targets.get_mut();
+        let mut targets = self.targets.take();
         let finishing = targets.iter_mut().map(|(conn, batch)| async {
-            let sent = match result {
-                Ok(_) => batch.send(conn).await,
-                Err(_) => Ok(()),
+            let sent = match self.confirm(conn, batch).await {
+                Ok(()) if result.is_ok() => batch.send(conn).await.map_err(ExecError::from),
+                confirmed => confirmed,
             };
-            let finished = batch.finish(conn).await;
+            let finished = self.confirm(conn, batch).await;
             // A server holds megabytes for a prepared statement with this many parameters.
             batch.close(conn);
             sent.and(finished)
         });
         match join_all(finishing).await.into_iter().find_map(Result::err) {
-            Some(error) => result.and(Err(ExecError::from(error).into())),
+            Some(error) => result.and(Err(error.into())),
             None => result,
         }
     }
@@ -106,6 +133,12 @@ impl<'c> TableSink<'c> {
 /// The operator must run in the binary protocol.
 impl RowSink for TableSink<'_> {
     fn begin(&self, _io: &mut ClientIo, columns: &[ResultColumn], _status: u16) {
+        if self
+            .conversion
+            .is_some_and(|conversion| !(conversion.accepts)(columns))
+        {
+            self.error.replace(Some(INEXACT.into()));
+        }
         self.columns.replace(columns.to_vec());
         self.targets
             .borrow_mut()
@@ -117,6 +150,12 @@ impl RowSink for TableSink<'_> {
         if !self.has_enough() {
             self.error
                 .replace(self.add(&self.columns.borrow(), row).err());
+        }
+    }
+
+    fn end(&self, _io: &mut ClientIo, end: RowsEnd) {
+        if self.conversion.is_some() && end.warnings > 0 {
+            self.error.replace(Some(INEXACT.into()));
         }
     }
 

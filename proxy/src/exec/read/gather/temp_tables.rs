@@ -77,7 +77,7 @@ pub(in crate::exec) struct Gathered {
 }
 
 /// Creates all temporary tables, empty. Returns those for the tables that the statement may modify.
-pub(super) async fn create_tables(
+pub(in crate::exec) async fn create_tables(
     sources: &mut Sources<'_>,
     gather: &mut GatherConn,
     route: &GatherRoute,

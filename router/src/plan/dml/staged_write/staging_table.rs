@@ -198,9 +198,13 @@ impl StagingTable {
 
     /// An UPDATE that assigns the evenly spaced `generated` ids to the rows without one; `None` if there are
     /// no ids.
-    pub fn assign_ids(&self, generated: &[u64], zero_is_value: bool) -> Option<String> {
-        let (name, first) = (self.target.auto_increment.as_ref()?, generated.first()?);
-        let step = generated.get(1).map_or(1, |second| second - first);
+    pub fn assign_ids(
+        &self,
+        mut generated: impl Iterator<Item = u64>,
+        zero_is_value: bool,
+    ) -> Option<String> {
+        let (name, first) = (self.target.auto_increment.as_ref()?, generated.next()?);
+        let step = generated.next().map_or(1, |second| second - first);
         let (table, id, row) = (
             self.table.name.quoted(),
             quote_name(name),

@@ -1,0 +1,250 @@
+//! INSERT ... SELECT with an input: a read operator streams the query's rows into the staging table, where a
+//! server converts them and adds defaults. Writing begins after the last row, so the query may read the
+//! target.
+//!
+//! Errors and warnings name rows and depend on the statement, so the operator declines on any of them.
+
+use super::response::WriteResponse;
+use super::{
+    SAVEPOINT, check_read_only, finish_returning, insert, prepare_targets, respond, run_statement,
+};
+use crate::exec::Run;
+use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
+use crate::exec::read::gather::connection::{GatherConn, copy_settings};
+use crate::exec::read::gather::pass::reads_as_writer;
+use crate::exec::read::gather::source::{client_settings, run_steps};
+use crate::exec::read::gather::table_sink::{Conversion, TableSink};
+use crate::exec::read::gather::temp_tables::create_tables;
+use crate::exec::read::input::input_error;
+use crate::exec::read::internal_query;
+use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::exec::transaction::atomic_statement::run_atomically;
+use crate::exec::transaction::cross_shard_write::common_time;
+use crate::exec::transaction::key_moves;
+use crate::session::{ExecError, Session};
+use catalog::definition::Column;
+use errors::TransactionError;
+use router::bind::args::time_zone::SessionZone;
+use router::bind::insert_select::InsertSelectRoute;
+use router::bind::node::Node;
+use router::bind::staged_write::StageRoute;
+use router::plan::dml::staged_write::{StagedEffect, StagingTable};
+use router::{Operator, QueryPlan};
+use wire::column::{ResultColumn, column_type as t};
+use wire::reply::OkPacket;
+use wire::resultset::RowFormat;
+
+/// ER_BAD_NULL_ERROR, which an aggregate of no rows may raise.
+const BAD_NULL: u16 = 1048;
+/// Id of the `binary` collation.
+const BINARY: u16 = 63;
+/// A decimal of this scale may have been rounded. A greater scale marks a floating-point number as unrounded.
+const SCALE_MAX: u8 = 30;
+
+const INEXACT: NoResult =
+    NoResult::Declined("a value may change on its way, or raises a warning or an error");
+const NEEDS_GATHER: NoResult = NoResult::Declined("the query needs temporary tables");
+
+impl Execute for InsertSelectRoute {
+    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let next = s.branches.next.clone();
+        let writing = async |s: &mut Session| match write(s, self, run, tree).await {
+            Err(NoResult::Failed(error)) => Err(error),
+            written => Ok(written),
+        };
+        let response = run_atomically(s, SAVEPOINT, writing).await?;
+        // SET TRANSACTION must apply to the next attempt too.
+        let response = response.inspect_err(|_| s.branches.next = next)?;
+        respond(s, &self.stage, response, run).await
+    }
+}
+
+async fn write(
+    s: &mut Session,
+    route: &InsertSelectRoute,
+    run: Run<'_>,
+    tree: Tree<'_>,
+) -> Result<WriteResponse, NoResult> {
+    let stage = &route.stage;
+    let StagedEffect::Added(added) = &stage.staged.effect else {
+        return Err(NEEDS_GATHER);
+    };
+    let strings = s.client.settings.strings;
+    if !strings.preserves_text(run.text) || run.bound.is_some() && !s.client.settings.is_utf8() {
+        return Err(INEXACT);
+    }
+    check_read_only(s, stage).await?;
+    let mut gather = GatherConn::open(s, stage.gather.gather_shard, run.plan.flags).await?;
+    let staging = create_staging(s, &mut gather, stage, run).await?;
+    let mut response = match load(s, &mut gather, route, &staging, run, tree).await {
+        Ok(response) => response,
+        Err(why) => {
+            gather.close(&s.worker).await;
+            return Err(why);
+        }
+    };
+    key_moves::check(s)?;
+    gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+    insert::write(s, &mut gather, &staging, (added, run), &mut response).await?;
+    Ok(finish_returning(s, gather, (stage, &[staging]), run, response).await?)
+}
+
+/// Creates the staging table, and has a server check the whole statement by running it on empty tables.
+async fn create_staging(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    stage: &StageRoute,
+    run: Run<'_>,
+) -> Result<StagingTable, NoResult> {
+    let writes = reads_as_writer(s, &stage.gather, &stage.staged);
+    let targets = run_steps(s, gather.thread(), async |mut sources| {
+        if writes {
+            sources = sources.writing();
+            sources.acquire(&stage.properties().read_shards()).await?;
+        }
+        create_tables(&mut sources, gather, &stage.gather, Some(&stage.staged)).await
+    });
+    let targets = targets.await?;
+    let mut staging = prepare_targets(s, gather, stage, targets)
+        .await?
+        .pop()
+        .ok_or(NEEDS_GATHER)?;
+    match run_statement(s, gather, run).await {
+        // An aggregate yields one row, which must not be written.
+        Ok((ok, _)) if ok.warnings == 0 && ok.affected_rows > 0 => {
+            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            staging.copied = gather
+                .conn()?
+                .run(&staging.last_row())
+                .await?
+                .number()
+                .ok_or(INEXACT)?;
+        }
+        Ok((ok, _)) if ok.warnings == 0 => {}
+        Err(ExecError::Server(err)) if err.code == BAD_NULL => {}
+        Ok(_) | Err(ExecError::Server(_)) => return Err(INEXACT),
+        Err(error) => return Err(error.into()),
+    }
+    Ok(staging)
+}
+
+/// Fills the staging table, and returns the response that a server would have given for that.
+async fn load(
+    s: &mut Session,
+    gather: &mut GatherConn,
+    route: &InsertSelectRoute,
+    staging: &StagingTable,
+    run: Run<'_>,
+    tree: Tree<'_>,
+) -> Result<WriteResponse, NoResult> {
+    let conn = gather.conn()?;
+    conn.plan_session(&client_settings(&s.worker, &s.client), None);
+    if let Some(time) = common_time(s) {
+        conn.plan_clock(&time);
+    }
+    let zone = run.route_context(s).args.context.zone;
+    let accepts = |values: &[ResultColumn]| {
+        let mut pairs = values.iter().zip(&route.columns);
+        values.len() == route.columns.len()
+            && pairs.all(|(value, target)| is_exact(value, target, zone))
+    };
+    let conversion = Conversion {
+        accepts: &accepts,
+        rows: 0.into(),
+    };
+    let names = Vec::from_iter(route.columns.iter().map(|column| column.name.clone()));
+    let steps = s.client.statement.steps.clone();
+    let mut sink = TableSink::new(vec![conn], &staging.table.name, &names, &steps);
+    sink.conversion = Some(&conversion);
+    let read = read_input(s, route, run.with_sink(&sink), tree).await;
+    let stored: Result<(), ExecError> = sink.finish(Ok(())).await;
+    if !s.branches.in_transaction() && !matches!(read, Err(NoResult::Failed(_))) {
+        // Another shard has rolled the transaction back, so the statement must not be tried again.
+        return Err(TransactionError::Deadlock.into());
+    }
+    let bytes = read?.bytes;
+    stored.map_err(|_| INEXACT)?;
+    let rows = conversion.rows.get();
+    let ok = OkPacket {
+        affected_rows: rows,
+        info: format!("Records: {rows}  Duplicates: 0  Warnings: 0").into_bytes(),
+        ..OkPacket::default()
+    };
+    Ok(WriteResponse {
+        ok,
+        bytes,
+        ..WriteResponse::default()
+    })
+}
+
+/// Runs the query, if its rows can be streamed from the shards.
+async fn read_input(
+    s: &mut Session,
+    route: &InsertSelectRoute,
+    run: Run<'_>,
+    tree: Tree<'_>,
+) -> Attempt {
+    let mut variables = vec![("sql_select_limit".into(), "DEFAULT".into())];
+    if !s.client.settings.sends_utf8() {
+        variables.push(("character_set_results".into(), "utf8mb4".into()));
+    }
+    if let Some(time) = common_time(s).filter(|_| run.plan.flags.clock) {
+        variables.push(("timestamp".into(), time));
+    }
+    let execute = async |s: &mut Session, plan: &QueryPlan, run: Run<'_>| {
+        let operator = plan.route_without_rows(&run.route_context(s))?;
+        if !matches!(operator, Operator::One(_) | Operator::Any)
+            && !operator.properties().only_streams
+        {
+            return Err(NEEDS_GATHER);
+        }
+        let child = Tree {
+            plan,
+            gathered: None,
+            ..tree
+        };
+        Ok((tree.run_operator)(s, &operator, run, child)
+            .await?
+            .into_result()?)
+    };
+    let sql = (&route.input.text[..], &route.input.params[..]);
+    let reading = async |s: &mut Session| {
+        let attempt = internal_query::run_in_format(s, sql, RowFormat::Binary, run, execute).await;
+        attempt.ok_or(NEEDS_GATHER)?
+    };
+    match run_with_variables(s, &variables.into(), reading).await {
+        Err(NoResult::Failed(error)) => Err(input_error(error)),
+        attempt => attempt,
+    }
+}
+
+/// True if `target` stores the same for a value as for the parameter that it becomes.
+fn is_exact(value: &ResultColumn, target: &Column, zone: SessionZone) -> bool {
+    let name = target.base_type();
+    let is_stored = !value.org_table.is_empty();
+    let is_integer = matches!(
+        name,
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint"
+    );
+    let is_date = matches!(name, "date" | "datetime");
+    match value.kind {
+        t::NULL => true,
+        t::TINY | t::SHORT | t::INT24 | t::LONG | t::LONGLONG => {
+            is_integer || matches!(name, "decimal" | "double")
+        }
+        t::NEWDECIMAL if is_integer => value.decimals == 0,
+        t::NEWDECIMAL => name == "decimal" && value.decimals < SCALE_MAX,
+        t::DOUBLE => name == "double" && (is_stored || value.decimals > SCALE_MAX),
+        t::FLOAT => name == "float" && is_stored,
+        t::YEAR => name == "year" && is_stored,
+        t::BIT => name == "bit" && is_stored,
+        t::TIME => name == "time",
+        // With daylight saving time, a local time may be ambiguous.
+        t::DATE | t::DATETIME | t::TIMESTAMP => {
+            is_date || name == "timestamp" && matches!(zone, SessionZone::Offset(_))
+        }
+        t::JSON | t::GEOMETRY => false,
+        _ if value.collation == BINARY => name.ends_with("binary") || name.ends_with("blob"),
+        _ => !target.collation.is_empty() || matches!(name, "uuid" | "inet4" | "inet6"),
+    }
+}
