@@ -15,6 +15,9 @@ use wire::resultset::RowFormat;
 
 /// Maximum parameters per INSERT; the protocol limit is 65,535.
 const PARAMS_MAX: usize = 16_384;
+/// Maximum rows per INSERT into a temporary table. Preparing a longer statement costs more than the round
+/// trips that it saves, and the server idles until the first batch is full.
+const COPIED_ROWS_MAX: usize = 2_048;
 /// Maximum ORed conditions per statement; the server's optimizer compares every pair.
 const CONDITIONS_MAX: usize = 256;
 /// Maximum bytes per INSERT, well below the 16 MiB default of max_allowed_packet.
@@ -59,7 +62,9 @@ impl Batch {
     /// Creates a batch that inserts `columns` into table `name`.
     pub fn new(name: &TableName, columns: &[String]) -> Self {
         let head = InsertVerb::Insert.text(&name.quoted(), &quote_names(columns), "VALUES ");
-        Self::from_parts(head.into_bytes(), Vec::new(), columns.len())
+        let mut batch = Self::from_parts(head.into_bytes(), Vec::new(), columns.len());
+        batch.rows_max = batch.rows_max.min(COPIED_ROWS_MAX);
+        batch
     }
 
     /// Creates a batch with `width` values per row between the SQL texts `head` and `tail`.

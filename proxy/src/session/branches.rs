@@ -604,7 +604,13 @@ impl Branches {
         self.forbid_kills();
         while let Some(at) = self.list.iter_mut().position(Branch::can_release) {
             let branch = self.list.remove(at);
-            Box::pin(branch.release(end)).await;
+            let releasing = Box::pin(branch.release(end));
+            if self.transaction.is_hidden() {
+                // The task runs when the session next waits, so the client gets its rows first.
+                tokio::task::spawn_local(releasing);
+            } else {
+                releasing.await;
+            }
         }
     }
 

@@ -1,8 +1,9 @@
 //! Derives single-table predicates from a disjunction over several tables: `(a.x = 1 AND b.y = 2) OR (a.x = 3
-//! AND b.y = 4)` implies `a.x = 1 OR a.x = 3`.
+//! AND b.y = 4)` implies `a.x = 1 OR a.x = 3`. A comparison in WHERE also filters the nullable side of an
+//! outer join, because it rejects the NULLs that replace the filtered rows.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::AnalyzedExpr;
+use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::analyze::expr_children::chain_operands;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
@@ -14,7 +15,7 @@ use sqlparser::ast::{BinaryOperator, Expr};
 pub(crate) type ImpliedPredicate = Vec<Vec<PushdownPredicate>>;
 
 impl<'a> Analysis<'a> {
-    /// The predicates on an instance that follow from conditions on several tables.
+    /// The predicates on an instance that follow from conditions that cannot be pushed down themselves.
     pub(crate) fn implied_predicates(&self, i: TableInstanceId) -> Vec<ImpliedPredicate> {
         // A full-text search is evaluated on the shards only if its whole condition is.
         let outline = self.outline.as_ref();
@@ -23,7 +24,13 @@ impl<'a> Analysis<'a> {
         }
         let conditions = self.filter_conditions(i).expressions.into_iter();
         let of_several = conditions.filter(|c| c.instances.len() > 1 && c.queries.is_empty());
-        of_several.filter_map(|c| self.implied_by(c, i)).collect()
+        let in_where = self.blocks[self.instances[i].block].conditions.iter();
+        let after_outer_join =
+            in_where.filter(|c| rejects_nulls(c, i) && self.is_on_nullable_side(i));
+        of_several
+            .chain(after_outer_join)
+            .filter_map(|c| self.implied_by(c, i))
+            .collect()
     }
 
     fn implied_by(
@@ -46,6 +53,41 @@ impl<'a> Analysis<'a> {
         };
         arms.into_iter().map(of_arm).collect()
     }
+}
+
+/// True if `condition` compares a column of instance `i`, and so is not true where that column is NULL.
+pub(crate) fn rejects_nulls(condition: &AnalyzedExpr<'_>, i: TableInstanceId) -> bool {
+    use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    let is_own = |operand: &Expr| {
+        let first = match operand {
+            Expr::Identifier(name) => Some(name),
+            Expr::CompoundIdentifier(parts) => parts.first(),
+            _ => None,
+        };
+        let mut own = condition
+            .columns
+            .iter()
+            .filter(|c| c.binding == Binding::Instance(i));
+        own.any(|c| {
+            c.name
+                .first()
+                .zip(first)
+                .is_some_and(|(a, b)| a.span == b.span)
+        })
+    };
+    // `ALL` of an empty subquery is true even for NULL.
+    condition.queries.is_empty()
+        && match condition.expr {
+            Expr::BinaryOp {
+                left,
+                op: Eq | NotEq | Lt | LtEq | Gt | GtEq,
+                right,
+            } => is_own(left) || is_own(right),
+            Expr::InList { expr, .. } | Expr::Between { expr, .. } | Expr::Like { expr, .. } => {
+                is_own(expr)
+            }
+            _ => false,
+        }
 }
 
 /// The operands of a chain of `operator`, without parentheses; `None` if the tokens and the AST disagree.

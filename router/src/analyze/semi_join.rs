@@ -31,6 +31,17 @@ pub struct SemiJoin {
     pub is_scalar: bool,
 }
 
+impl SemiJoin {
+    /// The transitive semi-join, if `next` takes its values from the column that this one filters.
+    pub(crate) fn followed_by(&self, next: &Self) -> Option<Self> {
+        let is_chain = self.to == next.from && self.from.0 != next.to.0;
+        (is_chain && !self.is_scalar && !next.is_scalar).then(|| Self {
+            from: self.from.clone(),
+            ..next.clone()
+        })
+    }
+}
+
 /// Column types that compare with a literal exactly as they do with another column of the same type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinKeyType {

@@ -2,6 +2,7 @@
 
 use crate::bind::context::RouteContext;
 use crate::bind::gather::GatherRoute;
+use crate::bind::gather::estimate::Conditions::{Correlated, Independent};
 use crate::bind::gather::estimate::RowEstimate;
 use crate::bind::operator::Operator;
 use crate::plan::select::broadcast::Broadcast;
@@ -84,35 +85,44 @@ impl ReadPlan {
         estimates: &[RowEstimate],
         limits: CostLimits,
     ) -> PlanChoice {
-        let copied = gather.copied_rows(estimates, limits.keys_max, |_| true);
-        let has_plan =
-            |table| self.broadcast_to(table).is_some() || self.aggregation_of(table).is_some();
-        let tables = gather.tables.iter().zip(copied.iter().zip(estimates));
-        let tables =
-            tables.filter_map(|(t, (rows, own))| Some((t.table.sharded_id()?, *rows, own.rows)));
-        let largest = tables.filter(|t| has_plan(t.0)).max_by_key(|t| t.1);
-        let Some((table, rows, own_rows)) = largest.filter(|t| t.1 >= limits.large_rows) else {
-            return PlanChoice::default();
-        };
-        let mut choice = PlanChoice {
-            large_table: Some(table),
-            ..PlanChoice::default()
-        };
-        if limits.large_rows == 0 {
-            return choice;
-        }
-        if rows.saturating_mul(LOOKUP_ADVANTAGE) < own_rows {
-            choice.declined.insert(Strategy::TableAggregation);
-        }
-        if let Some(broadcast) = self.broadcast_to(table) {
-            let sent = gather.copied_rows(estimates, limits.keys_max, |t| broadcast.sends(t));
-            let total = |rows: &[u64]| rows.iter().fold(0u64, |sum, n| sum.saturating_add(*n));
+        let copied = gather.copied_rows(estimates, limits.keys_max, Correlated, |_| true);
+        // Grouping gives up the lookups, so it must pay even if they are as selective as they may be.
+        let fewest = gather.copied_rows(estimates, limits.keys_max, Independent, |_| true);
+        let total = |rows: &[u64]| rows.iter().fold(0u64, |sum, n| sum.saturating_add(*n));
+        let is_forced = limits.large_rows == 0;
+        let broadcast_pays = |broadcast: &Broadcast| {
+            let sent = gather.copied_rows(estimates, limits.keys_max, Correlated, |t| {
+                broadcast.sends(t)
+            });
             // The rows are gathered first, and then copied to all shards in parallel.
             let setup = BROADCAST_SETUP_ROWS.min(limits.large_rows / 2);
-            if total(&sent).saturating_mul(2).saturating_add(setup) >= total(&copied) {
+            is_forced || total(&sent).saturating_mul(2).saturating_add(setup) < total(&copied)
+        };
+        let choice_for = |n: usize| {
+            let table = gather.tables[n].table.sharded_id()?;
+            let broadcasts = self.broadcast_to(table).is_some_and(broadcast_pays);
+            let aggregates = self.aggregation_of(table).is_some()
+                && (is_forced || fewest[n].saturating_mul(LOOKUP_ADVANTAGE) >= estimates[n].rows);
+            let mut choice = PlanChoice {
+                large_table: Some(table),
+                ..PlanChoice::default()
+            };
+            if !broadcasts {
                 choice.declined.insert(Strategy::Broadcast);
             }
-        }
-        choice
+            if !aggregates {
+                choice.declined.insert(Strategy::TableAggregation);
+            }
+            (broadcasts || aggregates).then_some(choice)
+        };
+        // The largest table that has a plan which pays stays on its shards.
+        let mut large =
+            Vec::from_iter((0..copied.len()).filter(|n| copied[*n] >= limits.large_rows));
+        large.sort_by_key(|n| copied[*n]);
+        large
+            .into_iter()
+            .rev()
+            .find_map(choice_for)
+            .unwrap_or_default()
     }
 }

@@ -82,6 +82,15 @@ pub struct RowEstimate {
     pub rows: u64,
 }
 
+/// An assumption about the conditions on one table, including its lookup keys.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Conditions {
+    /// Their selectivities multiply. A product of guesses can make a large table look small.
+    Independent,
+    /// Only the most selective one counts.
+    Correlated,
+}
+
 impl GatherRoute {
     /// The rows copied for each table if only those in `is_copied` are gathered. As in the fetch schedule,
     /// the smallest table is read first, and up to `keys_max` of its values reduce the tables joined to it.
@@ -89,6 +98,7 @@ impl GatherRoute {
         &self,
         estimates: &[RowEstimate],
         keys_max: u64,
+        conditions: Conditions,
         is_copied: impl Fn(&GatherTable) -> bool,
     ) -> Vec<u64> {
         let tables = self.tables.iter().zip(estimates);
@@ -108,8 +118,12 @@ impl GatherRoute {
             for &to in pending.iter().filter(|_| keys <= keys_max) {
                 let mut fetches = self.tables[to].fetches.iter();
                 if fetches.all(|f| f.links.iter().any(|link| serves(link.from.0))) {
+                    let candidates = match conditions {
+                        Conditions::Independent => rows[to],
+                        Conditions::Correlated => estimates[to].total,
+                    };
                     // Each key matches its share of the rows, but at least one.
-                    let share = rows[to].saturating_mul(keys) / total;
+                    let share = candidates.saturating_mul(keys) / total;
                     rows[to] = rows[to].min(share.max(keys));
                 }
             }

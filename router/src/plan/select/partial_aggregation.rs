@@ -139,7 +139,7 @@ pub(crate) enum Source {
     Table {
         /// The table reference.
         tokens: TokenRange,
-        /// The conjuncts of WHERE on that table alone.
+        /// The conjuncts of WHERE and ON that filter that table alone.
         conditions: Vec<TokenRange>,
     },
 }

@@ -147,6 +147,50 @@ async fn create_shop(c: &mut Conn, database: &str) {
 
 type Profile = Vec<(String, String, String, String, String, String)>;
 
+/// Checks how many rows statements load into temporary tables.
+async fn only_needed_rows_are_copied(ours: &mut Conn, theirs: &mut Conn) {
+    ours.query_drop("SET shardwright_query_plan = 'broadcast'")
+        .await
+        .unwrap();
+    for (from, rows_max) in [
+        // WHERE filters the nullable side.
+        (
+            "orders o LEFT JOIN products p ON p.id = o.product_id WHERE p.category < 4",
+            135,
+        ),
+        // The shards evaluate a condition of ON, instead of grouping by its column.
+        (
+            "(SELECT COUNT(o.id) n FROM products p LEFT JOIN orders o ON o.product_id = p.id AND o.id > 999 \
+             GROUP BY p.id) t WHERE n < 27",
+            1_000,
+        ),
+        // A key that several shards have is loaded once.
+        (
+            "products p WHERE NOT EXISTS (SELECT 1 FROM orders o WHERE o.product_id = p.id)",
+            200 + 190,
+        ),
+        // The products select the users, although they are joined only through the orders.
+        (
+            "orders o, products p, users u WHERE p.id = o.product_id AND u.id = o.product_id AND p.id < 51",
+            50 + 50,
+        ),
+    ] {
+        let sql = format!("SELECT COUNT(*) FROM {from}");
+        let profile: Profile = ours
+            .query(format!("EXPLAIN ANALYZE SHARD {sql}"))
+            .await
+            .unwrap();
+        let fetches = profile.iter().filter(|row| row.0.trim() == "fetch");
+        let copied: u32 = fetches.map(|row| row.2.parse::<u32>().unwrap()).sum();
+        assert!(copied <= rows_max, "{sql}: {profile:#?}");
+        let count: Vec<u32> = ours.query(&sql).await.unwrap();
+        assert_eq!(count, theirs.query::<u32, _>(&sql).await.unwrap(), "{sql}");
+    }
+    ours.query_drop("SET shardwright_query_plan = 'auto'")
+        .await
+        .unwrap();
+}
+
 /// Checks the plans and results of [`STATEMENTS`]. `ours` is a session on a proxy with [`LIMITS`].
 pub async fn everyday_statements_get_their_operators(mut ours: Conn, mut theirs: Conn) {
     create_shop(&mut ours, "operators").await;
@@ -187,6 +231,7 @@ pub async fn everyday_statements_get_their_operators(mut ours: Conn, mut theirs:
             ours.query_drop("ROLLBACK").await.unwrap();
         }
     }
+    only_needed_rows_are_copied(&mut ours, &mut theirs).await;
     let all_rows = format!("SELECT o.id, RANK() OVER (ORDER BY p.name) {OFF_KEY}");
     let (code, text) = error_of(&mut ours, &all_rows).await;
     assert!(

@@ -36,6 +36,7 @@ pub(in crate::exec) async fn load_aggregates(
         for part in &route.parts {
             let query = ShardQuery {
                 time,
+                is_set: part.groups == part.columns.len(),
                 ..ShardQuery::new(&part.shards, &part.select).with_params(&part.params, bound)
             };
             if copy_from_shards(&mut sources, gather, &part.table, query, &mut budget).await? > 0 {

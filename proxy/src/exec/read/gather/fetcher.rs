@@ -229,6 +229,7 @@ impl<'r> Fetcher<'r> {
             order: &order,
             time,
             reads_view: table.is_view,
+            is_set: false,
         };
         if is_estimate {
             let estimate = semi_join::estimate(sources, query).await?;

@@ -11,10 +11,13 @@ use catalog::ShardId;
 use errors::AvailabilityError;
 use futures_util::future::join_all;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
+use std::collections::HashSet;
 use wire::command::execute::ParamList;
 
 /// ER_BAD_FIELD_ERROR.
 const UNKNOWN_COLUMN: u16 = 1054;
+/// The maximum size of the rows that are remembered in order to skip their duplicates.
+const SEEN_BYTES_MAX: usize = 1 << 20;
 
 /// A SELECT that reads rows from a set of shards.
 #[derive(Clone, Copy, Default)]
@@ -32,6 +35,8 @@ pub(crate) struct ShardQuery<'q> {
     pub time: Option<&'q str>,
     /// The query reads a view. Views that call stored programs are never copied.
     pub reads_view: bool,
+    /// Duplicates do not matter, so a row that another shard has sent may be skipped.
+    pub is_set: bool,
 }
 
 impl<'q> ShardQuery<'q> {
@@ -72,8 +77,17 @@ impl<'q> ShardQuery<'q> {
         let reading = async {
             self.start_all(sources, &mut streams).await?;
             let mut merge = KeyOrderMerge::new(self.order, &streams);
+            let mut seen = HashSet::<Box<[u8]>>::new();
+            let mut room = if self.is_set { SEEN_BYTES_MAX } else { 0 };
             while let Some(n) = merge.next(&mut streams, sources).await? {
                 let (shard, rows) = streams.get(n);
+                if seen.contains(rows.row()) {
+                    continue;
+                }
+                if rows.row().len() < room {
+                    room -= rows.row().len();
+                    seen.insert(rows.row().into());
+                }
                 each(shard, rows).await?;
             }
             Ok(())

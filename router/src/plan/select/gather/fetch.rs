@@ -128,7 +128,17 @@ impl TableUses {
             return None;
         }
         self.0.retain(|u| !removed.contains(&u.instance));
+        let all = a.semi_joins();
         for own in &mut self.0 {
+            // The values that would have selected a removed instance's rows select their matches too.
+            let lost = own.links.iter().filter(|l| removed.contains(&l.from.0));
+            let bridges =
+                lost.flat_map(|last| all.iter().filter_map(|first| first.followed_by(last)));
+            for bridge in Vec::from_iter(bridges) {
+                if !own.links.contains(&bridge) {
+                    own.links.push(bridge);
+                }
+            }
             own.links.retain(|l| !removed.contains(&l.from.0));
         }
         if let [only] = &mut self.0[..] {

@@ -1,12 +1,12 @@
 //! Splits the tables of a join into fragments: the largest co-located sets, each with its own conditions.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind};
+use crate::analyze::block::{AnalyzedExpr, Block, FromItem, JoinKind};
 use crate::analyze::dml::may_change;
+use crate::analyze::implied_predicates::rejects_nulls;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::subquery_join::{KeyEquality, SubqueryForm, SubqueryJoin};
 use catalog::Placement;
-use sqlparser::ast::{BinaryOperator, Expr};
 
 /// The maximum number of tables in a lookup join.
 const TABLES_MAX: usize = 16;
@@ -170,41 +170,6 @@ fn flatten<'s, 'a>(
         FromItem::Join(_) | FromItem::Unknown => return None,
     }
     Some(())
-}
-
-/// True if `condition` compares a column of instance `i`, and so is not true where that column is NULL.
-fn rejects_nulls(condition: &AnalyzedExpr<'_>, i: TableInstanceId) -> bool {
-    use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
-    let is_own = |operand: &Expr| {
-        let first = match operand {
-            Expr::Identifier(name) => Some(name),
-            Expr::CompoundIdentifier(parts) => parts.first(),
-            _ => None,
-        };
-        let mut own = condition
-            .columns
-            .iter()
-            .filter(|c| c.binding == Binding::Instance(i));
-        own.any(|c| {
-            c.name
-                .first()
-                .zip(first)
-                .is_some_and(|(a, b)| a.span == b.span)
-        })
-    };
-    // `ALL` of an empty subquery is true even for NULL.
-    condition.queries.is_empty()
-        && match condition.expr {
-            Expr::BinaryOp {
-                left,
-                op: Eq | NotEq | Lt | LtEq | Gt | GtEq,
-                right,
-            } => is_own(left) || is_own(right),
-            Expr::InList { expr, .. } | Expr::Between { expr, .. } | Expr::Like { expr, .. } => {
-                is_own(expr)
-            }
-            _ => false,
-        }
 }
 
 /// Groups inner-joined tables into co-located sets. Reference tables go last, so that they join a set

@@ -118,7 +118,13 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
                 && a.properties(c).is_row_local()
         };
         let pushed = block.conditions.iter().filter(|c| is_pushed(c));
-        let conditions = pushed.map(|c| c.tokens).collect::<Option<_>>()?;
+        let mut conditions: Vec<_> = pushed.map(|c| c.tokens).collect::<Option<_>>()?;
+        // These add the conjuncts of ON.
+        for predicate in a.pushdown_predicates(i) {
+            if predicate.is_row_local && !conditions.contains(&predicate.tokens) {
+                conditions.push(predicate.tokens);
+            }
+        }
         let mut planner = Self::new(a, id, Source::Table { tokens, conditions })?;
         let is_correlated = |q: &Query<'_>| q.outer.contains(&i) || q.has_unresolved;
         if block.from.iter().any(FromItem::has_implicit_columns)
