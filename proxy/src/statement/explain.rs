@@ -16,7 +16,7 @@ use router::bind::filter::FilterText;
 use router::bind::gather::GatherRoute;
 use router::bind::gather::schedule::TableRead;
 use router::bind::node::ShardSql;
-use router::bind::scatter::Effect;
+use router::bind::scatter::ScatterEffect;
 use router::parse::tokens::is_word;
 use router::{Operator, Plan};
 use shard::ServerConn;
@@ -56,7 +56,9 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     if let Some(operator) = &routed {
         let shard = match operator {
             Operator::Any => Some(any_shard(s, run.catalog)),
-            Operator::Scatter(all) if all.effect == Effect::Lock => Some(any_shard(s, run.catalog)),
+            Operator::Scatter(all) if all.effect == ScatterEffect::Lock => {
+                Some(any_shard(s, run.catalog))
+            }
             _ => operator.only_shard(),
         };
         if let Some(shard) = shard {

@@ -6,7 +6,7 @@ use crate::bind::gather::GatherRoute;
 use crate::bind::gather::node::fetches;
 use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::bind::operator::Operator;
-use crate::bind::scatter::Effect;
+use crate::bind::scatter::ScatterEffect;
 use crate::plan::select::broadcast::Broadcast;
 use crate::plan::select::gather::GatherTable;
 use crate::plan::select::strategy::Strategy;
@@ -37,7 +37,7 @@ impl Broadcast {
         let then = match shards[..] {
             [one] => vec![Operator::One(one)],
             _ if self.is_scatter && cx.session.select_limit.is_none() => {
-                vec![Operator::scatter(shards.clone(), Effect::Read)]
+                vec![Operator::scatter(shards.clone(), ScatterEffect::Read)]
             }
             _ => {
                 let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));

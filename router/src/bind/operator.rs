@@ -9,7 +9,7 @@ use crate::bind::merge::MergeRoute;
 use crate::bind::node::{Node, Properties};
 use crate::bind::partial_aggregation::PartialRoute;
 use crate::bind::reference_locks::KeyLockRoute;
-use crate::bind::scatter::{AnyShard, Effect, ScatterRoute};
+use crate::bind::scatter::{AnyShard, ScatterEffect, ScatterRoute};
 use crate::bind::staged_write::StageRoute;
 use crate::bind::subquery::SubqueriesRoute;
 use crate::bind::write_by_key::WriteByKeyRoute;
@@ -82,13 +82,13 @@ impl Operator {
             Self::One(shard) => Some(*shard),
             Self::Scatter(ScatterRoute {
                 shards,
-                effect: Effect::TrackedWrite,
+                effect: ScatterEffect::TrackedWrite,
             }) if shards.len() == 1 => Some(shards[0]),
             _ => None,
         }
     }
 
-    pub(super) fn scatter(shards: Shards, effect: Effect) -> Self {
+    pub(super) fn scatter(shards: Shards, effect: ScatterEffect) -> Self {
         Self::Scatter(ScatterRoute { shards, effect })
     }
 
@@ -96,9 +96,9 @@ impl Operator {
     pub(super) fn tracked(self) -> Self {
         let shards = match self {
             Self::One(shard) => [shard][..].into(),
-            Self::Scatter(route) if route.effect == Effect::Write => route.shards,
+            Self::Scatter(route) if route.effect == ScatterEffect::Write => route.shards,
             other => return other,
         };
-        Self::scatter(shards, Effect::TrackedWrite)
+        Self::scatter(shards, ScatterEffect::TrackedWrite)
     }
 }

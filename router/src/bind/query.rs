@@ -4,7 +4,7 @@ use crate::Refusal;
 use crate::bind::args::Args;
 use crate::bind::context::{RouteContext, check_write};
 use crate::bind::operator::Operator;
-use crate::bind::scatter::Effect;
+use crate::bind::scatter::ScatterEffect;
 use crate::bind::schema_tables::{self, SchemaTableEdit};
 use crate::bind::staged_write::StageRoute;
 use crate::plan::dml::staged_write::KeyTracking;
@@ -83,7 +83,7 @@ impl QueryPlan {
             Target::AllShards => self.replicate_operator(cx),
             Target::Each(shards) => Ok(match shards.as_slice() {
                 [one] => Operator::One(*one),
-                _ => Operator::scatter(shards.clone(), Effect::Read),
+                _ => Operator::scatter(shards.clone(), ScatterEffect::Read),
             }),
             Target::Routine(target) => target.shard(&cx.args, &|_| None).map(Operator::One),
             Target::Schema(need) => need.shard(cx.catalog, &cx.args).map(Operator::One),
@@ -143,7 +143,7 @@ impl QueryPlan {
     fn replicate_operator(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         check_write(self.flags, cx.session)?;
         let shards = cx.catalog.shards.keys().copied().collect();
-        Ok(Operator::scatter(shards, Effect::Replicate))
+        Ok(Operator::scatter(shards, ScatterEffect::Replicate))
     }
 
     /// Without gap locks, shards that search one after another may see different concurrently committed rows.
@@ -224,7 +224,7 @@ impl QueryPlan {
     pub fn shard_to_prepare_on(&self, cx: &RouteContext<'_>) -> Option<ShardId> {
         match (self.route_without_rows(cx), &self.target) {
             (Ok(Operator::Stage(route)), _) => route.shard_to_prepare_on(cx.catalog),
-            (Ok(Operator::Scatter(route)), _) if route.effect == Effect::Replicate => None,
+            (Ok(Operator::Scatter(route)), _) if route.effect == ScatterEffect::Replicate => None,
             (Ok(operator), _) => {
                 let properties = operator.properties();
                 properties
@@ -257,7 +257,7 @@ impl QueryPlan {
         }
         if self.access == Access::Write {
             check_write(self.flags, session)?;
-            return Ok(Operator::scatter(shards, Effect::Write));
+            return Ok(Operator::scatter(shards, ScatterEffect::Write));
         }
         if session.cursor {
             return Err(ReadError::Cursor.into());
@@ -269,7 +269,7 @@ impl QueryPlan {
             let route = Merge::first_rows(cx, shards, limit);
             return Ok(Operator::Merge(Box::new(route)));
         }
-        Ok(Operator::scatter(shards, Effect::Read))
+        Ok(Operator::scatter(shards, ScatterEffect::Read))
     }
 
     fn cross_shard_refusal(

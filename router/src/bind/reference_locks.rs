@@ -7,7 +7,7 @@ use crate::bind::explain::Explanation;
 use crate::bind::filter::FilterText;
 use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
-use crate::bind::scatter::Effect;
+use crate::bind::scatter::ScatterEffect;
 use crate::plan::locking::key_literals::NAMED_ROWS_MAX;
 use crate::plan::locking::key_locks::{KeyLockTable, KeyLocks};
 use crate::plan::locking::reference_locks::{DirectLockPlan, Repeatability};
@@ -92,13 +92,13 @@ impl DirectLockPlan {
             Repeatability::WithGapLocks => !has_select_limit && !cx.session.no_gap_locks,
             Repeatability::Uncertain => false,
         };
-        let everywhere = || Operator::scatter(cx.catalog.shard_ids().into(), Effect::Lock);
+        let everywhere = || Operator::scatter(cx.catalog.shard_ids().into(), ScatterEffect::Lock);
         if is_exact && self.is_reference_only {
             return Some(everywhere());
         }
         let shards = match self.on_shards.route(cx) {
             Ok(Operator::One(shard)) if is_exact || !may_gather => Some([shard][..].into()),
-            Ok(Operator::Scatter(route)) if !may_gather && route.effect == Effect::Read => {
+            Ok(Operator::Scatter(route)) if !may_gather && route.effect == ScatterEffect::Read => {
                 Some(route.shards)
             }
             _ => None,

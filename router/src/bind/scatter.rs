@@ -12,12 +12,12 @@ pub struct ScatterRoute {
     /// The shards that run the statement.
     pub shards: Shards,
     /// How their responses combine.
-    pub effect: Effect,
+    pub effect: ScatterEffect,
 }
 
 /// What a scattered statement does on its shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub enum ScatterEffect {
     /// The shards' rows are concatenated.
     Read,
     /// Each shard modifies its own rows; the statement is atomic.
@@ -34,18 +34,19 @@ impl Node for ScatterRoute {
     fn properties(&self) -> Properties<'_> {
         Properties {
             name: match self.effect {
-                Effect::Read => "scatter",
-                Effect::TrackedWrite if self.shards.len() == 1 => "single shard",
-                Effect::Write | Effect::TrackedWrite => "write",
-                Effect::Replicate => "replicate",
-                Effect::Lock => "lock all shards",
+                ScatterEffect::Read => "scatter",
+                ScatterEffect::TrackedWrite if self.shards.len() == 1 => "single shard",
+                ScatterEffect::Write | ScatterEffect::TrackedWrite => "write",
+                ScatterEffect::Replicate => "replicate",
+                ScatterEffect::Lock => "lock all shards",
             },
             shards: &self.shards,
-            strategy: (self.effect == Effect::TrackedWrite).then_some(Strategy::TrackedWrite),
-            only_streams: self.effect == Effect::Read,
-            is_replicated: matches!(self.effect, Effect::Replicate | Effect::Lock),
+            strategy: (self.effect == ScatterEffect::TrackedWrite)
+                .then_some(Strategy::TrackedWrite),
+            only_streams: self.effect == ScatterEffect::Read,
+            is_replicated: matches!(self.effect, ScatterEffect::Replicate | ScatterEffect::Lock),
             steps: match self.effect {
-                Effect::Read => Steps::Statement,
+                ScatterEffect::Read => Steps::Statement,
                 _ => Steps::Internal,
             },
             ..Properties::default()
@@ -54,15 +55,17 @@ impl Node for ScatterRoute {
 
     fn describe(&self, out: &mut Explanation<'_>) {
         match self.effect {
-            Effect::Read => out.put("merge", "concatenate the shards' rows"),
-            Effect::Write => out.put("effect", "each shard writes its own rows, atomically"),
-            Effect::Replicate => out.put("effect", "the same write on every shard, counted once"),
-            Effect::TrackedWrite => {
+            ScatterEffect::Read => out.put("merge", "concatenate the shards' rows"),
+            ScatterEffect::Write => out.put("effect", "each shard writes its own rows, atomically"),
+            ScatterEffect::Replicate => {
+                out.put("effect", "the same write on every shard, counted once")
+            }
+            ScatterEffect::TrackedWrite => {
                 if let Some(change) = out.query.and_then(|f| f.tracked_change()) {
                     out.global_keys(&change.keys, !change.deletes);
                 }
             }
-            Effect::Lock => {}
+            ScatterEffect::Lock => {}
         }
     }
 }

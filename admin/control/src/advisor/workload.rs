@@ -4,7 +4,7 @@ use admin_types::advice::{StatementForecast, WorkloadForecast};
 use catalog::{Catalog, TableName};
 use router::bind::args::text_keys::TextKeyCache;
 use router::bind::args::{ParamRef, StringEncoding};
-use router::bind::scatter::Effect;
+use router::bind::scatter::ScatterEffect;
 use router::{
     Args, Operator, Plan, PlanContext, PlannedStatement, QueryPlan, RouteContext, SessionFacts,
     Target,
@@ -211,7 +211,7 @@ fn query_reach(catalog: &Catalog, sample: &SampleStatement, query: &QueryPlan) -
             {
                 Reach::WithIndex(INDEX_WRITE)
             }
-            Ok(Operator::Scatter(route)) if route.effect == Effect::Replicate => {
+            Ok(Operator::Scatter(route)) if route.effect == ScatterEffect::Replicate => {
                 Reach::CrossShard(REFERENCE_WRITE)
             }
             Ok(operator) => match PlanCost::of(&operator) {

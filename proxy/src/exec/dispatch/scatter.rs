@@ -8,21 +8,21 @@ use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::read::scatter;
 use crate::exec::transaction::cross_shard_write::{self, Write};
 use crate::session::Session;
-use router::bind::scatter::{Effect, ScatterRoute};
+use router::bind::scatter::{ScatterEffect, ScatterRoute};
 
 impl Execute for ScatterRoute {
     async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let shards = &self.shards;
         match self.effect {
-            Effect::Read => Ok(scatter::run(s, shards, run).await?),
-            Effect::Lock => Ok(reference_tables::run(s, shards, run).await?),
-            Effect::TrackedWrite => {
+            ScatterEffect::Read => Ok(scatter::run(s, shards, run).await?),
+            ScatterEffect::Lock => Ok(reference_tables::run(s, shards, run).await?),
+            ScatterEffect::TrackedWrite => {
                 let tracked = update_delete::run(s, tree.plan, shards, run, async |_| Ok(true));
                 let outcome = Box::pin(tracked).await?;
                 outcome.ok_or(NoResult::Declined("the key changes cannot be tracked"))
             }
-            Effect::Write | Effect::Replicate => {
-                let is_same = self.effect == Effect::Replicate;
+            ScatterEffect::Write | ScatterEffect::Replicate => {
+                let is_same = self.effect == ScatterEffect::Replicate;
                 let write = Write::same(shards, leased::request(s, run), is_same, tree.plan.flags);
                 let (mut outcome, _) = cross_shard_write::run(s, write, run.more).await?;
                 // A shard's local insert id is not the statement's.
