@@ -9,6 +9,7 @@ pub mod gather;
 pub mod insert;
 pub mod insert_select;
 pub mod key_set;
+pub mod limit;
 pub mod lookup;
 pub mod lookup_join;
 pub mod merge;

@@ -4,6 +4,7 @@ use crate::bind::context::RouteContext;
 use crate::bind::explain::{Explanation, SHOWN_LIMIT};
 use crate::bind::filter::FilterText;
 use crate::bind::key_set::KeySet;
+use crate::bind::limit::RowLimit;
 use crate::bind::node::{Child, Node, Properties};
 use crate::plan::Shards;
 use crate::plan::select::lookup_join::{
@@ -29,10 +30,8 @@ pub struct LookupJoinRoute {
     pub output: Vec<InputColumn>,
     /// The order of the result; empty if it is that of the driver.
     pub sort: Vec<JoinSortKey>,
-    /// The number of rows to skip.
-    pub offset: u64,
-    /// The number of rows to return; `None` for all.
-    pub limit: Option<u64>,
+    /// OFFSET and LIMIT.
+    pub limit: RowLimit,
 }
 
 impl LookupJoin {
@@ -70,11 +69,7 @@ impl LookupJoin {
             inputs: self.inputs.iter().map(input).collect(),
             output: self.output.clone(),
             sort: self.sort.clone(),
-            offset: self.offset.map_or(Some(0), |n| args.count(n))?,
-            limit: match self.limit {
-                Some(rows) => Some(args.count(rows)?),
-                None => cx.session.select_limit,
-            },
+            limit: RowLimit::of(self.limit, cx)?,
         })
     }
 }
@@ -82,8 +77,7 @@ impl LookupJoin {
 impl LookupJoinRoute {
     /// The number of joined rows after which the join can stop; `None` if it needs all.
     pub fn wanted(&self) -> Option<u64> {
-        let limit = self.limit.filter(|_| self.sort.is_empty());
-        limit.map(|limit| limit.saturating_add(self.offset))
+        self.limit.end().filter(|_| self.sort.is_empty())
     }
 
     /// True if no input from index `first` on can remove a row.
@@ -162,11 +156,8 @@ impl Node for LookupJoinRoute {
     }
 
     fn describe(&self, out: &mut Explanation<'_>) {
-        let mut how = vec![format!("join {} inputs by key", self.inputs.len())];
-        how.extend((!self.sort.is_empty()).then(|| "sort".to_string()));
-        how.extend((self.offset > 0).then(|| format!("offset {}", self.offset)));
-        how.extend(self.limit.map(|limit| format!("limit {limit}")));
-        out.put("merge", how.join(", "));
+        let join = format!("{} inputs by key", self.inputs.len());
+        out.row_operators(self.limit, self.sort.len(), vec![("join", join)]);
     }
 
     fn children(&self) -> Vec<Child<'_>> {

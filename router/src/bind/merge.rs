@@ -6,14 +6,15 @@ use self::locking_read::LockProbe;
 use crate::analyze::comparison::Comparison;
 use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::RouteContext;
-use crate::bind::explain::Explanation;
+use crate::bind::explain::{Explanation, columns};
 use crate::bind::filter::FilterText;
+use crate::bind::limit::RowLimit;
 use crate::bind::node::{Node, Properties, ShardSql};
 use crate::parse::value_source::ValueSource;
 use crate::plan::Shards;
 use crate::plan::select::merge::fold::Fold;
 use crate::plan::select::merge::{
-    ColumnAt, Combine, Comparator, FoldedDouble, GroupMerge, Hidden, Key, Merge, Statistic,
+    ColumnAt, Combine, FoldedDouble, GroupMerge, Having, Hidden, Merge, SortKey, Statistic,
 };
 use crate::plan::select::strategy::Strategy;
 use catalog::ShardId;
@@ -26,30 +27,8 @@ const FIXED_DIGITS: &[u8] = b"YymdHhIisSfTjUuVv";
 /// A longer format could produce more bytes than servers sort by.
 const FORMAT_BYTES_MAX: usize = 40;
 
-/// A sort key of the merge.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SortKey {
-    /// The column to compare.
-    pub at: ColumnAt,
-    /// How the column's values compare.
-    pub by: Comparison,
-    /// True for DESC.
-    pub is_descending: bool,
-}
-
-/// A HAVING condition with its value bound.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HavingCondition {
-    /// The column with the aggregate.
-    pub at: ColumnAt,
-    /// The comparison operator.
-    pub operator: Comparator,
-    /// The right operand, in decimal digits.
-    pub number: Vec<u8>,
-}
-
 /// A merge with the values of one execution.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MergeRoute {
     /// The shards that hold the rows.
     pub shards: Shards,
@@ -66,13 +45,13 @@ pub struct MergeRoute {
     /// Set if the shards send the rows of each group individually.
     pub fold: Option<FoldRoute>,
     /// The conditions that a group must satisfy.
-    pub having: Vec<HavingCondition>,
+    pub having: Vec<Having<Vec<u8>>>,
     /// The output order of the groups; empty if it is the input order.
     pub output_order: Vec<SortKey>,
-    /// The number of rows to skip.
-    pub offset: u64,
-    /// The number of rows to return; `None` for all.
-    pub limit: Option<u64>,
+    /// OFFSET and LIMIT.
+    pub limit: RowLimit,
+    /// SQL_CALC_FOUND_ROWS: rows beyond the limit are counted.
+    pub counts_all: bool,
     /// No other strategy can run the statement, so the shards' warnings are accumulated.
     pub has_no_fallback: bool,
     /// A probe that lets each shard lock fewer rows than LIMIT.
@@ -110,32 +89,20 @@ impl Merge {
             // `sql_select_limit` would truncate the rows that make up a group.
             return None;
         }
-        let (mut limit, mut offset) = (None, 0);
-        if let Some(l) = &self.limit {
-            limit = Some(args.count(l.rows)?);
-            offset = l.offset.map_or(Some(0), |source| args.count(source))?;
+        let limit = RowLimit::of(self.limit, cx)?;
+        let keeps_first_groups = self.output_order.is_empty() && self.having.is_empty();
+        if self.limit.is_none() && session.select_limit.is_some() && !keeps_first_groups {
+            // Each shard returns only its first groups.
+            return None;
         }
-        if let (None, Some(rows)) = (&self.limit, session.select_limit) {
-            // Each shard returns at most this many rows, the first by these keys.
-            let groups = self.groups.as_ref();
-            let in_order = groups.is_none_or(|g| !g.needs_resort && g.having.is_empty());
-            limit = Some(rows).filter(|_| in_order);
-            limit?;
-        }
-        let keys = self.sort_keys(&self.keys, args)?;
-        let (mut output_order, mut having) = (Vec::new(), Vec::new());
-        if let Some(groups) = &self.groups {
-            output_order = self.sort_keys(&groups.output_order, args)?;
-            for h in &groups.having {
-                having.push(HavingCondition {
-                    at: h.at,
-                    operator: h.operator,
-                    number: digits(h.value, args)?,
-                });
-            }
-        }
-        let pushed = self.limit.filter(|l| l.is_pushed).and(limit);
-        let pushed = pushed.map(|l| l.saturating_add(offset));
+        let having = self.having.iter().map(|h| {
+            Some(Having {
+                at: h.at,
+                operator: h.operator,
+                value: digits(h.value, args)?,
+            })
+        });
+        let pushed = self.limit.filter(|l| l.is_pushed).and(limit.end());
         // `sql_select_limit` applies only to statements without LIMIT.
         let all = session.select_limit.and(self.limit).map(|_| u64::MAX);
         let mut route = MergeRoute {
@@ -143,13 +110,13 @@ impl Merge {
             text: self.text(args, pushed.or(all)),
             params: self.params(args),
             hidden: self.hidden.len(),
-            keys,
+            keys: sort_keys(&self.keys, args)?,
             groups: self.groups.clone(),
             fold: self.fold.as_ref().map(|f| f.route(cx)),
-            having,
-            output_order,
-            offset,
+            having: having.collect::<Option<_>>()?,
+            output_order: sort_keys(&self.output_order, args)?,
             limit,
+            counts_all: self.counts_all,
             has_no_fallback: false,
             first_locked: None,
             literals: None,
@@ -165,18 +132,12 @@ impl Merge {
             shards,
             text: cx.args.text.to_vec(),
             params: (0..cx.args.params.len() as u16).collect(),
-            hidden: 0,
-            keys: Vec::new(),
-            groups: None,
-            fold: None,
-            having: Vec::new(),
-            output_order: Vec::new(),
-            offset: 0,
-            limit: Some(limit),
+            limit: RowLimit {
+                offset: 0,
+                rows: Some(limit),
+            },
             has_no_fallback: true,
-            first_locked: None,
-            literals: None,
-            regrouped: None,
+            ..MergeRoute::default()
         }
     }
 
@@ -194,56 +155,28 @@ impl Merge {
         Some(hasher.finish())
     }
 
-    fn sort_keys(&self, keys: &[(Key, bool)], args: &Args<'_>) -> Option<Vec<SortKey>> {
-        let mut out = Vec::new();
-        for (key, is_descending) in keys {
-            let (at, by) = match key {
-                Key::Hidden(n, by) => (ColumnAt::Hidden(*n), by),
-                Key::Item(n, by) => (ColumnAt::Visible(*n), by),
-            };
-            let by = match by {
-                Comparison::Formatted(format) if has_fixed_digits(*format, args) => {
-                    Comparison::Bytes
-                }
-                Comparison::Formatted(_) => return None,
-                by => by.clone(),
-            };
-            out.push(SortKey {
-                at,
-                by,
-                is_descending: *is_descending,
-            });
-        }
-        Some(out)
-    }
-
     /// The statement for the shards: the client's text with hidden columns and rewritten ORDER BY and LIMIT.
     fn text(&self, args: &Args<'_>, limit: Option<u64>) -> Vec<u8> {
         let mut splices = Splices::default();
-        let after_token = |token: u32| {
-            let end = args
-                .tokens
-                .get(token as usize)
-                .map_or(0, |t| t.end as usize);
-            end..end
-        };
+        let place = |token| TokenRange::new(token, token + 1).bytes(args.tokens);
+        let after_token = |token| place(token).end..place(token).end;
         let text_of = |range: TokenRange| excerpt(args.text, args.tokens, range);
         let others = self.other_parts.iter().map(|(at, hidden)| (*at, hidden));
         for (last_item, hidden) in others.chain([(self.last_item, &self.hidden)]) {
             splices.replace(after_token(last_item), Self::added(hidden, args));
         }
-        let is_more = self.groups.as_ref().is_some_and(|g| g.keys > 0);
+        let has_groups = self.groups.as_ref().is_some_and(|g| g.keys > 0);
+        let group_by = if has_groups { ", " } else { " GROUP BY " };
         if let Some(fold) = &self.fold {
-            fold.splice(args, is_more, &mut splices);
+            // Sorting is several times faster than a temporary table with one group per row.
+            let start = place(fold.first_item).start;
+            splices.replace(start..start, " SQL_BIG_RESULT ");
+            let finer = format!("{group_by}{}", fold.group_by);
+            splices.replace(after_token(fold.groups_end), finer);
         }
         if let Some((token, range)) = self.tail.group_also {
-            let mut group = if is_more {
-                b", ".to_vec()
-            } else {
-                b" GROUP BY ".to_vec()
-            };
-            group.extend_from_slice(&text_of(range));
-            splices.replace(after_token(token), group);
+            let finer = [group_by.as_bytes(), &text_of(range)].concat();
+            splices.replace(after_token(token), finer);
         }
         if let Some((whole, content)) = self.tail.having {
             // Keeps every group, but makes the column metadata match that of a statement with HAVING.
@@ -288,27 +221,9 @@ impl Merge {
         let mut added = Vec::new();
         for (n, hidden) in columns.iter().enumerate() {
             added.extend_from_slice(b", ");
-            match hidden {
-                Hidden::Column(name) => added.extend_from_slice(name.as_bytes()),
-                Hidden::Call(function, arguments) => {
-                    added.extend_from_slice(function.as_bytes());
-                    added.push(b'(');
-                    added.extend_from_slice(&text_of(*arguments));
-                    added.push(b')');
-                }
-                Hidden::Around(before, range, after) => {
-                    added.extend_from_slice(before.as_bytes());
-                    added.extend_from_slice(&text_of(*range));
-                    added.extend_from_slice(after.as_bytes());
-                }
-                Hidden::Of(by, range) => {
-                    // The client's text may use a different character set.
-                    let (before, after) = around(by);
-                    added.extend_from_slice(before.as_bytes());
-                    added.extend_from_slice(&text_of(*range));
-                    added.extend_from_slice(after.as_bytes());
-                }
-            }
+            added.extend_from_slice(hidden.before.as_bytes());
+            added.extend_from_slice(&hidden.tokens.map(text_of).unwrap_or_default());
+            added.extend_from_slice(hidden.after.as_bytes());
             // Use a unique alias, so that ORDER BY cannot resolve to this column.
             added.extend_from_slice(format!(" AS `__shardwright_{n}`").as_bytes());
         }
@@ -327,13 +242,9 @@ impl Merge {
         let params: Vec<(usize, u16)> = params.map(|(at, _)| at).zip(0u16..).collect();
         let (items, rest) =
             params.split_at(params.partition_point(|p| p.0 <= self.last_item as usize));
-        let added = self.hidden.iter().flat_map(|hidden| {
-            let places = match hidden {
-                Hidden::Of(_, range) | Hidden::Call(_, range) | Hidden::Around(_, range, _) => {
-                    range.start as usize..range.end as usize
-                }
-                Hidden::Column(_) => 0..0,
-            };
+        let repeated = self.hidden.iter().filter_map(|hidden| hidden.tokens);
+        let added = repeated.flat_map(|range| {
+            let places = range.start as usize..range.end as usize;
             params.iter().filter(move |p| places.contains(&p.0))
         });
         let rest = rest.iter().filter(|p| !is_removed(p.0));
@@ -341,12 +252,15 @@ impl Merge {
     }
 }
 
-/// The prefix and suffix that turn an expression into its sort value.
-fn around(by: &Comparison) -> (String, String) {
-    const MARK: &str = "\u{0}";
-    let text = by.selected(MARK).unwrap_or_else(|| format!("({MARK})"));
-    let (before, after) = text.split_once(MARK).unwrap_or_default();
-    (before.to_string(), after.to_string())
+/// Binds sort keys; `None` if the values of a DATE_FORMAT cannot be compared as bytes.
+fn sort_keys(keys: &[SortKey], args: &Args<'_>) -> Option<Vec<SortKey>> {
+    let mut keys = keys.to_vec();
+    for key in &mut keys {
+        if let Comparison::Formatted(format) = key.by {
+            key.by = has_fixed_digits(format, args).then_some(Comparison::Bytes)?;
+        }
+    }
+    Some(keys)
 }
 
 /// A HAVING operand in decimal digits.
@@ -397,16 +311,6 @@ impl FoldRoute {
 }
 
 impl Fold {
-    /// Adds the extra grouping to the text for the shards.
-    fn splice(&self, args: &Args<'_>, has_groups: bool, splices: &mut Splices) {
-        let place = |token| TokenRange::new(token, token + 1).bytes(args.tokens);
-        let (start, end) = (place(self.first_item).start, place(self.groups_end).end);
-        // Sorting is several times faster than a temporary table with one group per row.
-        splices.replace(start..start, " SQL_BIG_RESULT ");
-        let before = if has_groups { ", " } else { " GROUP BY " };
-        splices.replace(end..end, format!("{before}{}", self.group_by));
-    }
-
     fn route(&self, cx: &RouteContext<'_>) -> FoldRoute {
         let args = &cx.args;
         let metadata_sql = self.needs_metadata.then(|| {
@@ -462,38 +366,19 @@ impl Node for MergeRoute {
 
     fn describe(&self, out: &mut Explanation<'_>) {
         out.put("sql", String::from_utf8_lossy(&self.text));
-        let columns = |n: usize| match n {
-            1 => "1 column".to_string(),
-            n => format!("{n} columns"),
-        };
-        let mut how = Vec::new();
         if let Some(text) = self.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) {
             out.put("metadata sql", String::from_utf8_lossy(text));
         }
-        match &self.groups {
-            Some(groups) if self.fold.is_some() => {
-                how.push(match groups.keys {
-                    0 => "aggregate into one row".to_string(),
-                    n => format!("group by {}", columns(n)),
-                });
-                let order = columns(self.keys.len().saturating_sub(groups.keys));
-                how.push(format!("fold in the order of {order}"));
-            }
-            Some(groups) if groups.keys == 0 => how.push("aggregate one row per shard".to_string()),
-            Some(groups) => how.push(format!("group by {}", columns(groups.keys))),
-            None if self.keys.is_empty() => how.push("concatenate the shards' rows".to_string()),
-            None => how.push(format!("merge sort on {}", columns(self.keys.len()))),
-        }
-        if !self.output_order.is_empty() {
-            how.push(format!("then sort by {}", columns(self.output_order.len())));
-        }
-        if self.offset > 0 {
-            how.push(format!("offset {}", self.offset));
-        }
-        if let Some(limit) = self.limit {
-            how.push(format!("limit {limit}"));
-        }
-        out.put("merge", how.join(", "));
+        let name = self.fold.as_ref().map_or("aggregate", |_| "fold");
+        let mut sources = Vec::from_iter(self.groups.as_ref().map(|groups| match groups.keys {
+            0 => (name, "into one row".to_string()),
+            keys => (name, format!("group by {}", columns(keys))),
+        }));
+        sources.push(match self.keys.len() {
+            0 => ("merge", "concatenate the shards' rows".to_string()),
+            keys => ("merge", format!("merge sort on {}", columns(keys))),
+        });
+        out.row_operators(self.limit, self.output_order.len(), sources);
         if self.first_locked.is_some() {
             out.put(
                 "locks",

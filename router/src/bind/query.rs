@@ -266,7 +266,8 @@ impl QueryPlan {
             if flags.uses_session_values() {
                 return Err(ReadError::SessionFunction.into());
             }
-            let route = Merge::first_rows(cx, shards, limit);
+            let mut route = Merge::first_rows(cx, shards, limit);
+            route.counts_all = self.flags.calc_found_rows;
             return Ok(Operator::Merge(Box::new(route)));
         }
         Ok(Operator::scatter(shards, ScatterEffect::Read))

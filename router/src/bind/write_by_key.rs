@@ -4,6 +4,7 @@ use crate::analyze::semi_join::JoinKeyType;
 use crate::bind::context::RouteContext;
 use crate::bind::explain::Explanation;
 use crate::bind::filter::{FilterText, is_datetime};
+use crate::bind::limit::RowLimit;
 use crate::bind::lookup_join::LookupJoinRoute;
 use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::plan::Shards;
@@ -60,7 +61,7 @@ impl WriteByKey {
                 shards,
                 // sql_select_limit does not apply to writes.
                 join: join.map(|join| LookupJoinRoute {
-                    limit: None,
+                    limit: RowLimit::default(),
                     ..join
                 }),
                 query,

@@ -75,7 +75,11 @@ impl InputRows {
         self.bytes.extend(other.bytes);
     }
 
-    fn shape(&self) -> RowShape<'_> {
+    pub(super) fn row(&self, row: usize) -> &[u8] {
+        &self.bytes[self.rows[row].clone()]
+    }
+
+    pub(super) fn shape(&self) -> RowShape<'_> {
         RowShape {
             columns: &self.columns,
             format: self.format,
@@ -89,15 +93,12 @@ impl InputRows {
         out: &mut Vec<Option<&'r [u8]>>,
     ) -> Result<(), wire::Malformed> {
         out.clear();
-        self.shape()
-            .each(&self.bytes[self.rows[row].clone()], |_, cell| {
-                out.push(cell)
-            })
+        self.shape().each(self.row(row), |_, cell| out.push(cell))
     }
 
     /// Returns the [`cell_text`] of a value.
     pub(crate) fn text(&self, row: usize, column: usize) -> Result<Option<Vec<u8>>, NoResult> {
-        cell_text(&self.shape(), &self.bytes[self.rows[row].clone()], column)
+        cell_text(&self.shape(), self.row(row), column)
     }
 }
 

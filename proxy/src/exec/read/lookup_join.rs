@@ -5,6 +5,9 @@ mod joined_rows;
 mod lookup;
 
 use super::input::{InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS};
+use super::limit::Limit;
+use super::output::{Flushing, Output};
+use super::row_operator::RowOperator;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::writer::SinkWriter;
@@ -113,33 +116,39 @@ async fn send(
         format: run.format(),
     };
     let mut writer = SinkWriter::new(s, run);
-    writer.begin(&mut s.io, &columns);
-    let found = (joined.len() as u64).min(
-        route
-            .limit
-            .map_or(u64::MAX, |n| n.saturating_add(route.offset)),
-    );
+    let mut out = Output {
+        io: &mut s.io,
+        writer: &mut writer,
+        flushing: Flushing::WhenFull,
+        shape,
+        columns: &columns,
+        buffer: Vec::new(),
+    };
+    out.begin();
+    let mut limit = Limit::new(route.limit);
     let mut cells = vec![Vec::new(); route.inputs.len()];
     let mut encoded = Vec::new();
-    for row in route.offset..found {
+    for row in 0..joined.len() {
+        if limit.has_enough(&out) {
+            break;
+        }
         // The proxy itself has parsed or written these rows.
-        joined
-            .cells(row as usize, &mut cells)
-            .map_err(|_| ExecError::Gone)?;
+        joined.cells(row, &mut cells).map_err(|_| ExecError::Gone)?;
         let output = route
             .output
             .iter()
             .map(|at| cells[at.input].get(at.column).copied().flatten());
         encoded.clear();
         shape.put_row(output, &mut encoded);
-        writer.push(&mut s.io, &encoded);
-        writer.flush_if_full(&mut s.io).await?;
+        let pushed = limit.push(&mut out, &encoded, Vec::new());
+        pushed.map_err(|_| ExecError::Gone)?;
+        out.flush_if_full().await?;
     }
     let rows_sent = Some(writer.rows);
     writer.end(s, 0);
     Ok(Outcome {
         row_count: Some(-1),
-        found_rows: Some(found),
+        found_rows: Some(limit.seen),
         rows_sent,
         conditions: Conditions::Cleared,
         ..Outcome::default()

@@ -3,29 +3,24 @@
 //! Nothing is sent to the client until the columns of all shards are known. If the values cannot be compared
 //! exactly, the statement falls back to a gather.
 
-mod column_metadata;
 mod contention;
-pub(crate) mod decimal;
 mod drain;
-mod fold;
 mod gap_locks;
-mod group;
 mod limit_locking;
 mod request;
-mod row_layout;
 mod shard_reads;
 mod skip_locked;
 mod skip_locked_keys;
-mod sort;
 mod stream_merge;
+mod tree;
 mod unlocked_probe;
-mod value;
 
-use self::fold::{TRUNCATION_CODE, Truncations};
 use self::limit_locking::LockPlan;
 use self::request::request;
 use self::shard_reads::{client_error, send};
-use self::stream_merge::{Abort, Merge, MergedRows};
+use self::stream_merge::{Merge, MergedRows};
+use super::aggregate::{Summary, TRUNCATION_CODE};
+use super::row_operator::Abort;
 use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -41,12 +36,12 @@ use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::ReadError;
+use router::bind::limit::RowLimit;
 use router::bind::merge::MergeRoute;
 use router::plan::locking::key_literals::NAMED_ROWS_MAX;
 use router::plan::select::merge::ColumnAt;
 use shard::{ServerConn, StreamEnd};
 use wire::caps::SERVER_STATUS_IN_TRANS;
-use wire::rows::RowsEnd;
 
 /// Maximum number of digests that a worker remembers as having oversized groups.
 const LONG_GROUPS_MAX: usize = 10_000;
@@ -56,17 +51,10 @@ const NOT_GROUPED: u16 = 1055;
 /// ER_OUT_OF_SORTMEMORY: for a fold, shards sort rows that a single server would not have to sort.
 const OUT_OF_SORT_MEMORY: u16 = 1038;
 
-/// The outcome of a merge. Except for `Done`, nothing was sent to the client.
-enum MergeOutcome {
-    /// The statement completed.
-    Done(Box<Outcome>),
-    /// The proxy cannot compare this plan's values exactly.
-    Unsupported,
-    /// This execution needs a server that sees all rows; others with the same plan may still be merged.
-    Declined,
-    /// No shard has a matching row, so this shard alone can compute the aggregates of the empty set.
-    NoRows(ShardId),
-}
+const INCOMPARABLE: NoResult =
+    NoResult::Unsupported("the proxy cannot compare or add the values exactly");
+const NEEDS_SERVER: NoResult =
+    NoResult::Declined("the values or the session need a server that sees all rows");
 
 impl ServerConns for Branches {
     fn server_conn(&mut self, shard: ShardId) -> Result<&mut ServerConn, ExecError> {
@@ -77,50 +65,32 @@ impl ServerConns for Branches {
 impl Execute for MergeRoute {
     /// Runs the statement on each shard and merges the results.
     async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
-        match merge(s, self, run).await? {
-            MergeOutcome::Done(outcome) => Ok(*outcome),
-            MergeOutcome::NoRows(shard) => {
-                key_moves::check(s)?;
-                Ok(leased::run(s, shard, None, run).await?)
-            }
-            MergeOutcome::Unsupported => Err(NoResult::Unsupported(
-                "the proxy cannot compare or add the values exactly",
-            )),
-            MergeOutcome::Declined => Err(NoResult::Declined(
-                "the values or the session need a server that sees all rows",
-            )),
+        let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
+        if has_long_groups || s.has_short_sort_length() {
+            // Strings that are sorted by a prefix only are not merged.
+            return Err(NEEDS_SERVER);
         }
-    }
-}
-
-async fn merge(
-    s: &mut Session,
-    route: &MergeRoute,
-    run: Run<'_>,
-) -> Result<MergeOutcome, ExecError> {
-    let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
-    if has_long_groups || s.has_short_sort_length() {
-        // Strings that are sorted by a prefix only are not merged.
-        return Ok(MergeOutcome::Declined);
-    }
-    if route.fold.is_some() && !can_fold(s, route) {
-        return Ok(MergeOutcome::Declined);
-    }
-    if let Some(variant) = route.regrouped {
-        Box::pin(validate::check(s, &route.shards, variant, run)).await?;
-    }
-    if route.first_locked.is_some() {
-        for plan in Box::pin(lock_plans(s, route, run)).await? {
-            match Box::pin(attempt(s, route, Some(&plan), run)).await?.0 {
-                MergeOutcome::Declined => s.branches.release_idle(),
-                merged => return Ok(merged),
+        if self.fold.is_some() && !can_fold(s, self) {
+            return Err(NEEDS_SERVER);
+        }
+        if let Some(variant) = self.regrouped {
+            Box::pin(validate::check(s, &self.shards, variant, run)).await?;
+        }
+        if self.first_locked.is_some() {
+            for plan in Box::pin(lock_plans(s, self, run)).await? {
+                match Box::pin(attempt(s, self, Some(&plan), run)).await {
+                    Err(NoResult::Declined(_)) => s.branches.release_idle(),
+                    merged => return Ok(merged?.0),
+                }
             }
         }
-    }
-    match attempt(s, route, None, run).await {
-        // For a prepared statement, a shard raises this error on prepare, before there are results to merge.
-        Err(ExecError::Server(e)) if e.code == NOT_GROUPED => Ok(MergeOutcome::Unsupported),
-        done => Ok(done?.0),
+        match attempt(s, self, None, run).await {
+            // A shard may raise this error on prepare, before there are results to merge.
+            Err(NoResult::Failed(ExecError::Server(e))) if e.code == NOT_GROUPED => {
+                Err(INCOMPARABLE)
+            }
+            done => Ok(done?.0),
+        }
     }
 }
 
@@ -159,18 +129,18 @@ pub(crate) async fn lock_first_rows(
     }
     let route = MergeRoute {
         literals: Some(ColumnAt::Visible(0)),
-        offset: first.rows,
-        limit: Some(0),
+        limit: RowLimit::skipping(first.rows),
         ..route.clone()
     };
     for plan in lock_plans(s, &route, run).await? {
-        let tried = attempt(s, &route, Some(&plan), run.with_sink(&DiscardSink)).await;
-        if let (MergeOutcome::Done(_), taken) = tried? {
-            let rows = taken.streams.iter().zip(taken.literals);
-            return Ok(rows
-                .map(|(n, key)| Some((route.shards[*n], key?)))
-                .collect());
-        }
+        let taken = match attempt(s, &route, Some(&plan), run.with_sink(&DiscardSink)).await {
+            Ok((_, taken)) => taken,
+            Err(NoResult::Failed(error)) => return Err(error),
+            Err(_) => continue,
+        };
+        let rows = taken.streams.iter().zip(taken.literals);
+        let rows = rows.map(|(n, key)| Some((route.shards[*n], key?)));
+        return Ok(rows.collect());
     }
     Ok(None)
 }
@@ -200,8 +170,8 @@ async fn attempt(
     route: &MergeRoute,
     plan: Option<&LockPlan>,
     run: Run<'_>,
-) -> Result<(MergeOutcome, MergedRows), ExecError> {
-    let described = Box::pin(column_metadata::columns(s, route, run)).await?;
+) -> Result<(Outcome, MergedRows), NoResult> {
+    let described = Box::pin(shard_reads::describe(s, route, run)).await?;
     leased::acquire_all(s, &route.shards, run.plan.flags).await?;
     let releases = plan.is_none() && skip_locked::prepare(s, route, run.plan.flags)?;
     let for_all = request(s, &route.text, route, run);
@@ -209,24 +179,27 @@ async fn attempt(
     let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
     let watch = s.watch_lock_waits();
     let mut writer = SinkWriter::new(s, run);
-    let client = (&*s.worker, &mut s.io, &*s.client.info);
-    let counts_all = run.plan.flags.calc_found_rows;
-    let mut merge = Merge::of(
-        client,
-        &mut s.branches,
-        &mut streams,
-        &mut writer,
-        counts_all,
-    );
-    merge.buffer_limits = plan.map(|p| &p.limits[..]);
-    merge.described = described.as_deref();
-    let mut merged = merge.run(route, run.format()).await;
-    if counts_all && merged.is_ok() {
-        merged = merge.count_on_shards().await.and(merged);
+    let mut merge = Merge {
+        worker: &s.worker,
+        info: &s.client.info,
+        route,
+        conns: &mut s.branches,
+        streams: &mut streams,
+        lock_limits: plan.map(|p| &p.limits[..]),
+        taken: MergedRows::default(),
+    };
+    let described = described.as_deref();
+    let mut merged = tree::run(&mut merge, &mut s.io, &mut writer, run.format(), described).await;
+    let taken = merge.taken;
+    if route.counts_all
+        && route.groups.is_none()
+        && let Ok(summary) = &mut merged
+    {
+        match shard_reads::found_rows(s, route, &mut streams).await {
+            Ok(rows) => summary.found_rows = rows,
+            Err(error) => merged = Err(error.into()),
+        }
     }
-    let unused = releases.then(|| merge.unused());
-    let (found_rows, taken, truncations) =
-        (merge.found_rows(), merge.taken, merge.folds.truncations);
     let is_flushed = writer.is_flushed();
     let stopped = drain::drain_all(s, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
@@ -237,10 +210,10 @@ async fn attempt(
         {
             Err(Abort::Ambiguous)
         }
-        (Ok(()), Some(p)) if stopped.is_ok() => {
+        (Ok(summary), Some(p)) if stopped.is_ok() => {
             let is_proven = Box::pin(limit_locking::is_proven(s, (route, p), &taken, run)).await;
             let is_proven = is_proven.inspect_err(|_| writer.take_back(&mut s.io))?;
-            is_proven.then_some(()).ok_or(Abort::Unproven)
+            is_proven.then_some(summary).ok_or(Abort::Unproven)
         }
         (merged, _) => merged,
     };
@@ -250,26 +223,29 @@ async fn attempt(
     if plan.is_some() && merged.is_err() {
         writer.take_back(&mut s.io);
     }
-    let merged = match merged {
-        Ok(()) => {
+    match merged {
+        Ok(summary) => {
             stopped?;
-            let truncations = route.has_concat().then_some(&truncations);
-            let (end, outcome) =
-                build_outcome(s, &streams, (writer.rows, found_rows), truncations).await?;
+            let (warnings, mut outcome) = build_outcome(s, route, &streams, summary).await?;
+            outcome.rows_sent = Some(writer.rows);
             key_moves::check(s)?;
-            skip_locked::release(s, &unused.unwrap_or_default()).await?;
-            writer.end(s, end.warnings);
-            Ok(MergeOutcome::Done(Box::new(outcome)))
+            if releases {
+                skip_locked::release(s, route, &taken.counts).await?;
+            }
+            writer.end(s, warnings);
+            Ok((outcome, taken))
         }
         Err(Abort::Failed(error)) if !is_rewrite_error(&error, route) => {
-            Err(client_error(s, route, (error, stopped), is_victim).await)
+            let error = client_error(s, route, (error, stopped), is_victim).await;
+            Err(error.into())
         }
-        Err(end) => {
+        Err(abort) => {
             writer.take_back(&mut s.io);
-            stopped.and_then(|()| fall_back(s, route, end, is_flushed, run))
+            stopped?;
+            let outcome = Box::pin(fall_back(s, route, abort, is_flushed, run)).await?;
+            Ok((outcome, taken))
         }
-    };
-    Ok((merged?, taken))
+    }
 }
 
 /// True for a shard error caused only by what the rewrite added to the statement.
@@ -281,46 +257,46 @@ fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
 }
 
 /// Chooses the fallback for an aborted merge.
-fn fall_back(
+async fn fall_back(
     s: &mut Session,
     route: &MergeRoute,
-    end: Abort,
+    abort: Abort,
     is_flushed: bool,
     run: Run<'_>,
-) -> Result<MergeOutcome, ExecError> {
-    let merged = match (end, route.shards.first()) {
+) -> Attempt {
+    match abort {
         // Rows have been sent, and later rows may belong to the same groups.
-        (Abort::Inexact(error), _) if is_flushed => {
+        Abort::Inexact(error) if is_flushed => {
             note_long_groups(s, run);
-            return Err(error.into());
+            Err(error.into())
         }
-        (Abort::Failed(error), _) if is_flushed => return Err(error),
-        (Abort::NoRows, Some(shard)) => MergeOutcome::NoRows(*shard),
+        Abort::Failed(error) if is_flushed => Err(error.into()),
+        Abort::NoRows => {
+            key_moves::check(s)?;
+            Ok(leased::run(s, route.shards[0], None, run).await?)
+        }
         // The same statement may be mergeable with other values.
-        (Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate), _) => {
-            MergeOutcome::Declined
+        Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate) => {
+            Err(NEEDS_SERVER)
         }
-        _ => MergeOutcome::Unsupported,
-    };
-    Ok(merged)
+        _ => Err(INCOMPARABLE),
+    }
 }
 
-/// Builds the end packet and the outcome from the ends of the shards' results. `truncations` are the warnings
-/// of the proxy's own GROUP_CONCAT.
+/// Returns the warning count and the outcome, from the ends of the shards' results.
 async fn build_outcome(
     s: &mut Session,
+    route: &MergeRoute,
     streams: &Streams,
-    (sent, found): (u64, u64),
-    truncations: Option<&Truncations>,
-) -> Result<(RowsEnd, Outcome), ExecError> {
+    summary: Summary,
+) -> Result<(u16, Outcome), ExecError> {
     let mut outcome = Outcome {
         path: Path::MultiShard,
         row_count: Some(-1),
-        found_rows: Some(found),
-        rows_sent: Some(sent),
+        found_rows: Some(summary.found_rows),
         ..Default::default()
     };
-    let mut all = RowsEnd::default();
+    let mut warnings = summary.truncations;
     let mut warned = Vec::new();
     for n in 0..streams.len() {
         let (shard, stream) = streams.get(n);
@@ -340,23 +316,20 @@ async fn build_outcome(
     let mut diagnostics = Diagnostics::default();
     for (shard, mut count) in warned {
         let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
-        if truncations.is_some() && own.conditions.iter().any(|c| c.1 == TRUNCATION_CODE) {
+        if route.has_concat() && own.conditions.iter().any(|c| c.1 == TRUNCATION_CODE) {
             // The shard truncated the value of a single row, and its row numbers differ from the result's.
             own.conditions.retain(|c| c.1 != TRUNCATION_CODE);
             count = u16::try_from(own.count()).unwrap_or(u16::MAX);
         }
-        all.warnings = all.warnings.saturating_add(count);
+        warnings = warnings.saturating_add(count);
         diagnostics.add(own);
     }
-    if let Some(truncations) = truncations {
-        all.warnings = all.warnings.saturating_add(truncations.count);
-        diagnostics.add(truncations.diagnostics());
-    }
+    diagnostics.add(summary.diagnostics);
     outcome.conditions = diagnostics.into();
     if !s.branches.in_transaction() {
         s.branches.next = None;
     }
-    Ok((all, outcome))
+    Ok((warnings, outcome))
 }
 
 fn note_long_groups(s: &Session, run: Run<'_>) {

@@ -6,6 +6,7 @@
 mod fragments;
 mod planner;
 
+use super::merge::Limit;
 use super::sql_template::SqlTemplate;
 use crate::analyze::semi_join::JoinKeyType;
 use crate::parse::value_source::ValueSource;
@@ -89,8 +90,6 @@ pub struct JoinInput<Sql> {
 pub struct JoinSortKey {
     /// The column, an integer or a date.
     pub at: InputColumn,
-    /// The column's type.
-    pub kind: JoinKeyType,
     /// True for DESC.
     pub is_descending: bool,
 }
@@ -101,8 +100,7 @@ pub(crate) struct LookupJoin {
     pub(crate) inputs: Vec<JoinInput<SqlTemplate>>,
     pub(crate) output: Vec<InputColumn>,
     pub(crate) sort: Vec<JoinSortKey>,
-    pub(crate) limit: Option<ValueSource>,
-    pub(crate) offset: Option<ValueSource>,
+    pub(crate) limit: Option<Limit>,
     /// The LIMITs of EXISTS subqueries, which must not be zero.
     pub(crate) subquery_limits: Vec<ValueSource>,
 }

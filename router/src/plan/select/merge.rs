@@ -22,7 +22,7 @@ pub use fold::{FoldedConcat, FoldedDouble, Statistic};
 pub use locking_read::SortedColumn;
 
 /// A merge plan: how to rewrite a query for the shards and combine their results.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Merge {
     /// The last token of the select list; hidden columns are added after it.
     pub(crate) last_item: u32,
@@ -30,10 +30,16 @@ pub struct Merge {
     pub(crate) hidden: Vec<Hidden>,
     /// `last_item` and `hidden` for each further branch of a UNION ALL.
     pub(crate) other_parts: Vec<(u32, Vec<Hidden>)>,
-    /// The order in which each shard returns rows and the merge emits them; true for DESC.
-    pub(crate) keys: Vec<(Key, bool)>,
+    /// The order in which each shard returns rows and the merge emits them.
+    pub(crate) keys: Vec<SortKey>,
     /// The rewrite of the client's ORDER BY and LIMIT.
     pub(crate) tail: Tail,
+    /// The HAVING conditions.
+    pub(crate) having: Vec<Having<ValueSource>>,
+    /// The output order of the groups; empty if it is the input order.
+    pub(crate) output_order: Vec<SortKey>,
+    /// The query has SQL_CALC_FOUND_ROWS.
+    pub(crate) counts_all: bool,
     /// The LIMIT clause.
     pub(crate) limit: Option<Limit>,
     /// Set if rows with equal leading keys are combined into groups.
@@ -50,28 +56,67 @@ pub struct Merge {
 
 /// A column that is added to the select list and not returned to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Hidden {
-    /// The sort value of one of the statement's expressions.
-    Of(Comparison, TokenRange),
-    /// A column or value that does not appear in the statement.
-    Column(String),
-    /// `SUM` or `COUNT` of the arguments in this token range.
-    Call(&'static str, TokenRange),
-    /// A token range with a prefix and a suffix.
-    Around(&'static str, TokenRange, &'static str),
+pub(crate) struct Hidden {
+    pub(crate) before: String,
+    /// The part of the client's text that the column repeats.
+    pub(crate) tokens: Option<TokenRange>,
+    pub(crate) after: String,
 }
 
-/// A planned sort key.
+impl Hidden {
+    /// The expression `template`, in which `{}` stands for `tokens`.
+    fn around(template: &str, tokens: TokenRange) -> Self {
+        let (before, after) = template.split_once("{}").unwrap_or_default();
+        Self {
+            before: before.into(),
+            tokens: Some(tokens),
+            after: after.into(),
+        }
+    }
+
+    /// The sort value of one of the statement's expressions.
+    fn sort_value(by: &Comparison, tokens: TokenRange) -> Self {
+        Self::around(by.selected("{}").as_deref().unwrap_or("({})"), tokens)
+    }
+
+    /// A column or value that does not appear in the statement.
+    fn column(before: String) -> Self {
+        Self {
+            before,
+            tokens: None,
+            after: String::new(),
+        }
+    }
+}
+
+/// A sort key of the merge.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Key {
-    /// A hidden column.
-    Hidden(usize, Comparison),
-    /// A select item.
-    Item(usize, Comparison),
+pub struct SortKey {
+    /// The column to compare.
+    pub at: ColumnAt,
+    /// How the column's values compare.
+    pub by: Comparison,
+    /// True for DESC.
+    pub is_descending: bool,
+}
+
+impl SortKey {
+    fn new(at: ColumnAt, by: Comparison) -> Self {
+        Self {
+            at,
+            by,
+            is_descending: false,
+        }
+    }
+
+    fn descending(mut self, is_descending: bool) -> Self {
+        self.is_descending = is_descending;
+        self
+    }
 }
 
 /// The rewrite of the query's trailing clauses.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tail {
     /// The last token of the clause that precedes ORDER BY.
     pub(crate) after_token: u32,
@@ -106,54 +151,23 @@ pub struct GroupMerge {
     pub keys: usize,
     /// How each select item is combined.
     pub columns: Vec<Combine>,
-    /// How hidden columns are combined, by index.
-    pub added: Vec<(usize, Combine)>,
-    /// The HAVING conditions.
-    pub(crate) having: Vec<Having>,
-    /// The groups must be re-sorted, because the output order differs from the input order.
-    pub needs_resort: bool,
-    /// The sort keys of the output order.
-    pub(crate) output_order: Vec<(Key, bool)>,
+    /// How hidden columns are combined.
+    pub added: Vec<(ColumnAt, Combine)>,
 }
 
 /// A HAVING condition that compares a numeric aggregate with a literal or parameter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Having {
-    pub(crate) at: ColumnAt,
-    pub(crate) operator: Comparator,
-    pub(crate) value: ValueSource,
+pub struct Having<Number> {
+    /// The column with the aggregate.
+    pub at: ColumnAt,
+    /// The comparison operator.
+    pub operator: Comparator,
+    /// The right operand; in decimal digits once it is bound.
+    pub value: Number,
 }
 
-/// A numeric comparison operator.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Comparator {
-    /// `=`
-    Equal,
-    /// `<>`
-    NotEqual,
-    /// `<`
-    Less,
-    /// `<=`
-    LessOrEqual,
-    /// `>`
-    Greater,
-    /// `>=`
-    GreaterOrEqual,
-}
-
-impl Comparator {
-    /// True if the comparison holds for operands with the given ordering.
-    pub fn holds(self, order: std::cmp::Ordering) -> bool {
-        match self {
-            Comparator::Equal => order.is_eq(),
-            Comparator::NotEqual => order.is_ne(),
-            Comparator::Less => order.is_lt(),
-            Comparator::LessOrEqual => order.is_le(),
-            Comparator::Greater => order.is_gt(),
-            Comparator::GreaterOrEqual => order.is_ge(),
-        }
-    }
-}
+/// A comparison operator, as the orderings of its operands for which it holds.
+pub type Comparator = &'static [std::cmp::Ordering];
 
 /// How the values of one column are combined across the rows of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,10 +178,8 @@ pub enum Combine {
     Sum,
     /// The sum, counting only one row per value of the last sort key.
     SumDistinct,
-    /// The minimum, determined by comparing the given column.
-    Min(ColumnAt, Comparison),
-    /// The maximum, determined by comparing the given column.
-    Max(ColumnAt, Comparison),
+    /// MIN or MAX: the value of the row that sorts first by this key.
+    Extreme(SortKey),
     /// Bitwise AND.
     BitAnd,
     /// Bitwise OR.
@@ -176,10 +188,10 @@ pub enum Combine {
     BitXor,
     /// The quotient of the sums of two hidden columns.
     Average {
-        /// The index of the hidden column with the sums.
-        sum: usize,
-        /// The index of the hidden column with the counts.
-        count: usize,
+        /// The column with the sums.
+        sum: ColumnAt,
+        /// The column with the counts.
+        count: ColumnAt,
         /// Only one row counts per value of the last sort key.
         is_distinct: bool,
     },
@@ -204,9 +216,7 @@ impl Merge {
     /// True if a sort key is a DATE_FORMAT, whose format decides per execution whether the merge is usable.
     pub(crate) fn has_formats(&self) -> bool {
         let mut keys = self.keys.iter();
-        keys.any(|(Key::Hidden(_, by) | Key::Item(_, by), _)| {
-            matches!(by, Comparison::Formatted(_))
-        })
+        keys.any(|key| matches!(key.by, Comparison::Formatted(_)))
     }
 }
 
@@ -243,6 +253,7 @@ impl Planner<'_> {
         let can_skip = locked.is_some() || merge.keys.is_empty();
         Some(Merge {
             probes_first: can_probe && (can_skip || !flags.skips_locked),
+            counts_all: flags.calc_found_rows,
             locked: locked.map(Box::new),
             ..merge
         })

@@ -2,8 +2,7 @@
 
 use crate::exec::operator::NoResult;
 use crate::exec::read::input::{INEXACT_VALUE, InputRows};
-use catalog::temporal::DateTime;
-use router::analyze::semi_join::JoinKeyType;
+use crate::exec::read::value::{ColumnReader, Value, compare};
 use router::plan::select::lookup_join::{InputColumn, InputRole, JoinSortKey, LookupKey};
 use smallvec::SmallVec;
 
@@ -94,24 +93,22 @@ impl JoinedRows {
         if keys.is_empty() {
             return Ok(());
         }
-        let rank = |tuple: &Tuple, key: &JoinSortKey| {
-            let number = match self.value(tuple, key.at)? {
-                None => i128::MIN + 1,
-                Some(text) => number_of(key.kind, &text).ok_or(INEXACT_VALUE)?,
-            };
-            Ok(if key.is_descending { -number } else { number })
-        };
-        let ranked = self.tuples.iter().map(|t| {
-            Ok((
-                keys.iter()
-                    .map(|key| rank(t, key))
-                    .collect::<Result<_, NoResult>>()?,
-                t.clone(),
-            ))
-        });
-        let mut ranked: Vec<(SmallVec<[i128; 2]>, Tuple)> =
-            ranked.collect::<Result<_, NoResult>>()?;
-        ranked.sort_by(|a, b| a.0.cmp(&b.0));
+        let mut order = Vec::new();
+        let tuples = self.tuples.drain(..);
+        let mut ranked = Vec::from_iter(tuples.map(|t| (Vec::with_capacity(keys.len()), t)));
+        for key in keys {
+            let rows = self.input(key.at.input).ok_or(INEXACT_VALUE)?;
+            let shape = rows.shape();
+            let mut reader = ColumnReader::of_value(&shape, key.at.column).ok_or(INEXACT_VALUE)?;
+            reader.is_descending = key.is_descending;
+            for (values, tuple) in &mut ranked {
+                let row = tuple[key.at.input].map(|row| rows.row(row as usize));
+                let value = row.map_or(Ok(Value::Null), |row| reader.value(&shape, row));
+                values.push(value.map_err(|_| INEXACT_VALUE)?);
+            }
+            order.push(reader);
+        }
+        ranked.sort_by(|a, b| compare(&order, &a.0, &b.0));
         self.tuples = ranked.into_iter().map(|(_, tuple)| tuple).collect();
         Ok(())
     }
@@ -129,13 +126,5 @@ impl JoinedRows {
             }
         }
         Ok(())
-    }
-}
-
-fn number_of(kind: JoinKeyType, text: &[u8]) -> Option<i128> {
-    let text = std::str::from_utf8(text).ok()?;
-    match kind {
-        JoinKeyType::DateTime => Some(DateTime::parse(text)?.epoch_micros().into()),
-        _ => text.parse().ok(),
     }
 }

@@ -1,6 +1,7 @@
 //! Sends a merge's reads on the session's own connections.
 
 use super::drain::drain_all;
+use super::request::request_with;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
@@ -12,8 +13,8 @@ use crate::worker::lock_waits;
 use errors::TransactionError;
 use router::bind::merge::MergeRoute;
 use shard::RowStream;
-use wire::cells::RowShape;
-use wire::resultset::RowFormat;
+use wire::Malformed;
+use wire::column::ResultColumn;
 
 /// Maximum size of a retained cell. It exceeds the literals of the longest primary key.
 const CELL_BYTES_MAX: usize = 8 << 10;
@@ -50,6 +51,40 @@ pub(super) async fn send(
     Ok(streams)
 }
 
+/// Returns the column definitions of the client's statement, if those of a fold's query may differ.
+pub(super) async fn describe(
+    s: &mut Session,
+    route: &MergeRoute,
+    run: Run<'_>,
+) -> Result<Option<Vec<ResultColumn>>, ExecError> {
+    let Some(text) = route.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) else {
+        return Ok(None);
+    };
+    let count = run.route_context(s).args.params.len();
+    let request = request_with(s, text, (0..count).map(|n| n as u16), run);
+    let streams = read(s, route, &[(0, request)], run, &mut |_, _| Ok(())).await?;
+    Ok(Some(streams.get(0).1.columns().to_vec()))
+}
+
+/// Reads the streams to their ends, and returns the sum of the shards' FOUND_ROWS().
+pub(super) async fn found_rows(
+    s: &mut Session,
+    route: &MergeRoute,
+    streams: &mut Streams,
+) -> Result<u64, ExecError> {
+    let reading = async {
+        while streams.next_of_any(&mut s.branches).await?.is_some() {}
+        Ok::<_, ExecError>(())
+    };
+    cancellable(&s.worker, &s.io, &s.client.info, reading).await??;
+    let counting = s.branches.run_on_each(&route.shards, async |conn| {
+        let found = conn.found_rows().await?;
+        found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))
+    });
+    let mut counts = counting.await.into_values();
+    counts.try_fold(0, |sum, found| Ok(sum + found?))
+}
+
 /// Runs internal locking reads with LIMIT and returns the first column of each result.
 pub(super) async fn first_cells(
     s: &mut Session,
@@ -57,31 +92,42 @@ pub(super) async fn first_cells(
     reads: &[(usize, Request)],
     run: Run<'_>,
 ) -> Result<Vec<Vec<Vec<u8>>>, ExecError> {
+    let mut found = vec![Vec::new(); reads.len()];
+    let mut keep = |n: usize, stream: &RowStream| {
+        let cell = stream.cell(run.format(), 0)?;
+        let cell = cell.filter(|c| c.len() <= CELL_BYTES_MAX);
+        found[n].push(cell.unwrap_or_default().to_vec());
+        Ok(())
+    };
+    read(s, route, reads, run, &mut keep).await?;
+    Ok(found)
+}
+
+/// Runs internal reads, and calls `on_row` with the index and the stream of each row's read.
+async fn read(
+    s: &mut Session,
+    route: &MergeRoute,
+    reads: &[(usize, Request)],
+    run: Run<'_>,
+    on_row: &mut dyn FnMut(usize, &RowStream) -> Result<(), Malformed>,
+) -> Result<Streams, ExecError> {
     leased::acquire_all(s, &route.shards, run.plan.flags).await?;
     let mut streams = send(s, route, reads.iter().map(|(n, r)| (*n, r)), run).await?;
     let watch = s.watch_lock_waits();
     let reading = async {
-        let mut found = vec![Vec::new(); reads.len()];
         while let Some(n) = streams.next_of_any(&mut s.branches).await? {
             let (shard, stream) = streams.get(n);
-            let format = match reads[n].1 {
-                Request::Query(_) => RowFormat::Text,
-                _ => RowFormat::Binary,
-            };
-            let columns = stream.columns();
-            let cell = match (RowShape { columns, format }).cell(stream.row(), 0) {
-                Ok(cell) => cell.filter(|c| c.len() <= CELL_BYTES_MAX),
-                Err(e) => return Err(s.branches.server_conn(shard)?.broken(e).into()),
-            };
-            found[n].push(cell.unwrap_or_default().to_vec());
+            if let Err(e) = on_row(n, stream) {
+                return Err(s.branches.server_conn(shard)?.broken(e).into());
+            }
         }
-        Ok::<_, ExecError>(found)
+        Ok::<_, ExecError>(())
     };
     let found = cancellable(&s.worker, &s.io, &s.client.info, reading).await;
     let stopped = drain_all(s, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     match found.and_then(|found| found) {
-        Ok(found) => stopped.map(|()| found),
+        Ok(()) => stopped.map(|()| streams),
         Err(error) => Err(client_error(s, route, (error, stopped), is_victim).await),
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn prepare(
     route: &MergeRoute,
     flags: StatementFlags,
 ) -> Result<bool, ExecError> {
-    let takes_some = flags.skips_locked && route.limit.is_some() && route.groups.is_none();
+    let takes_some = flags.skips_locked && route.limit.rows.is_some() && route.groups.is_none();
     let is_open = |shard: &ShardId| s.branches.iter().any(|b| b.shard == *shard && b.open);
     if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {
         return Ok(false);
@@ -32,16 +32,15 @@ pub(super) fn prepare(
     Ok(true)
 }
 
-/// Releases the row locks on `shards` by rolling back to the savepoint.
-pub(super) async fn release(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
-    for shard in shards {
-        if let Err(e) = s
-            .branches
-            .held(*shard)?
-            .conn()?
-            .rollback_to(SAVEPOINT)
-            .await
-        {
+/// Releases the row locks on the shards whose count of result rows is zero.
+pub(super) async fn release(
+    s: &mut Session,
+    route: &MergeRoute,
+    counts: &[u64],
+) -> Result<(), ExecError> {
+    for (shard, _) in route.shards.iter().zip(counts).filter(|(_, n)| **n == 0) {
+        let conn = s.branches.held(*shard)?.conn()?;
+        if let Err(e) = conn.rollback_to(SAVEPOINT).await {
             return Err(s.branches.abort(e).await);
         }
     }

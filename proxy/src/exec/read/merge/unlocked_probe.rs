@@ -2,14 +2,17 @@
 //! transaction, whose snapshot it would otherwise establish.
 
 use super::request::request;
-use super::stream_merge::{Abort, Merge, MergedRows};
+use super::stream_merge::{Merge, MergedRows};
+use super::tree;
 use crate::exec::Run;
 use crate::exec::backend::row_streams::{ROW_BYTES_MAX, ServerConns, Streams};
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
+use crate::exec::read::row_operator::Abort;
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::{ExecError, Session};
+use router::bind::limit::RowLimit;
 use router::bind::merge::MergeRoute;
 use router::bind::merge::locking_read::LockingRead;
 use router::plan::select::merge::ColumnAt;
@@ -26,8 +29,7 @@ pub(super) async fn with_literals(
         text: table.with_literals(rows),
         hidden: route.hidden + 1,
         literals: Some(ColumnAt::Hidden(route.hidden)),
-        offset: rows,
-        limit: Some(0),
+        limit: RowLimit::skipping(rows),
         ..route.clone()
     };
     probe(s, (&wider, &wider.text), UNCOMMITTED, run).await
@@ -77,11 +79,17 @@ async fn merged(
     };
     s.cancellable(sent).await??;
     let mut writer = SinkWriter::new(s, run.with_sink(&DiscardSink));
-    let client = (&*s.worker, &mut s.io, &*s.client.info);
-    let mut merge = Merge::of(client, conns, &mut streams, &mut writer, false);
-    merge.buffer_limits = Some(&[]);
-    let result = merge.run(route, run.format()).await;
-    let taken = merge.into_rows();
+    let mut merge = Merge {
+        worker: &s.worker,
+        info: &s.client.info,
+        route,
+        conns,
+        streams: &mut streams,
+        lock_limits: Some(&[]),
+        taken: MergedRows::default(),
+    };
+    let result = tree::run(&mut merge, &mut s.io, &mut writer, run.format(), None).await;
+    let taken = merge.taken;
     if !matches!(result, Err(Abort::Failed(_))) {
         for n in 0..streams.len() {
             let drained = streams.drain(n, conns);

@@ -49,9 +49,8 @@ impl Planner<'_> {
         {
             return None;
         }
-        let (limit, offset) =
-            MergePlanner::of_block(a, a.instances[*block.instances.first()?].block)?
-                .limit_operands()?;
+        let limit =
+            MergePlanner::of_block(a, a.instances[*block.instances.first()?].block)?.limit(true)?;
         let mut graph = JoinGraph::of(a, block)?;
         let mut planner = JoinPlanner {
             a,
@@ -79,7 +78,6 @@ impl Planner<'_> {
             output,
             sort,
             limit,
-            offset,
             subquery_limits: graph.subqueries.iter().filter_map(|s| s.limit).collect(),
         })
     }
@@ -153,7 +151,6 @@ impl LookupJoin {
                 .collect(),
             sort: Vec::new(),
             limit: None,
-            offset: None,
             subquery_limits,
         })
     }
@@ -421,11 +418,10 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
         let block = self.block;
         let keys = self.order_by.iter().map(|item| {
             let column = a.base_column(block.resolved(&item.value)?.plain_column()?)?;
-            let kind = JoinKeyType::of(column.definition)
+            JoinKeyType::of(column.definition)
                 .filter(|k| matches!(k, JoinKeyType::Integer | JoinKeyType::DateTime))?;
             Some(JoinSortKey {
                 at: self.add_hidden(column)?,
-                kind,
                 is_descending: item.is_descending,
             })
         });

@@ -2,13 +2,14 @@
 //! functions, shard-local groups, subqueries and derived tables.
 
 use super::planner::MergePlanner;
+use super::sort_expressions::arguments;
 use crate::analyze::block::{AnalyzedExpr, Binding, Body, ColumnRef};
 use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::instance::TableInstance;
 use sql::{Op, TokenKind, TokenRange};
-use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+use sqlparser::ast::{Expr, Function};
 
 /// Aggregate and window functions that return numbers.
 const NUMERIC_FUNCTIONS: [&str; 19] = [
@@ -102,13 +103,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         if is(&NUMERIC_FUNCTIONS) {
             return Some(Comparison::Value);
         }
-        let FunctionArguments::List(list) = &f.args else {
-            return None;
-        };
-        match list.args.as_slice() {
-            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if is(&ROW_VALUE_FUNCTIONS) => {
-                self.compares(expression, e).filter(compares_directly)
-            }
+        match arguments(f, &ROW_VALUE_FUNCTIONS)?[..] {
+            [e] => self.compares(expression, e).filter(compares_directly),
             _ => None,
         }
     }

@@ -2,15 +2,15 @@
 //! order, and equal values from different shards are adjacent.
 
 use super::planner::MergePlanner;
-use super::{Combine, Hidden, Key};
+use super::{Combine, SortKey};
 use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::analyze::calls::Call;
 use sql::TokenRange;
-use sqlparser::ast::{Expr, FunctionArg, FunctionArgExpr, FunctionArguments};
+use sqlparser::ast::Expr;
 
 /// The argument of a DISTINCT aggregate.
 pub(super) struct Distinct {
-    pub key: Key,
+    pub key: SortKey,
     pub tokens: TokenRange,
     /// The column, if the argument is a plain column.
     column: Option<(Binding, String)>,
@@ -22,8 +22,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn distinct(&mut self) -> Option<Option<Distinct>> {
         let mut found: Option<Distinct> = None;
         for n in 0..self.block.items.len() {
-            let Some((expression, (call, e))) =
-                self.item(n).and_then(|p| Some((p, self.distinct_call(p)?)))
+            let Some((expression, (call, e))) = self
+                .block
+                .value(n)
+                .and_then(|p| Some((p, self.distinct_call(p)?)))
             else {
                 continue;
             };
@@ -49,7 +51,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 Some(_) => return None,
                 None => {
                     found = Some(Distinct {
-                        key: self.add(Hidden::Of(by.clone(), tokens), by),
+                        key: self.add_sort_value(by, tokens),
                         tokens,
                         column,
                     });
@@ -61,23 +63,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The call and its argument, if `expression` is exactly one DISTINCT aggregate.
     fn distinct_call<'p>(&self, expression: &'p AnalyzedExpr<'_>) -> Option<(&'s Call, &'p Expr)> {
-        let Expr::Function(f) = expression.expr else {
-            return None;
-        };
-        let only = self.only_aggregate(expression)?;
-        let is_it = only.is_distinct && only.name == f.name.to_string();
-        if !is_it || only.name.eq_ignore_ascii_case("GROUP_CONCAT") {
-            return None;
-        }
-        let FunctionArguments::List(list) = &f.args else {
-            return None;
-        };
-        match list.args.as_slice() {
-            [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] if list.clauses.is_empty() => {
-                Some((only, e))
-            }
-            _ => None,
-        }
+        let (call, argument) = self.aggregate_call(expression, expression.expr)?;
+        let is_it = call.is_distinct && !call.name.eq_ignore_ascii_case("GROUP_CONCAT");
+        is_it.then_some((call, argument?))
     }
 
     /// How a DISTINCT aggregate is combined across the rows of a group.

@@ -7,7 +7,7 @@ mod group_concat;
 
 use super::group::Group;
 use super::planner::{CHARS_MAX, MergePlanner, chars_of};
-use super::{Combine, Hidden, Key};
+use super::{ColumnAt, Combine, Hidden, SortKey};
 use crate::analyze::block::{AnalyzedExpr, FromItem};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::{Comparison, of_column};
@@ -140,8 +140,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Adds a hidden column with the value of a literal, as the servers interpret it.
-    fn add_literal(&mut self, token: u32) -> usize {
-        self.add_column(Hidden::Around("", TokenRange::new(token, token + 1), ""))
+    fn add_literal(&mut self, token: u32) -> ColumnAt {
+        self.add_column(Hidden::around("{}", TokenRange::new(token, token + 1)))
     }
 
     /// The alias and definition of the table, if the query reads exactly one.
@@ -176,9 +176,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn depends_on_plan(&self, columns: &[Combine]) -> bool {
         let is_filled =
             |p: &AnalyzedExpr<'_>| self.uses_column(p, |c| c.data_type.contains("zerofill"));
-        let changes = |(n, combine): (usize, &Combine)| match (self.item(n), combine) {
+        let changes = |(n, combine): (usize, &Combine)| match (self.block.value(n), combine) {
             (Some(p), Combine::First) => self.computes_floats(p, p.expr),
-            (Some(p), Combine::Min(..) | Combine::Max(..)) => {
+            (Some(p), Combine::Extreme(_)) => {
                 let argument = self.aggregate(p, p.expr).and_then(|(_, e)| e);
                 is_filled(p) || argument.is_some_and(|e| self.computes_floats(p, e))
             }
@@ -202,7 +202,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         &mut self,
         rows: &RowOrder,
         (groups, order): (&[Group<'s, 'a>], &[(usize, bool)]),
-        keys: &mut Vec<(Key, bool)>,
+        keys: &mut Vec<SortKey>,
     ) -> Option<Fold> {
         let (alias, definition) = self.only_table()?;
         let (mut group_by, mut order_by) = (Vec::new(), Vec::new());
@@ -221,8 +221,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 // The proxy must see whether strings that compare equal have different bytes.
                 group_by.push(format!("CAST({name} AS BINARY)"));
             }
-            let hidden = Hidden::Column(by.selected(&name).unwrap_or(name));
-            keys.push((self.add(hidden, by), *is_descending));
+            let hidden = Hidden::column(by.selected(&name).unwrap_or(name));
+            keys.push(self.add(hidden, by).descending(*is_descending));
         }
         let is_concat = |c: &Call| c.name.eq_ignore_ascii_case("GROUP_CONCAT");
         // For GROUP_CONCAT a single server sorts, just as the shards do here.

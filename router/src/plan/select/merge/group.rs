@@ -2,7 +2,7 @@
 //! sorted, so that equal groups are adjacent in the merged stream.
 
 use super::planner::{MergePlanner, is_same_column};
-use super::{ColumnAt, Combine, GroupMerge, Hidden, Key, Merge, Tail};
+use super::{ColumnAt, Combine, GroupMerge, Hidden, Merge, SortKey, Tail};
 use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, ItemKind, OrderItem};
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::Comparison;
@@ -24,7 +24,7 @@ fn is_by_groups(expression: &AnalyzedExpr<'_>, groups: &[Group<'_, '_>]) -> bool
 /// A grouping expression.
 pub(super) struct Group<'p, 'a> {
     pub expression: &'p AnalyzedExpr<'a>,
-    pub key: Key,
+    pub key: SortKey,
     pub tokens: TokenRange,
 }
 
@@ -38,10 +38,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let distinct = self.distinct()?;
         let mut columns = Vec::new();
         for n in 0..self.block.items.len() {
-            let combine = self.combine(n, self.item(n)?, &groups)?;
+            let combine = self.combine(n, self.block.value(n)?, &groups)?;
             // `items` is empty if the select list has a `*`.
             if let Some(item) = self.items.get_mut(n).filter(|_| combine.is_number()) {
-                *item = Some(Key::Item(n, Comparison::Value));
+                *item = Some(SortKey::new(ColumnAt::Visible(n), Comparison::Value));
             }
             columns.push(combine);
         }
@@ -50,7 +50,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let needs_resort = !output_order.is_empty();
         let (mut keys, mut sort) = (Vec::new(), Vec::new());
         for &(g, descending) in &order {
-            keys.push((groups[g].key.clone(), descending));
+            keys.push(groups[g].key.clone().descending(descending));
             sort.push((groups[g].tokens, descending));
         }
         if (distinct.is_some() || !self.row_orders.is_empty()) && self.has_float_groups(&groups) {
@@ -58,7 +58,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }
         let mut group_also = None;
         if let Some(distinct) = &distinct {
-            keys.push((distinct.key.clone(), false));
+            keys.push(distinct.key.clone());
             sort.push((distinct.tokens, false));
             group_also = Some((self.end_of_groups()?, distinct.tokens));
         }
@@ -80,19 +80,16 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             keys,
             tail,
             limit,
-            other_parts: Vec::new(),
-            probes_first: false,
-            locked: None,
+            having,
+            output_order,
             groups: Some(GroupMerge {
                 keys: groups.len(),
                 columns,
                 added: self.added,
-                having,
-                needs_resort,
-                output_order,
             }),
             fold,
             equal: self.equal,
+            ..Merge::default()
         })
     }
 
@@ -149,7 +146,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             return None;
         } else {
             for n in 0..block.items.len() {
-                expressions.push(self.item(n)?);
+                expressions.push(self.block.value(n)?);
             }
         }
         let mut out = Vec::new();
@@ -157,7 +154,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             // Sort-based grouping returns a BIT column as a number.
             if expression.columns.is_empty()
                 || self.is_hidden_by_alias(expression)
-                || self.is_bit(expression)
+                || self.is_bit_column(expression, expression.expr)
                 || self.is_long(expression)
             {
                 return None;
@@ -194,10 +191,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The input order, as indexes into `groups`, and the sort keys of the output order if that differs.
     #[allow(clippy::type_complexity)]
-    fn orders(
-        &mut self,
-        groups: &[Group<'s, 'a>],
-    ) -> Option<(Vec<(usize, bool)>, Vec<(Key, bool)>)> {
+    fn orders(&mut self, groups: &[Group<'s, 'a>]) -> Option<(Vec<(usize, bool)>, Vec<SortKey>)> {
         let mut order: Vec<(usize, bool)> = Vec::new();
         let mut output_order = Vec::new();
         let mut is_by_groups = true;
@@ -236,7 +230,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                         .or_else(|| self.order_key(item))?
                 }
             };
-            output_order.push((key, item.is_descending));
+            output_order.push(key.descending(item.is_descending));
         }
         if is_by_groups {
             output_order.clear();
@@ -252,13 +246,13 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The sort key of an aggregate in ORDER BY: a select item with the same aggregate, or a hidden column.
-    fn aggregate_key(&mut self, expression: &'s AnalyzedExpr<'a>) -> Option<Key> {
+    fn aggregate_key(&mut self, expression: &'s AnalyzedExpr<'a>) -> Option<SortKey> {
         let n = match expression.item {
             Some(n) => n,
             None if expression.plain_column().is_some() => return None,
             None => {
                 let found = (0..self.items.len()).find(|n| {
-                    let item = self.item(*n);
+                    let item = self.block.value(*n);
                     item.is_some_and(|item| self.is_same_aggregate(item, expression))
                 });
                 match found {
@@ -267,10 +261,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 }
             }
         };
-        match self.items.get(n)? {
-            Some(key @ Key::Item(..)) => Some(key.clone()),
-            _ => None,
-        }
+        self.items.get(n)?.clone()
     }
 
     fn is_same_aggregate<'p>(&self, a: &'p AnalyzedExpr<'_>, b: &'p AnalyzedExpr<'_>) -> bool {
@@ -300,6 +291,16 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         while let Expr::Nested(inner) = e {
             e = inner;
         }
+        let found = self.aggregate_call(expression, e);
+        found.filter(|(call, _)| !call.is_distinct)
+    }
+
+    /// Like [`Self::aggregate`], with or without DISTINCT, and without enclosing parentheses.
+    pub(super) fn aggregate_call<'p>(
+        &self,
+        expression: &AnalyzedExpr<'_>,
+        e: &'p Expr,
+    ) -> Option<(&'s Call, Option<&'p Expr>)> {
         let Expr::Function(f) = e else {
             return None;
         };
@@ -307,7 +308,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
-        let plain = !only.is_distinct && list.clauses.is_empty() && only.name == f.name.to_string();
+        let plain = list.clauses.is_empty() && only.name == f.name.to_string();
         match list.args.as_slice() {
             _ if !plain => None,
             [FunctionArg::Unnamed(FunctionArgExpr::Expr(e))] => Some((only, Some(e))),
@@ -361,17 +362,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                     by => {
                         let quiet = self.is_quiet(expression, e);
                         let tokens = self.copied(expression).filter(|_| quiet)?;
-                        let hidden = Hidden::Of(by.clone(), tokens);
-                        match self.add(hidden, by.clone()) {
-                            Key::Hidden(n, _) => ColumnAt::Hidden(n),
-                            _ => return None,
-                        }
+                        self.add_sort_value(by.clone(), tokens).at
                     }
                 };
-                match name.as_str() {
-                    "MIN" => Combine::Min(at, by),
-                    _ => Combine::Max(at, by),
-                }
+                Combine::Extreme(SortKey::new(at, by).descending(name == "MAX"))
             }
             ("AVG", Some(e)) => {
                 self.copied(expression)
@@ -385,8 +379,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     /// Adds the hidden SUM and COUNT columns for an average.
     pub(super) fn average(&mut self, call: &Call) -> Option<Combine> {
         Some(Combine::Average {
-            sum: self.add_column(Hidden::Call("SUM", call.arguments?)),
-            count: self.add_column(Hidden::Call("COUNT", call.arguments?)),
+            sum: self.add_column(Hidden::around("SUM({})", call.arguments?)),
+            count: self.add_column(Hidden::around("COUNT({})", call.arguments?)),
             is_distinct: call.is_distinct,
         })
     }
@@ -396,7 +390,7 @@ impl Combine {
     /// True if the result is numeric, whatever the input type.
     pub(super) fn is_number(&self) -> bool {
         match self {
-            Combine::First | Combine::Min(..) | Combine::Max(..) | Combine::Concat(_) => false,
+            Combine::First | Combine::Extreme(_) | Combine::Concat(_) => false,
             Combine::Sum | Combine::SumDistinct | Combine::Average { .. } => true,
             Combine::BitAnd | Combine::BitOr | Combine::BitXor | Combine::Double(_) => true,
         }

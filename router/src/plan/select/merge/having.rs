@@ -1,34 +1,33 @@
 //! HAVING conditions that compare the counts and sums of merged groups with numbers.
 
 use super::planner::MergePlanner;
-use super::{ColumnAt, Combine, Comparator, Having, Hidden, Key};
+use super::{ColumnAt, Combine, Comparator, Having, SortKey};
 use crate::analyze::block::{AnalyzedExpr, Binding};
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
+use crate::parse::value_source::ValueSource;
 use sqlparser::ast::{BinaryOperator, Expr};
+use std::cmp::Ordering::{Equal, Greater, Less};
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
     /// The HAVING conditions; `None` if one has an unsupported form.
-    pub(super) fn having(&mut self, columns: &[Combine]) -> Option<Vec<Having>> {
+    pub(super) fn having(&mut self, columns: &[Combine]) -> Option<Vec<Having<ValueSource>>> {
         let block = self.block;
         let all = block.having.iter().map(|expression| {
             let Expr::BinaryOp { left, op, right } = expression.expr else {
                 return None;
             };
-            let operator = comparator(op)?;
-            match (source(self.a.tokens, left), source(self.a.tokens, right)) {
-                (None, Some(value)) => Some(Having {
-                    at: self.number(expression, left, columns)?,
-                    operator,
-                    value,
-                }),
-                (Some(value), None) => Some(Having {
-                    at: self.number(expression, right, columns)?,
-                    operator: operator.flipped(),
-                    value,
-                }),
-                _ => None,
-            }
+            let (aggregate, value, operator) =
+                match (source(self.a.tokens, left), source(self.a.tokens, right)) {
+                    (None, Some(value)) => (left, value, comparator(op, false)?),
+                    (Some(value), None) => (right, value, comparator(op, true)?),
+                    _ => return None,
+                };
+            Some(Having {
+                at: self.number(expression, aggregate, columns)?,
+                operator,
+                value,
+            })
         });
         all.collect()
     }
@@ -43,21 +42,11 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         if let (Expr::Identifier(_), [only]) = (e, expression.columns.as_slice())
             && let Binding::Item(n) = only.binding
         {
-            let exact = matches!(
-                columns.get(n)?,
-                Combine::Sum
-                    | Combine::SumDistinct
-                    | Combine::BitAnd
-                    | Combine::BitOr
-                    | Combine::BitXor
-                    | Combine::Double(_)
-            );
+            let combine = columns.get(n)?;
+            let exact = combine.is_number() && !matches!(combine, Combine::Average { .. });
             return exact.then_some(ColumnAt::Visible(n));
         }
-        match self.added_number(expression, e)? {
-            Key::Hidden(n, _) => Some(ColumnAt::Hidden(n)),
-            _ => None,
-        }
+        Some(self.added_number(expression, e)?.at)
     }
 
     /// Adds a hidden column for a count, sum or variance that is not in the select list.
@@ -65,7 +54,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         &mut self,
         expression: &'s AnalyzedExpr<'a>,
         e: &Expr,
-    ) -> Option<Key> {
+    ) -> Option<SortKey> {
         let (call, argument) = self.aggregate(expression, e)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
         let quiet = argument.is_none_or(|e| self.is_quiet(expression, e));
@@ -79,37 +68,23 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }
         let folded = self.folded(expression, e, None);
         let combine = folded.or(sums.then_some(Combine::Sum))?;
-        let key = self.add(Hidden::Of(Comparison::Value, place), Comparison::Value);
-        if let Key::Hidden(n, _) = &key
-            && !self.added.iter().any(|(known, _)| known == n)
-        {
-            self.added.push((*n, combine));
+        let key = self.add_sort_value(Comparison::Value, place);
+        if !self.added.iter().any(|(known, _)| *known == key.at) {
+            self.added.push((key.at, combine));
         }
         Some(key)
     }
 }
 
-fn comparator(op: &BinaryOperator) -> Option<Comparator> {
-    Some(match op {
-        BinaryOperator::Eq => Comparator::Equal,
-        BinaryOperator::NotEq => Comparator::NotEqual,
-        BinaryOperator::Lt => Comparator::Less,
-        BinaryOperator::LtEq => Comparator::LessOrEqual,
-        BinaryOperator::Gt => Comparator::Greater,
-        BinaryOperator::GtEq => Comparator::GreaterOrEqual,
+fn comparator(op: &BinaryOperator, is_swapped: bool) -> Option<Comparator> {
+    use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    Some(match (op, is_swapped) {
+        (Eq, _) => &[Equal],
+        (NotEq, _) => &[Less, Greater],
+        (Lt, false) | (Gt, true) => &[Less],
+        (LtEq, false) | (GtEq, true) => &[Less, Equal],
+        (Gt, false) | (Lt, true) => &[Greater],
+        (GtEq, false) | (LtEq, true) => &[Greater, Equal],
         _ => return None,
     })
-}
-
-impl Comparator {
-    /// The operator with its operands swapped.
-    fn flipped(self) -> Self {
-        match self {
-            Comparator::Less => Comparator::Greater,
-            Comparator::LessOrEqual => Comparator::GreaterOrEqual,
-            Comparator::Greater => Comparator::Less,
-            Comparator::GreaterOrEqual => Comparator::LessOrEqual,
-            same => same,
-        }
-    }
 }

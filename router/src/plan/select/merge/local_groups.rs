@@ -24,7 +24,7 @@ impl MergePlanner<'_, '_> {
         } else {
             let groups = self.groups()?;
             let sort = groups.iter().map(|g| (g.tokens, false)).collect();
-            let keys = groups.into_iter().map(|g| (g.key, false));
+            let keys = groups.into_iter().map(|g| g.key);
             (keys.collect(), sort)
         };
         // Rows that differ only in a hidden column would both be returned.

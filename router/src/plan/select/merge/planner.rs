@@ -1,7 +1,7 @@
 //! Decides whether a query can be merged, and derives its sort keys and hidden columns.
 
 use super::fold::RowOrder;
-use super::{Combine, Hidden, Key, Limit, Merge, Tail};
+use super::{ColumnAt, Combine, Hidden, Limit, Merge, SortKey, Tail};
 use crate::analyze::Analysis;
 use crate::analyze::block::{
     AnalyzedExpr, Binding, Block, BlockId, BlockKind, Body, ColumnRef, ItemKind, OrderItem, Query,
@@ -11,7 +11,6 @@ use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
 use crate::parse::functions::BuiltIn;
-use crate::parse::value_source::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 use sql::{Op, TokenKind, TokenRange};
@@ -27,9 +26,9 @@ pub(in crate::plan::select) struct MergePlanner<'s, 'a> {
     pub block: &'s Block<'a>,
     pub(crate) hidden: Vec<Hidden>,
     /// How hidden columns are combined across the rows of a group.
-    pub(super) added: Vec<(usize, Combine)>,
+    pub(super) added: Vec<(ColumnAt, Combine)>,
     /// The sort key of each select item.
-    pub(super) items: Vec<Option<Key>>,
+    pub(super) items: Vec<Option<SortKey>>,
     /// Each group lies on a single shard, so groups need no combining.
     pub has_whole_groups: bool,
     /// Pairs of tokens that were assumed to be equal.
@@ -144,12 +143,12 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The sort keys of ORDER BY.
-    pub(super) fn order_keys(&mut self) -> Option<Vec<(Key, bool)>> {
+    pub(super) fn order_keys(&mut self) -> Option<Vec<SortKey>> {
         let items = self.query.order_by.iter();
         let keys = items.map(|item| {
             let key = self.order_key(item);
             let key = key.or_else(|| self.computed_key(self.resolve_alias(&item.value)?))?;
-            Some((key, item.is_descending))
+            Some(key.descending(item.is_descending))
         });
         keys.collect()
     }
@@ -159,45 +158,37 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn rows(
         self,
         last_item: u32,
-        keys: Vec<(Key, bool)>,
+        keys: Vec<SortKey>,
         sort: Vec<(TokenRange, bool)>,
     ) -> Option<Merge> {
-        let (limit, query) = (self.limit(true)?, self.query);
         let tail = Tail {
             after_token: self.block.clauses?.end.checked_sub(1)?,
-            order_by: None,
             sort,
-            sort_also: None,
-            having: None,
-            limit: query.clauses.limit.map(|c| c.whole),
-            group_also: None,
+            limit: self.query.clauses.limit.map(|c| c.whole),
+            ..Tail::default()
         };
         Some(Merge {
             last_item,
+            limit: self.limit(true)?,
             hidden: self.hidden,
             keys,
             tail,
-            limit,
-            groups: None,
-            fold: None,
-            other_parts: Vec::new(),
-            probes_first: false,
-            locked: None,
             equal: self.equal,
+            ..Merge::default()
         })
     }
 
     /// The order in which a single server usually scans a table: by primary key, if that is easy to compare.
     /// Applications rely on the oldest rows coming first. The shards get no ORDER BY for it, because they
     /// would read and lock more than the first rows. `None` if a server would start with different rows.
-    fn default_scan_order(&mut self) -> Option<Vec<(Key, bool)>> {
+    fn default_scan_order(&mut self) -> Option<Vec<SortKey>> {
         if self.has_windows() {
             return None;
         }
         Some(self.by_primary_key().unwrap_or_default())
     }
 
-    fn by_primary_key(&mut self) -> Option<Vec<(Key, bool)>> {
+    fn by_primary_key(&mut self) -> Option<Vec<SortKey>> {
         let [instance] = self.block.instances[..] else {
             return None;
         };
@@ -214,12 +205,12 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let names: Vec<_> = columns
             .map(|c| format!("{alias}.{}", quote_name(c)))
             .collect();
-        let key = |name| (self.add(Hidden::Column(name), Comparison::Value), false);
+        let key = |name| self.add(Hidden::column(name), Comparison::Value);
         Some(names.into_iter().map(key).collect())
     }
 
     /// The LIMIT clause, if any. The outer `None` means that its operands cannot be read.
-    pub(super) fn limit(&self, is_pushed: bool) -> Option<Option<Limit>> {
+    pub(in crate::plan::select) fn limit(&self, is_pushed: bool) -> Option<Option<Limit>> {
         let clause = self.query.clauses.limit.map(|c| c.whole);
         let Some(rows) = &self.query.limit else {
             return (self.query.offset.is_none() && clause.is_none()).then_some(None);
@@ -239,32 +230,16 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }))
     }
 
-    /// The row count and the offset of LIMIT; `None` if they cannot be read.
-    pub(in crate::plan::select) fn limit_operands(
-        &self,
-    ) -> Option<(Option<ValueSource>, Option<ValueSource>)> {
-        Some(
-            self.limit(true)?
-                .map_or((None, None), |l| (Some(l.rows), l.offset)),
-        )
-    }
-
-    /// Select item `n`, unless it is a `*`.
-    pub(super) fn item(&self, n: usize) -> Option<&'s AnalyzedExpr<'a>> {
-        match &self.block.items.get(n)?.kind {
-            ItemKind::Value(expression) => Some(expression),
-            _ => None,
-        }
-    }
-
     /// The sort key of select item `n`.
-    fn item_key(&self, n: usize) -> Option<Key> {
-        let by = self.comparison(self.item(n)?)?;
-        by.selected("").is_none().then_some(Key::Item(n, by))
+    fn item_key(&self, n: usize) -> Option<SortKey> {
+        let by = self.comparison(self.block.value(n)?)?;
+        by.selected("")
+            .is_none()
+            .then_some(SortKey::new(ColumnAt::Visible(n), by))
     }
 
     /// The sort key of an ORDER BY item.
-    pub(super) fn order_key(&mut self, item: &'s OrderItem<'a>) -> Option<Key> {
+    pub(super) fn order_key(&mut self, item: &'s OrderItem<'a>) -> Option<SortKey> {
         self.key(self.resolve_alias(&item.value)?)
     }
 
@@ -289,7 +264,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// The sort key of an expression: a select item that is the same column, or a new hidden column.
-    pub(super) fn key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<Key> {
+    pub(super) fn key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<SortKey> {
         let by = self.comparison(expression)?;
         if let Some(n) = self.item_of(expression)
             && let Some(Some(key)) = self.items.get(n)
@@ -299,7 +274,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let tokens = self
             .copied(expression)
             .filter(|_| self.is_quiet(expression, expression.expr))?;
-        Some(self.add(Hidden::Of(by.clone(), tokens), by))
+        Some(self.add_sort_value(by, tokens))
     }
 
     /// True if subexpression `e` can be evaluated again without observable effects.
@@ -323,28 +298,30 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 
     /// Adds a hidden column and returns it as a sort key.
-    pub(super) fn add(&mut self, hidden: Hidden, by: Comparison) -> Key {
-        Key::Hidden(self.add_column(hidden), by)
+    pub(super) fn add(&mut self, hidden: Hidden, by: Comparison) -> SortKey {
+        SortKey::new(self.add_column(hidden), by)
     }
 
-    /// Adds a hidden column unless it exists, and returns its index.
-    pub(super) fn add_column(&mut self, hidden: Hidden) -> usize {
+    /// Adds a hidden column with the sort value of the expression at `tokens`.
+    pub(super) fn add_sort_value(&mut self, by: Comparison, tokens: TokenRange) -> SortKey {
+        self.add(Hidden::sort_value(&by, tokens), by)
+    }
+
+    /// Adds a hidden column unless it exists.
+    pub(super) fn add_column(&mut self, hidden: Hidden) -> ColumnAt {
         let known = self.hidden.iter().position(|h| *h == hidden);
-        known.unwrap_or_else(|| {
+        ColumnAt::Hidden(known.unwrap_or_else(|| {
             self.hidden.push(hidden);
             self.hidden.len() - 1
-        })
+        }))
     }
 
     /// The index of the select item that is the same expression.
     pub(super) fn item_of(&self, expression: &AnalyzedExpr<'_>) -> Option<usize> {
-        let items = self.block.items.iter();
-        items.enumerate().find_map(|(n, item)| match &item.kind {
-            ItemKind::Value(own) => {
-                (std::ptr::eq(own, expression) || is_same_column(own, expression)).then_some(n)
-            }
-            _ => None,
-        })
+        let is_same = |own: &AnalyzedExpr<'_>| {
+            std::ptr::eq(own, expression) || is_same_column(own, expression)
+        };
+        (0..self.block.items.len()).find(|n| self.block.value(*n).is_some_and(is_same))
     }
 
     /// How the values of an expression compare, if every shard computes them identically.
@@ -427,11 +404,6 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn computes_floats(&self, expression: &AnalyzedExpr<'_>, e: &Expr) -> bool {
         !matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
             && self.uses_column(expression, |c| ["float", "double"].contains(&c.base_type()))
-    }
-
-    /// True if `expression` is a BIT column.
-    pub(super) fn is_bit(&self, expression: &AnalyzedExpr<'_>) -> bool {
-        self.is_bit_column(expression, expression.expr)
     }
 
     /// True if subexpression `e` is a BIT column.

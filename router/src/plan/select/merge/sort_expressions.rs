@@ -1,7 +1,7 @@
 //! Sort and grouping expressions other than columns and simple computations on them.
 
+use super::SortKey;
 use super::planner::MergePlanner;
-use super::{Hidden, Key};
 use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::comparison::Comparison;
 use crate::analyze::condition::source;
@@ -46,7 +46,7 @@ pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
 impl<'a> MergePlanner<'_, 'a> {
     /// Adds a hidden column for a numeric or temporal ORDER BY item. If it raises a warning, which the shards
     /// would report twice, the statement falls back to a gather.
-    pub(super) fn computed_key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<Key> {
+    pub(super) fn computed_key(&mut self, expression: &AnalyzedExpr<'a>) -> Option<SortKey> {
         let properties = self.a.properties(expression);
         let certain = expression.queries.is_empty() && !expression.has_unresolved;
         let repeats = properties.is_row_local() && !properties.effects.waits;
@@ -58,8 +58,7 @@ impl<'a> MergePlanner<'_, 'a> {
             return None;
         }
         let tokens = expression.tokens.filter(|t| !t.is_empty())?;
-        let by = Comparison::Computed;
-        Some(self.add(Hidden::Of(by.clone(), tokens), by))
+        Some(self.add_sort_value(Comparison::Computed, tokens))
     }
 
     /// True if `e` should be numeric or temporal; the result metadata confirms it at execution.
@@ -82,10 +81,8 @@ impl<'a> MergePlanner<'_, 'a> {
         let [date, format] = arguments(f, &["DATE_FORMAT"])?[..] else {
             return None;
         };
-        let name = &self.named(expression, date)?.name.last()?.value;
-        let definition = self.definition(expression, date)?;
-        let is_date =
-            ["date", "datetime", "timestamp"].contains(&definition.column(name)?.base_type());
+        let column = self.column(expression, date)?;
+        let is_date = ["date", "datetime", "timestamp"].contains(&column.base_type());
         let ValueSource::Literal { token, .. } = source(self.a.tokens, format)? else {
             return None;
         };

@@ -2,7 +2,7 @@
 //! all branches.
 
 use super::planner::MergePlanner;
-use super::{Hidden, Key, Merge};
+use super::{ColumnAt, Hidden, Merge, SortKey};
 use crate::analyze::Analysis;
 use crate::analyze::block::{BlockId, Body, OrderItem};
 use crate::analyze::comparison::Comparison;
@@ -25,7 +25,7 @@ pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     let last_items: Vec<u32> = last_items.collect::<Option<_>>()?;
     let mut keys = Vec::new();
     for item in &query.order_by {
-        keys.push((key(&mut parts, item)?, item.is_descending));
+        keys.push(key(&mut parts, item)?.descending(item.is_descending));
     }
     let mut parts = parts.into_iter().zip(last_items);
     let (first, last_item) = parts.next()?;
@@ -51,14 +51,15 @@ fn add_blocks(a: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Opti
 }
 
 /// The sort key of an ORDER BY item: a column that compares the same way in all branches.
-fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> {
+fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<SortKey> {
     let first = parts.first()?;
     let has_name = |n: &usize| {
         let Some([name]) = item.value.plain_column().map(|c| &c.name[..]) else {
             return item.value.item == Some(*n);
         };
         let column = first
-            .item(*n)
+            .block
+            .value(*n)
             .and_then(|p| p.plain_column()?.name.last().copied());
         let own = first.block.items[*n].alias.or(column);
         own.is_some_and(|own| own.value.is_name(&name.value))
@@ -66,16 +67,21 @@ fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> 
     let [n] = (0..first.items.len()).filter(has_name).collect::<Vec<_>>()[..] else {
         return None;
     };
-    let by = first.comparison(first.item(n)?)?;
+    let by = first.comparison(first.block.value(n)?)?;
     let is_alike = |p: &MergePlanner<'_, '_>| {
-        let own = p.item(n).and_then(|expression| p.comparison(expression));
+        let own = p
+            .block
+            .value(n)
+            .and_then(|expression| p.comparison(expression));
         !p.items.is_empty() && own.as_ref() == Some(&by)
     };
     if !parts.iter().all(is_alike) {
         return None;
     }
     match by {
-        Comparison::Value | Comparison::Bytes => return Some(Key::Item(n, by)),
+        Comparison::Value | Comparison::Bytes => {
+            return Some(SortKey::new(ColumnAt::Visible(n), by));
+        }
         Comparison::Text(_) | Comparison::Timestamp => {}
         // A UNION converts the other types.
         _ => return None,
@@ -83,11 +89,11 @@ fn key(parts: &mut [MergePlanner<'_, '_>], item: &OrderItem<'_>) -> Option<Key> 
     let added = first.hidden.len();
     for part in parts {
         // Rows that differ only in a hidden column would both be returned.
-        let expression = part.item(n).filter(|_| !part.block.is_distinct())?;
+        let expression = part.block.value(n).filter(|_| !part.block.is_distinct())?;
         let tokens = part
             .copied(expression)
             .filter(|_| part.is_quiet(expression, expression.expr))?;
-        part.hidden.push(Hidden::Of(by.clone(), tokens));
+        part.hidden.push(Hidden::sort_value(&by, tokens));
     }
-    Some(Key::Hidden(added, by))
+    Some(SortKey::new(ColumnAt::Hidden(added), by))
 }

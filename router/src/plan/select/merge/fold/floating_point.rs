@@ -5,7 +5,7 @@ use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::calls::Call;
 use crate::plan::select::merge::planner::MergePlanner;
 use crate::plan::select::merge::sort_expressions::{arguments, choices};
-use crate::plan::select::merge::{Combine, Hidden};
+use crate::plan::select::merge::{ColumnAt, Combine, Hidden};
 use sqlparser::ast::{BinaryOperator, DataType, Expr, UnaryOperator};
 
 /// Functions that return floating-point numbers.
@@ -31,16 +31,16 @@ pub enum Statistic {
     },
 }
 
-/// A folded floating-point aggregate. The `usize` fields are indexes of hidden columns.
+/// A folded floating-point aggregate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoldedDouble {
     /// The aggregate function.
     pub statistic: Statistic,
     /// The column with the argument at full precision.
-    pub value: usize,
+    pub value: ColumnAt,
     /// For an enclosing ROUND: the column with the precision, and a column with the rounded value of a small
     /// negative number, which is a negative zero on some servers.
-    pub round: Option<(usize, usize)>,
+    pub round: Option<(ColumnAt, ColumnAt)>,
     /// No function encloses the aggregate.
     pub(crate) is_bare: bool,
 }
@@ -78,13 +78,13 @@ impl<'a> MergePlanner<'_, 'a> {
         }
         let (order, tokens) = (self.order_of_rows(Vec::new())?, call.arguments?);
         // As text, FLOAT and DOUBLE(m,d) have fewer digits than their product with 1e0.
-        let value = self.add_column(Hidden::Around("MAX((", tokens, ") * 1e0)"));
+        let value = self.add_column(Hidden::around("MAX(({}) * 1e0)", tokens));
         let round = wrapped.round.map(|digits| {
             let digits = match digits {
                 Some(token) => self.add_literal(token),
-                None => self.add_column(Hidden::Column("0".into())),
+                None => self.add_column(Hidden::column("0".into())),
             };
-            let zero = self.add_column(Hidden::Column("ROUND(-1e-1)".into()));
+            let zero = self.add_column(Hidden::column("ROUND(-1e-1)".into()));
             (digits, zero)
         });
         let folded = FoldedDouble {

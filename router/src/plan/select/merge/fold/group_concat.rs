@@ -11,23 +11,23 @@ use sqlparser::ast::{
     FunctionArguments, OrderBySort,
 };
 
-/// A folded GROUP_CONCAT. The `usize` fields are indexes of hidden columns.
+/// A folded GROUP_CONCAT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoldedConcat {
     /// The string of one row, or NULL.
     pub text: ColumnAt,
     /// The column with the string's length in bytes, before a shard truncates it.
-    pub length: usize,
+    pub length: ColumnAt,
     /// The column with the name of the character set in which lengths are measured.
-    pub charset: usize,
+    pub charset: ColumnAt,
     /// The column with `group_concat_max_len`.
-    pub length_max: usize,
+    pub length_max: ColumnAt,
     /// The column with `max_allowed_packet`, at which some servers also truncate.
-    pub packet_max: usize,
+    pub packet_max: ColumnAt,
     /// The column with the separator; `None` for the default comma.
-    pub separator: Option<usize>,
+    pub separator: Option<ColumnAt>,
     /// The column with the value of LIMIT.
-    pub limit: Option<usize>,
+    pub limit: Option<ColumnAt>,
     /// Only one row counts per value of the last sort key.
     pub is_distinct: bool,
     /// A server would buffer the rows and concatenate them only when it needs the value.
@@ -66,22 +66,21 @@ impl<'a> MergePlanner<'_, 'a> {
         let places = self.places(call)?;
         // With DISTINCT, one row from a shard represents many.
         let of_row = if call.is_distinct {
-            "GROUP_CONCAT(DISTINCT "
+            "GROUP_CONCAT(DISTINCT {})"
         } else {
-            "GROUP_CONCAT("
+            "GROUP_CONCAT({})"
         };
-        let mut around =
-            |before, after| self.add_column(Hidden::Around(before, places.values, after));
+        let mut around = |template| self.add_column(Hidden::around(template, places.values));
         let folded = FoldedConcat {
             text: if wrapped.is_bare && places.limit.is_none() {
                 ColumnAt::Visible(item)
             } else {
-                ColumnAt::Hidden(around(of_row, ")"))
+                around(of_row)
             },
-            length: around("MAX(OCTET_LENGTH(CONCAT(", ")))"),
-            charset: around("MAX(CHARSET(CONCAT(", ")))"),
-            length_max: self.add_column(Hidden::Column("@@group_concat_max_len".into())),
-            packet_max: self.add_column(Hidden::Column("@@max_allowed_packet".into())),
+            length: around("MAX(OCTET_LENGTH(CONCAT({})))"),
+            charset: around("MAX(CHARSET(CONCAT({})))"),
+            length_max: self.add_column(Hidden::column("@@group_concat_max_len".into())),
+            packet_max: self.add_column(Hidden::column("@@max_allowed_packet".into())),
             separator: places.separator.map(|token| self.add_literal(token)),
             limit: places.limit.map(|token| self.add_literal(token)),
             is_distinct: call.is_distinct,

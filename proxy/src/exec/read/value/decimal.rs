@@ -19,6 +19,12 @@ impl PartialEq for Decimal {
     }
 }
 
+impl From<i128> for Decimal {
+    fn from(number: i128) -> Self {
+        Self(number.into())
+    }
+}
+
 impl Decimal {
     /// Parses a number as a server prints it. Returns `None` for any other text.
     pub(in crate::exec) fn parse(text: &[u8]) -> Option<Self> {
@@ -57,7 +63,7 @@ impl Decimal {
 
     /// Divides by a row count, giving `scale` fractional digits. Truncates where a server does, then rounds
     /// half away from zero.
-    pub(super) fn average(&self, count: u64, scale: usize) -> Self {
+    pub(in crate::exec) fn average(&self, count: u64, scale: usize) -> Self {
         let up = |n: usize| n.div_ceil(WORD_DIGITS) * WORD_DIGITS;
         let own = up(self.scale());
         let more = scale.saturating_sub(self.scale());

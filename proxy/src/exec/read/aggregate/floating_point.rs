@@ -1,12 +1,12 @@
 //! Floating-point sums, averages and variances. The operations and their order match the server's, because
 //! any other formula gives different last digits.
 
-use super::row::FoldError;
-use crate::exec::read::merge::value::{ColumnReader, Value};
-use errors::ReadError;
+use super::accumulator::{Accumulator, Computed, GroupRow, INEXACT};
+use crate::exec::read::row_layout::RowLayout;
+use crate::exec::read::row_operator::Abort;
+use crate::exec::read::value::{ColumnReader, Value};
 use router::plan::select::merge::{FoldedDouble, Statistic};
-use wire::cells::RowShape;
-use wire::column::column_type as t;
+use wire::column::{ResultColumn, column_type as t};
 use wire::double_text::{self, DECIMALS_FLOATING};
 use wire::resultset::RowFormat;
 
@@ -29,46 +29,34 @@ pub(super) struct DoubleAggregate {
 }
 
 impl DoubleAggregate {
-    /// Creates the aggregate for column `at`. Helper columns start at `visible`.
     pub(super) fn new(
         plan: &FoldedDouble,
-        shape: &RowShape<'_>,
-        (at, visible): (usize, usize),
+        column: &ResultColumn,
+        layout: &RowLayout<'_>,
         is_stored: bool,
     ) -> Option<Self> {
-        let added = |n: usize| ColumnReader::of_value(shape, visible + n);
-        let whole = |c: &&wire::column::ResultColumn| c.decimals >= DECIMALS_FLOATING;
-        shape.columns.get(visible + plan.value).filter(whole)?;
+        let value = layout.number(plan.value).filter(ColumnReader::is_double)?;
+        let has_all_digits = layout.shape.columns[value.at].decimals >= DECIMALS_FLOATING;
         let round = match plan.round {
-            Some((digits, zero)) => Some((added(digits)?, added(zero)?)),
+            Some((digits, zero)) => Some((layout.number(digits)?, layout.number(zero)?)),
             None => None,
         };
-        Some(Self {
+        (has_all_digits && column.kind == t::DOUBLE).then_some(Self {
             statistic: plan.statistic,
-            value: added(plan.value).filter(ColumnReader::is_double)?,
+            value,
             round,
-            decimals: shape
-                .columns
-                .get(at)
-                .filter(|c| c.kind == t::DOUBLE)?
-                .decimals,
+            decimals: column.decimals,
             is_stored,
             count: 0,
             sum: 0.0,
             mean: 0.0,
         })
     }
+}
 
-    pub(super) fn has_fixed_decimals(&self) -> bool {
-        self.decimals < DECIMALS_FLOATING
-    }
-
-    pub(super) fn begin(&mut self) {
-        self.count = 0;
-    }
-
-    pub(super) fn add(&mut self, shape: &RowShape<'_>, row: &[u8]) -> Result<(), FoldError> {
-        let Value::Double(number) = self.value.value(shape, row)? else {
+impl Accumulator for DoubleAggregate {
+    fn add(&mut self, row: &GroupRow<'_>) -> Result<(), Abort> {
+        let Value::Double(number) = row.value(&self.value)? else {
             return Ok(());
         };
         self.count += 1;
@@ -86,17 +74,12 @@ impl DoubleAggregate {
     }
 
     /// True if all values were -0. Their sum keeps its sign only if a server stores it in a temporary table.
-    pub(super) fn is_negative_zero(&self) -> bool {
+    fn is_ambiguous(&self) -> bool {
         self.count > 0 && self.sum == 0.0 && self.sum.is_sign_negative()
     }
 
-    /// Returns the aggregate's value, or `None` for NULL. `row` is any row of the group.
-    pub(super) fn finish(
-        &self,
-        shape: &RowShape<'_>,
-        row: &[u8],
-    ) -> Result<Option<f64>, FoldError> {
-        let number = match (self.statistic, self.count) {
+    fn finish(&mut self, first: &GroupRow<'_>) -> Result<Option<Computed>, Abort> {
+        let mut number = match (self.statistic, std::mem::take(&mut self.count)) {
             (_, 0) => return Ok(None),
             (Statistic::Sum, _) => self.sum + 0.0,
             (Statistic::Average, count) => (self.sum + 0.0) / count as f64,
@@ -116,31 +99,27 @@ impl DoubleAggregate {
                 }
             }
         };
-        let inexact = || FoldError::Inexact(ReadError::InexactAggregate);
         if !number.is_finite() {
             // Servers return 0, NULL, the largest double or an error, depending on their flavor and plan.
-            return Err(inexact());
+            return Err(INEXACT);
         }
-        let Some((digits, zero)) = &self.round else {
-            return Ok(Some(number));
-        };
-        match (digits.value(shape, row)?, zero.value(shape, row)?) {
-            (Value::Int(digits @ 0..=ROUND_DIGITS_MAX), Value::Double(zero)) => {
-                Ok(Some(rounded(number, digits as u32, zero)))
-            }
-            _ => Err(inexact()),
+        if let Some((digits, zero)) = &self.round {
+            number = match (first.value(digits)?, first.value(zero)?) {
+                (Value::Int(digits @ 0..=ROUND_DIGITS_MAX), Value::Double(zero)) => {
+                    rounded(number, digits as u32, zero)
+                }
+                _ => return Err(INEXACT),
+            };
         }
-    }
-
-    /// Encodes a value for the wire.
-    pub(super) fn cell(&self, number: f64, format: RowFormat) -> Vec<u8> {
-        match format {
+        let cell = match first.shape.format {
             RowFormat::Text => double_text::text(number, self.decimals).into_bytes(),
-            RowFormat::Binary if self.is_stored && self.has_fixed_decimals() => {
+            RowFormat::Binary if self.is_stored && self.decimals < DECIMALS_FLOATING => {
                 stored(number, self.decimals).to_le_bytes().to_vec()
             }
             RowFormat::Binary => number.to_le_bytes().to_vec(),
-        }
+        };
+        let value = Value::Double(number);
+        Ok(Some(Computed { value, cell }))
     }
 }
 

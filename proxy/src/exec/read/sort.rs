@@ -1,7 +1,8 @@
-//! In-memory sort for rows whose output order differs from their input order.
+//! Sort: orders rows in memory. Under a limit, it keeps only the first ones.
 
-use super::value::{ColumnReader, Value};
-use std::cmp::Ordering;
+use super::output::Output;
+use super::row_operator::{Abort, RowOperator};
+use super::value::{ColumnReader, Value, compare};
 
 /// Maximum bytes of rows sorted in memory. Larger results are sorted by a server.
 const SORT_BYTES_MAX: usize = 16 << 20;
@@ -9,7 +10,7 @@ const SORT_BYTES_MAX: usize = 16 << 20;
 const ROW_OVERHEAD: usize = 128;
 
 /// Buffers rows and returns them in sort order.
-pub(super) struct SortBuffer {
+pub(super) struct Sort {
     readers: Vec<ColumnReader>,
     rows: Vec<(Vec<Value>, Vec<u8>)>,
     bytes: usize,
@@ -17,8 +18,8 @@ pub(super) struct SortBuffer {
     keep: Option<usize>,
 }
 
-impl SortBuffer {
-    /// Creates a buffer that may discard all but the first `keep` rows.
+impl Sort {
+    /// Creates a sort that may discard all but the first `keep` rows.
     pub(super) fn new(readers: Vec<ColumnReader>, keep: Option<u64>) -> Self {
         Self {
             readers,
@@ -28,10 +29,30 @@ impl SortBuffer {
         }
     }
 
-    /// Adds a row. Returns false if the memory limit is exceeded.
-    pub(super) fn add(&mut self, keys: Vec<Value>, row: Vec<u8>) -> bool {
-        self.bytes += size(&keys, &row);
-        self.rows.push((keys, row));
+    fn sort(&mut self) {
+        let readers = &self.readers;
+        self.rows.sort_by(|(a, _), (b, _)| compare(readers, a, b));
+    }
+
+    /// Passes the rows to `parent` in sort order.
+    pub(super) async fn finish(
+        mut self,
+        parent: &mut dyn RowOperator,
+        out: &mut Output<'_, '_>,
+    ) -> Result<(), Abort> {
+        self.sort();
+        for (keys, row) in self.rows {
+            parent.push(out, &row, keys)?;
+            out.flush_if_full().await?;
+        }
+        Ok(())
+    }
+}
+
+impl RowOperator for Sort {
+    fn push(&mut self, _: &mut Output<'_, '_>, row: &[u8], keys: Vec<Value>) -> Result<(), Abort> {
+        self.bytes += size(&keys, row);
+        self.rows.push((keys, row.to_vec()));
         if let Some(keep) = self.keep
             && self.rows.len() >= keep.saturating_mul(2).max(1024)
         {
@@ -39,18 +60,10 @@ impl SortBuffer {
             self.rows.truncate(keep);
             self.bytes = self.rows.iter().map(|(k, r)| size(k, r)).sum();
         }
-        self.bytes <= SORT_BYTES_MAX
-    }
-
-    fn sort(&mut self) {
-        let readers = &self.readers;
-        self.rows.sort_by(|(a, _), (b, _)| compare(readers, a, b));
-    }
-
-    /// Returns the rows in sort order.
-    pub(super) fn finish(mut self) -> impl Iterator<Item = Vec<u8>> {
-        self.sort();
-        self.rows.into_iter().map(|(_, row)| row)
+        if self.bytes > SORT_BYTES_MAX {
+            return Err(Abort::Unsupported);
+        }
+        Ok(())
     }
 }
 
@@ -60,11 +73,4 @@ fn size(keys: &[Value], row: &[u8]) -> usize {
         _ => 0,
     };
     ROW_OVERHEAD + row.len() + keys.iter().map(|k| 40 + of(k)).sum::<usize>()
-}
-
-/// Compares two rows by their sort keys.
-pub(super) fn compare(readers: &[ColumnReader], a: &[Value], b: &[Value]) -> Ordering {
-    let each = readers.iter().zip(a.iter().zip(b));
-    let mut each = each.map(|(reader, (a, b))| reader.compare(a, b));
-    each.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
 }

@@ -1,12 +1,14 @@
-//! Decodes and compares the column values that a merge sorts or aggregates.
+//! Decodes and compares the column values that the proxy sorts or aggregates.
 
-use super::decimal::Decimal;
+pub(super) mod decimal;
+
+use self::decimal::Decimal;
 use router::analyze::comparison::Comparison;
 use shard::commands::collation::Pad;
 use std::cmp::Ordering;
 use wire::Malformed;
 use wire::cells::RowShape;
-use wire::column::{ResultColumn, column_type as t};
+use wire::column::column_type as t;
 use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
@@ -21,6 +23,24 @@ pub(super) enum Value {
     Double(f64),
     Decimal(Decimal),
     Bytes(Vec<u8>),
+}
+
+impl Value {
+    /// Returns an integer or a DECIMAL as a decimal number.
+    pub(super) fn decimal(&self) -> Result<Decimal, Malformed> {
+        match self {
+            Self::Decimal(number) => Ok(number.clone()),
+            Self::Int(number) => Ok((*number).into()),
+            _ => Err(Malformed("numeric value")),
+        }
+    }
+
+    pub(super) fn unsigned(&self) -> Option<u64> {
+        match self {
+            Self::Int(number) => u64::try_from(*number).ok(),
+            _ => None,
+        }
+    }
 }
 
 /// How the bytes of a cell are decoded.
@@ -51,12 +71,12 @@ pub(super) struct ColumnReader {
 impl ColumnReader {
     /// Creates a reader from a column definition. Returns `None` if its values cannot be compared.
     pub(super) fn new(
-        (at, column): (usize, &ResultColumn),
-        format: RowFormat,
+        shape: &RowShape<'_>,
+        at: usize,
         by: &Comparison,
         pad: Option<Pad>,
-        is_descending: bool,
     ) -> Option<Self> {
+        let column = shape.columns.get(at)?;
         let decoding = match (by, column.kind) {
             (Comparison::Text(_), _) => Decoding::Bytes(pad?),
             (Comparison::Bytes, _) => Decoding::Bytes(Pad::None),
@@ -78,16 +98,15 @@ impl ColumnReader {
             decoding,
             kind: column.kind,
             is_unsigned: column.flags & UNSIGNED != 0,
-            format,
+            format: shape.format,
             bytes_max: usize::MAX,
-            is_descending,
+            is_descending: false,
         })
     }
 
     /// Creates a reader for a numeric or temporal column.
     pub(super) fn of_value(shape: &RowShape<'_>, at: usize) -> Option<Self> {
-        let column = (at, shape.columns.get(at)?);
-        Self::new(column, shape.format, &Comparison::Value, None, false)
+        Self::new(shape, at, &Comparison::Value, None)
     }
 
     /// Limits comparisons to the prefix that the servers sorted by. MySQL sorts unpadded strings in full.
@@ -171,6 +190,13 @@ impl ColumnReader {
     }
 }
 
+/// Compares two rows by their sort keys.
+pub(super) fn compare(readers: &[ColumnReader], a: &[Value], b: &[Value]) -> Ordering {
+    let each = readers.iter().zip(a.iter().zip(b));
+    let mut each = each.map(|(reader, (a, b))| reader.compare(a, b));
+    each.find(|o| o.is_ne()).unwrap_or(Ordering::Equal)
+}
+
 /// Compares weight strings, padding the shorter one with the weight of a space.
 fn compare_padded(a: &[u8], b: &[u8], space: &[u8]) -> Ordering {
     let common = a.len().min(b.len());
@@ -188,20 +214,8 @@ fn compare_padded(a: &[u8], b: &[u8], space: &[u8]) -> Ordering {
     })
 }
 
-/// Parses a decimal integer.
-pub(super) fn parse_int(text: &[u8]) -> Option<i128> {
-    let (negative, digits) = match text {
-        [b'-', rest @ ..] => (true, rest),
-        rest => (false, rest),
-    };
-    if digits.is_empty() || digits.len() > 38 {
-        return None;
-    }
-    let mut out = 0i128;
-    for d in digits {
-        out = out * 10 + i128::from(d.is_ascii_digit().then(|| d - b'0')?);
-    }
-    Some(if negative { -out } else { out })
+fn parse_int(text: &[u8]) -> Option<i128> {
+    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 /// Decodes an integer of the binary protocol.
