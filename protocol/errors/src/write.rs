@@ -44,7 +44,8 @@ area! {
     /// and counted. The statement was rolled back.
     StagedOrder { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Foreign keys make this cross-shard DELETE depend on the order of the rows of {table}; order by \
-         plain columns only, without RETURNING or LIMIT, or delete the rows of one sharding key value at a time";
+         plain columns only, without RETURNING or LIMIT, or delete the rows of one sharding key value at a \
+         time";
 
     /// A staged write applies a key change by deleting and reinserting the row, which would trigger the
     /// foreign key's checks and actions.

@@ -16,7 +16,7 @@ In the examples, `users` and `bills` are sharded by `id`, `orders` by `user_id`,
 ";
 
 /// Each section's heading, the plan kinds that it lists, and its introduction.
-const SECTIONS: [(&str, &[&str], &str); 11] = [
+const SECTIONS: [(&str, &[&str], &str); 12] = [
     (
         "Single-shard statements",
         &["single shard", "any shard"],
@@ -67,6 +67,11 @@ const SECTIONS: [(&str, &[&str], &str); 11] = [
         "The rows and columns that may be needed are copied into temporary tables on one shard, where \
          the\nstatement runs. The limits are `[pool] gather_rows_max`, `gather_bytes_max` and \
          `gather_timeout_ms`.",
+    ),
+    (
+        "Writes by primary key",
+        &["write by primary key"],
+        "A locking read finds the rows, and their shards then change them in parallel and atomically.",
     ),
     (
         "Staged writes",
