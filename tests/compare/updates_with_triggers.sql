@@ -41,11 +41,11 @@ UPDATE t SET v = 77 ORDER BY k DESC, id LIMIT 3
 UPDATE t SET runs = 50, name = CONCAT(name, 'x') WHERE k IN (SELECT w FROM o)
 UPDATE t SET v = '12.6' ORDER BY k, id LIMIT 2
 error 1406: UPDATE t SET name = 'far too long a name' ORDER BY k, id LIMIT 2
--- The first rejected row aborts and rolls back the statement
+-- A rejected row rolls back the statement. The shards run in parallel, so it may not be the first such row
 BEGIN
 UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
-error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
-error 1644: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
+error 1644: same code: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
+error 1644: same code: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
 COMMIT
 SET sql_select_limit = 1
 UPDATE t SET v = v + 1 ORDER BY k, id LIMIT 5
@@ -73,7 +73,7 @@ SELECT * FROM o ORDER BY id
 -- Without gap locks, the rows of a reference table are found once for all shards
 CREATE TABLE r (id INT NOT NULL PRIMARY KEY, y INT, was INT) COMMENT 'shard by reference'
 INSERT INTO r VALUES (1, 1, NULL), (2, 2, NULL), (3, 3, NULL)
-CREATE TRIGGER remembers BEFORE UPDATE ON r FOR EACH ROW SET NEW.was = OLD.y
+refused on mysql: CREATE TRIGGER remembers BEFORE UPDATE ON r FOR EACH ROW SET NEW.was = OLD.y
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED
 UPDATE r SET y = y + 1 WHERE y > 1
 UPDATE r JOIN o ON o.g = r.id SET y = y * 2 WHERE o.id < 3

@@ -47,7 +47,7 @@ SET character_set_results = utf8mb4
 SELECT * FROM k ORDER BY v
 -- Several batches, and a global key
 CREATE TABLE m (id INT NOT NULL PRIMARY KEY, code INT, UNIQUE KEY (code)) COMMENT 'shard by hash(id)'
-INSERT INTO m SELECT seq, seq FROM seq_1_to_600
+INSERT INTO m WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 600) SELECT n, n FROM c
 UPDATE m SET code = code + 1 ORDER BY code DESC LIMIT 550
 error 1062: UPDATE m SET code = 300 ORDER BY id LIMIT 1
 error 1062: INSERT INTO m VALUES (1000, 601)

@@ -46,8 +46,10 @@ fn move_row(bed: &Testbed) -> String {
 /// Waits until one shard has a statement waiting for a lock and the other is idle.
 async fn until_one_shard_blocks(bed: &mut Testbed) {
     let until = Instant::now() + DEADLINE;
+    // A gather may read on a connection without a default database.
     let state = "SELECT (SELECT COUNT(*) FROM information_schema.INNODB_LOCK_WAITS), COUNT(*) \
-                 FROM information_schema.PROCESSLIST WHERE DB = 'bank' AND INFO IS NOT NULL";
+                 FROM information_schema.PROCESSLIST WHERE INFO IS NOT NULL AND ID <> CONNECTION_ID() \
+                 AND COALESCE(DB, INFO) LIKE '%bank%'";
     loop {
         // The server refreshes its lock wait list only if it has not been read for 0.1 s.
         tokio::time::sleep(Duration::from_millis(120)).await;
