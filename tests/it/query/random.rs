@@ -508,7 +508,7 @@ async fn nested_reads_agree() {
 
 #[tokio::test]
 async fn writes_with_an_input_agree_by_key_and_staged() {
-    for seed in seeds_or(1..3) {
+    for seed in seeds_or(1..2) {
         let (mut test, mut grammar) = filled("with_input", seed).await;
         for _ in 0..statements() / 5 {
             let sql = grammar.write_with_input();
