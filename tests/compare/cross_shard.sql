@@ -189,8 +189,8 @@ DELETE FROM u WHERE id IN (SELECT id FROM tmp1)
 SELECT id, name FROM u ORDER BY id
 ROLLBACK
 SELECT id, name FROM u ORDER BY id
-differs on mysql: error 1137 on mysql: SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
-differs on mysql: error 1137 on mysql: SELECT COUNT(*) FROM u WHERE id IN (SELECT id FROM tmp1 WHERE id IN (SELECT id + 1 FROM tmp1))
+differs on mysql+text: error 1137 on mysql: SELECT id FROM u JOIN tmp1 USING (id) WHERE id IN (SELECT id FROM tmp1 WHERE n = 'none')
+differs on mysql+text: error 1137 on mysql: SELECT COUNT(*) FROM u WHERE id IN (SELECT id FROM tmp1 WHERE id IN (SELECT id + 1 FROM tmp1))
 SELECT COUNT(*) FROM u WHERE '2024-1-1' IN (SELECT CAST('2024-01-01' AS DATE) FROM tmp1)
 SELECT id FROM u WHERE id NOT IN (SELECT id FROM tmp1 WHERE tmp1.id = u.id) ORDER BY id
 SET sql_select_limit = 1

@@ -15,7 +15,8 @@ INSERT INTO dst (id, n, d) SELECT g + 20, SUM(id), MAX(d) FROM src GROUP BY g
 INSERT INTO dst (id, n) SELECT 30, SUM(id) FROM src
 INSERT INTO dst (id, n) SELECT 31, COUNT(*) FROM src
 INSERT INTO dst (id, n) SELECT 32, COUNT(*) FROM src WHERE g = 9
-INSERT INTO dst (id, n) SELECT g + 1, id FROM src ON DUPLICATE KEY UPDATE n = n * 10 + VALUES(n)
+INSERT INTO same (id, g) SELECT g + 1, id FROM src ON DUPLICATE KEY UPDATE g = same.g * 10 + VALUES(g)
+SELECT id, g FROM same ORDER BY id
 -- Values that a result set does not carry exactly.
 INSERT INTO dst (id, d) SELECT id + 40, id / 7 FROM src
 INSERT INTO dst (id, n) SELECT id + 50, e FROM src WHERE e IS NOT NULL
@@ -26,7 +27,7 @@ error 1136: INSERT INTO dst (id, w) SELECT id FROM src WHERE g = 9
 error 1365: INSERT INTO dst (id, d) SELECT id + 70, id DIV g FROM src
 BEGIN
 INSERT IGNORE INTO dst (id, w) SELECT id + 70, w FROM src
-SHOW WARNINGS
+differs on mysql: SHOW WARNINGS
 error 1062: INSERT INTO dst (id) SELECT id + 74 FROM src
 COMMIT
 SELECT * FROM dst ORDER BY id

@@ -16,10 +16,6 @@ const SENDERS: [&str; 3] = [".run(", ".query(", ".prepare("];
 const ALLOWED: &[(&str, &str)] = &[
     // Planned and admitted as the client's own statement, or as part of it.
     ("proxy/src/command.rs", "SHOW PROCESSLIST"),
-    (
-        "proxy/src/exec/dispatch/temporary_join.rs",
-        "SELECT {nothing}",
-    ),
     ("proxy/src/exec/set/cross_shard.rs", "SELECT * "),
     // Planned only to find its requirements, and never sent.
     ("proxy/src/exec/set/read_back.rs", "SELECT "),
